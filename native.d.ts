@@ -13,7 +13,7 @@ export declare const __napiBindingTarget: 'native' | 'wasm32-wasi' | 'wasm32-was
 export declare class NativeBroker {
   /** `host:port` it listens on. */
   get address(): string
-  /** What clients are told to connect to, `host:port`. */
+  /** The address advertised to clients, `host:port`. */
   get advertisedAddress(): string
   /** `host:port` where Prometheus finds its metrics, if they are served. */
   get metricsAddress(): string | null
@@ -27,7 +27,7 @@ export declare class NativeBroker {
   get warnings(): Array<string>
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
   onPanic(report: (arg: string) => void): void
-  /** Ends it in good order. */
+  /** Stops it gracefully. */
   shutdown(): Promise<NativeShutdownSummary>
   /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
   abandon(): void
@@ -397,7 +397,7 @@ export declare function openMessageStore(options: NativeStoreOptions, onRecovery
  */
 export declare function readBrokerConf(conf: string, file?: string | undefined | null): NativeBrokerConf
 
-/** Makes the queues of a stopped store anew. */
+/** Rebuilds the queues of a stopped store. */
 export declare function rebuildStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
 /**
@@ -415,7 +415,7 @@ export declare function startLogging(level: string, onLine: (arg: string) => voi
  */
 export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null): Promise<NativeNameServer>
 
-/** Checks a stopped store; `on_progress` hears of the bytes done and of all bytes. */
+/** Checks a stopped store; `on_progress` receives the processed and total bytes. */
 export declare function verifyStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
 /** Writes the files that Apache's broker needs for the lite topics of a stopped store, and returns how many lite topics those are. */

@@ -58,7 +58,7 @@ pub enum BrokerEvent {
         /// Which topic.
         topic: String,
         /// How many queues were requested.
-        asked: i32,
+        requested: i32,
     },
     /// The store refused a write: the disk is full or broken. Sends get SERVICE_NOT_AVAILABLE.
     StoreFailed {
@@ -201,9 +201,9 @@ impl fmt::Display for BrokerEvent {
                 write!(f, "config/{file} cannot be written: {cause}; tried again until it can")
             }
             Self::Persisted { file } => write!(f, "config/{file} is written and has everything again"),
-            Self::QueuesKept { topic, asked } => write!(
+            Self::QueuesKept { topic, requested } => write!(
                 f,
-                "topic {topic} keeps its queues though {asked} were asked for: to take queues away set fewer to write than to read \
+                "topic {topic} keeps its queues though {requested} were asked for: to take queues away set fewer to write than to read \
                  (mqadmin updateTopic -w), and when the others are empty, as many to read"
             ),
             Self::StoreFailed { cause } => write!(f, "the store refuses writes: {cause}"),

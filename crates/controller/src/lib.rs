@@ -30,7 +30,7 @@ use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, Header, StoreClaim};
 use rocketmq_codec::{Command, response_code};
 use rocketmq_env::Fs;
 use rocketmq_env::panics::{FaultDomain, injection_point};
-use rocketmq_remoting::reply::{Asker, Handled, Refusal};
+use rocketmq_remoting::reply::{Handled, Refusal, Responder};
 use rocketmq_remoting::{Client, Connection};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, oneshot};
@@ -160,7 +160,7 @@ impl Controller {
     /// # Errors
     /// If the request is malformed or not one for a controller, or if too many are in flight.
     pub fn serve(&self, from: &Arc<Connection>, request: &Command<'_>) -> Handled {
-        let asker = Asker::of(from, request);
+        let responder = Responder::of(from, request);
         let response = requests::handle(Arc::clone(&self.node), from.id(), request)?;
         let permit = Arc::clone(&self.in_flight).try_acquire_owned().map_err(|_error| {
             Refusal::new(response_code::SYSTEM_BUSY, "the controller is overloaded or shutting down")
@@ -175,8 +175,8 @@ impl Controller {
                 response.await
             };
             match admitted.await {
-                Ok(response) => response.send(&asker, applicant.is_some().then_some(&consensus)),
-                Err(refusal) => asker.refuse(&refusal),
+                Ok(response) => response.send(&responder, applicant.is_some().then_some(&consensus)),
+                Err(refusal) => responder.refuse(&refusal),
             }
             drop(permit);
         });

@@ -15,7 +15,7 @@ use rocketmq_codec::header::{
 };
 use rocketmq_codec::response_code::*;
 use rocketmq_codec::{Command, EncodeHeader, Refusal, json, request_code};
-use rocketmq_remoting::reply::{Asker, field, header, json_body};
+use rocketmq_remoting::reply::{Responder, field, header, json_body};
 use serde::Serialize;
 
 use crate::RAFT_REQUEST;
@@ -49,8 +49,8 @@ impl Response {
     }
 
     /// With `cluster`, it tells one of this package's brokers the cluster's id and its controllers.
-    pub(crate) fn send(self, asker: &Asker, cluster: Option<&Consensus>) {
-        asker.send(&asker.frame(self.code, self.remark, |frame| {
+    pub(crate) fn send(self, responder: &Responder, cluster: Option<&Consensus>) {
+        responder.send(&responder.frame(self.code, self.remark, |frame| {
             self.header.encode(frame);
             cluster.and_then(|own| own.storage.cluster_id()).inspect(|id| frame.ext_str(CLUSTER_ID_FIELD, id));
             cluster.and_then(Consensus::changed_peers).inspect(|peers| frame.ext_str(CONTROLLERS_FIELD, peers));

@@ -251,10 +251,10 @@ impl NameServerService {
 
     fn query_data_version(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let header: QueryDataVersionRequestHeader<'_> = header(request)?;
-        let asked: Option<DataVersion> = optional_body(request)?;
+        let requested: Option<DataVersion> = optional_body(request)?;
         let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
         let known = self.tables.write().touch_broker(&address, self.clock.uptime());
-        let changed = known.is_none() || known != asked;
+        let changed = known.is_none() || known != requested;
         succeed(request, out, |frame| {
             frame.header(&QueryDataVersionResponseHeader { changed });
             if let Some(known) = known {

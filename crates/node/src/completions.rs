@@ -1,4 +1,4 @@
-//! What JavaScript is told: records packed one after the other, fetched by one call per batch. Little endian; read by
+//! What JavaScript receives: records packed one after the other, fetched by one call per batch. Little endian; read by
 //! `ts/remoting/completion-reader.ts`.
 //!
 //! ```text

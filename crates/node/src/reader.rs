@@ -3,7 +3,7 @@
 use napi::{Error, Result, Status};
 
 /// Goes through a record from front to back; each read fails where the record ends before.
-pub struct Reader<'a> {
+pub struct RecordReader<'a> {
     rest: &'a [u8],
 }
 
@@ -12,7 +12,7 @@ pub fn cut_short() -> Error {
     Error::new(Status::InvalidArg, "a record handed to the addon is cut short")
 }
 
-impl<'a> Reader<'a> {
+impl<'a> RecordReader<'a> {
     pub fn new(rest: &'a [u8]) -> Self {
         Self { rest }
     }

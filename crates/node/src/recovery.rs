@@ -1,4 +1,4 @@
-//! How far the start of a store is, told to JavaScript.
+//! Reports the progress of a store's recovery to JavaScript.
 
 use std::sync::Arc;
 
@@ -36,8 +36,8 @@ impl From<&RecoveryProgress> for NativeRecoveryProgress {
     }
 }
 
-/// The function that is told how far a start is, for as long as that goes on: in the hands of the store, it and everything that it
-/// knows would stay in memory as long as the store.
+/// Holds the progress callback only while the store starts. If the store owned it, the callback and all that it
+/// captures would stay in memory as long as the store.
 pub struct OnRecovery(Arc<Recoveries>);
 
 impl OnRecovery {
@@ -46,7 +46,7 @@ impl OnRecovery {
         Ok(Self(Arc::new(recoveries)))
     }
 
-    /// A listener that passes on what it hears while this is there.
+    /// A listener that forwards the progress until this is dropped.
     pub fn listener(&self) -> RecoveryListener {
         let recoveries = Arc::downgrade(&self.0);
         RecoveryListener::new(move |progress| {

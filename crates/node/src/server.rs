@@ -280,7 +280,7 @@ impl NativeBroker {
         self.address.clone()
     }
 
-    /// What clients are told to connect to, `host:port`.
+    /// The address advertised to clients, `host:port`.
     #[napi(catch_unwind, getter)]
     pub fn advertised_address(&self) -> String {
         self.advertised_address.clone()
@@ -322,7 +322,7 @@ impl NativeBroker {
         on_panic(&self.running, &report)
     }
 
-    /// Ends it in good order.
+    /// Stops it gracefully.
     #[napi(catch_unwind, ts_return_type = "Promise<NativeShutdownSummary>")]
     pub fn shutdown(&self) -> Promised<StopBroker> {
         promise(StopBroker { running: Arc::clone(&self.running) })

@@ -93,7 +93,7 @@ struct Answer {
     bytes: Vec<u8>,
 }
 
-/// Bytes of what is told before the records:
+/// Bytes of the header before the records:
 /// `u64 status | i64 next | i64 min | i64 max`, little endian.
 const HEAD_BYTES: usize = 32;
 
@@ -315,7 +315,7 @@ fn known(topics: &Topics, topic: u32) -> Result<&str> {
 }
 
 /// Appends stored records to `out` with their bodies inflated; one whose body cannot be comes as it is stored, and its sysFlag
-/// tells so.
+/// shows that.
 fn make_readable(stored: &[u8], out: &mut Vec<u8>) -> Result<()> {
     let mut table = Vec::new();
     let mut rest = stored;

@@ -52,13 +52,13 @@ fn inspect(directory: String, is_rebuild: bool, on_progress: &Function<'_, Vec<f
     Ok(promise(Inspect { directory, is_rebuild, progress }))
 }
 
-/// Checks a stopped store; `on_progress` hears of the bytes done and of all bytes.
+/// Checks a stopped store; `on_progress` receives the processed and total bytes.
 #[napi(catch_unwind, ts_return_type = "Promise<NativeVerifyReport>")]
 pub fn verify_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
     inspect(directory, false, &on_progress)
 }
 
-/// Makes the queues of a stopped store anew.
+/// Rebuilds the queues of a stopped store.
 #[napi(catch_unwind, ts_return_type = "Promise<NativeVerifyReport>")]
 pub fn rebuild_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
     inspect(directory, true, &on_progress)
@@ -72,12 +72,12 @@ impl Task for Inspect {
     fn compute(&mut self) -> Result<VerifyReport> {
         let (fs, clock): (Arc<dyn Fs>, Arc<dyn Clock>) = (Arc::new(OsFs), Arc::new(SystemClock::new()));
         let mut config = StoreConfig::new(PathBuf::from(&self.directory));
-        let tell = |done: u64, total: u64| {
+        let on_progress = |done: u64, total: u64| {
             self.progress.call(vec![done as f64, total as f64], ThreadsafeFunctionCallMode::NonBlocking);
         };
         let taken = config.take_file_sizes_from_disk(&*fs);
         let report = taken.and_then(|()| {
-            if self.is_rebuild { rebuild(&config, &fs, &clock, tell) } else { verify(&config, &fs, tell) }
+            if self.is_rebuild { rebuild(&config, &fs, &clock, on_progress) } else { verify(&config, &fs, on_progress) }
         });
         report.map_err(|error| failure(&error))
     }
@@ -125,11 +125,11 @@ impl Task for ExportLite {
     fn compute(&mut self) -> Result<usize> {
         let (fs, clock): (Arc<dyn Fs>, Arc<dyn Clock>) = (Arc::new(OsFs), Arc::new(SystemClock::new()));
         let mut config = StoreConfig::new(PathBuf::from(&self.directory));
-        let tell = |done: u64, total: u64| {
+        let on_progress = |done: u64, total: u64| {
             self.progress.call(vec![done as f64, total as f64], ThreadsafeFunctionCallMode::NonBlocking);
         };
         config.take_file_sizes_from_disk(&*fs).map_err(|error| failure(&error))?;
-        export_lite_topics(config, &fs, &clock, tell).map_err(|error| failure(&*error))
+        export_lite_topics(config, &fs, &clock, on_progress).map_err(|error| failure(&*error))
     }
 
     fn resolve(&mut self, _: Env, count: usize) -> Result<f64> {

@@ -19,7 +19,7 @@ use napi::Result;
 use rocketmq_store::{HostAddr, MessageStore, PutBatch, PutMessage, PutTicket};
 
 use crate::failure::invalid;
-use crate::reader::{Reader, cut_short};
+use crate::reader::{RecordReader, cut_short};
 use crate::store::store_failure;
 use crate::store_topics::Topics;
 
@@ -33,11 +33,11 @@ pub fn push_all(
 ) -> Result<()> {
     let mut rest = bytes;
     while !rest.is_empty() {
-        let mut reader = Reader::new(rest);
+        let mut reader = RecordReader::new(rest);
         let size = reader.u32()? as usize;
         let (message, behind) = rest.split_at_checked(size).filter(|_| size > 0).ok_or_else(cut_short)?;
         rest = behind;
-        let mut reader = Reader::new(message.get(4..).unwrap_or_default());
+        let mut reader = RecordReader::new(message.get(4..).unwrap_or_default());
         let queue = topics.queue(store, reader.u32()?, reader.i32()?).ok_or_else(cut_short)?;
         let queue = queue.map_err(|error| store_failure(&error))?;
         let (flag, sys_flag, reconsume_times) = (reader.i32()?, reader.i32()?, reader.i32()?);
@@ -80,7 +80,7 @@ pub fn write_outcomes(batch: &PutBatch, ticket: PutTicket, into: &mut [u8]) -> R
     Ok(())
 }
 
-impl Reader<'_> {
+impl RecordReader<'_> {
     fn host(&mut self, bytes: u8) -> Result<Option<HostAddr>> {
         let ip = match bytes {
             0 => return Ok(None),

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use napi::{Error, Result, Status};
 
-use crate::reader::{Reader, cut_short};
+use crate::reader::{RecordReader, cut_short};
 
 /// A token that stands for nobody.
 pub const NONE: u32 = u32::MAX;
@@ -70,11 +70,11 @@ impl<'a> Records<'a> {
         if self.rest.is_empty() {
             return Ok(None);
         }
-        let mut reader = Reader::new(self.rest);
+        let mut reader = RecordReader::new(self.rest);
         let (kind, bytes) = (reader.u32()?, reader.u32()? as usize);
         let (record, rest) = self.rest.split_at_checked(bytes).ok_or_else(cut_short)?;
         self.rest = rest;
-        let mut reader = Reader::new(record.get(8..).ok_or_else(cut_short)?);
+        let mut reader = RecordReader::new(record.get(8..).ok_or_else(cut_short)?);
         let (token, timeout) = (reader.u32()?, Duration::from_millis(u64::from(reader.u32()?)));
         let record = match kind {
             1 => reader.send(token, timeout)?,
@@ -101,7 +101,7 @@ impl<'a> Records<'a> {
     }
 }
 
-impl<'a> Reader<'a> {
+impl<'a> RecordReader<'a> {
     fn counted_text(&mut self) -> Result<&'a str> {
         let count = self.u32()?;
         self.text(count)

@@ -15,7 +15,7 @@ use crate::channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKin
 use crate::channels::Channels;
 use crate::connection::Connection;
 use crate::event_loops::EventLoops;
-use crate::reply::{Asker, Refusal};
+use crate::reply::{Refusal, Responder};
 
 /// A response that owns its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl ChannelHandler for WakeFutures {
 
     fn requested(&self, _: &Arc<Channel<Self>>, connection: &Arc<Connection>, request: &Command<'_>) {
         let remark = "a server takes no requests on the connections it made itself";
-        Asker::of(connection, request).refuse(&Refusal::new(response_code::REQUEST_CODE_NOT_SUPPORTED, remark));
+        Responder::of(connection, request).refuse(&Refusal::new(response_code::REQUEST_CODE_NOT_SUPPORTED, remark));
     }
 
     fn closed(&self, _: &str, _: &str) {}

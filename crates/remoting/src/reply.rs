@@ -68,25 +68,25 @@ pub fn succeed_with_json(request: &Command<'_>, out: &mut Vec<u8>, body: &impl S
 
 /// Responds with an empty SUCCESS, or SYSTEM_ERROR, when the callback passed to `when` runs.
 pub fn succeed_when(when: impl FnOnce(Written), connection: &Arc<Connection>, request: &Command<'_>) -> Handled {
-    let asker = Asker::of(connection, request);
-    let answer = asker.frame(response_code::SUCCESS, None, |_| {});
+    let responder = Responder::of(connection, request);
+    let answer = responder.frame(response_code::SUCCESS, None, |_| {});
     when(Box::new(move |written| match written {
-        Ok(()) => asker.send(&answer),
-        Err(remark) => asker.refuse(&Refusal::system_error(remark)),
+        Ok(()) => responder.send(&answer),
+        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
     }));
     Ok(())
 }
 
 /// The requesting client, for a deferred response.
 #[derive(Debug)]
-pub struct Asker {
+pub struct Responder {
     connection: Arc<Connection>,
     serialize_type: SerializeType,
     opaque: i32,
     is_oneway: bool,
 }
 
-impl Asker {
+impl Responder {
     /// The sender of the request.
     pub fn of(connection: &Arc<Connection>, request: &Command<'_>) -> Self {
         Self {

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use rocketmq_env::Clock;
 use rocketmq_log::{Flusher, with_causes};
 
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::commit_log::{CommitLog, MAPPED_READ_BYTES};
 use crate::disk::Disk;
 use crate::dispatch::{Dispatcher, Progress};
@@ -33,7 +33,7 @@ pub(crate) struct Background {
     pub(crate) flusher: Flusher,
     pub(crate) queues: Arc<Queues>,
     pub(crate) dispatcher: Arc<Dispatcher>,
-    pub(crate) checkpoint: Arc<Checkpoint>,
+    pub(crate) checkpoint: Arc<StoreCheckpoint>,
     pub(crate) syncer: QueueSyncer,
     pub(crate) interval: Duration,
     pub(crate) thorough_interval: Duration,

@@ -65,7 +65,7 @@ pub(crate) struct QueueTotals {
 
 /// The open file.
 #[derive(Debug)]
-pub(crate) struct Checkpoint {
+pub(crate) struct StoreCheckpoint {
     path: PathBuf,
     /// `None` once the store has closed it.
     file: Mutex<Option<Arc<dyn File>>>,
@@ -80,7 +80,7 @@ struct State {
     page: Box<[u8; FILE_BYTES]>,
 }
 
-impl Checkpoint {
+impl StoreCheckpoint {
     /// Opens the file under `root`, or creates it.
     pub(crate) fn open(fs: &dyn Fs, root: &Path) -> Result<Self, StoreError> {
         let path = root.join("checkpoint");

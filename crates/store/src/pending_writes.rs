@@ -10,7 +10,7 @@ use rocketmq_env::Fs;
 use rocketmq_log::LogReader;
 
 use crate::StoreError;
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::write_abort;
@@ -29,7 +29,12 @@ pub(crate) struct PendingWrites {
 
 impl PendingWrites {
     /// Can be retried after a full disk. Any other failure needs a restart, because a failed sync may have lost data.
-    pub(crate) fn write(&self, log: &LogReader, queues: &Queues, checkpoint: &Checkpoint) -> Result<(), StoreError> {
+    pub(crate) fn write(
+        &self,
+        log: &LogReader,
+        queues: &Queues,
+        checkpoint: &StoreCheckpoint,
+    ) -> Result<(), StoreError> {
         self.deleted_topics.cap(log.end() as i64)?;
         self.cutoffs.save()?;
         // What recovery found or truncated may be only in the page cache. We record the flushed position, so there is

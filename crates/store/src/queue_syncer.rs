@@ -11,7 +11,7 @@ use rocketmq_env::{Clock, Parker, Worker};
 use rocketmq_log::Flusher;
 
 use crate::StoreError;
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::dispatch::Progress;
 use crate::queues::Queues;
 
@@ -25,7 +25,7 @@ pub(crate) struct QueueSyncer {
 #[derive(Debug)]
 struct Shared {
     queues: Arc<Queues>,
-    checkpoint: Arc<Checkpoint>,
+    checkpoint: Arc<StoreCheckpoint>,
     /// All units up to here are in the files, and their records on disk.
     written: Mutex<Option<Progress>>,
     /// Whether a full sync was requested and has not finished.
@@ -36,7 +36,7 @@ impl QueueSyncer {
     pub(crate) fn start(
         clock: &Arc<dyn Clock>,
         queues: &Arc<Queues>,
-        checkpoint: &Arc<Checkpoint>,
+        checkpoint: &Arc<StoreCheckpoint>,
     ) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             queues: Arc::clone(queues),

@@ -20,7 +20,7 @@ use rocketmq_codec::message::MessageRecord;
 use rocketmq_env::Clock;
 use rocketmq_log::{Appender, LogError};
 
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::deletion::DeletedTopics;
 use crate::dispatch::Progress;
 use crate::error::ignore_disk_full;
@@ -41,7 +41,7 @@ pub(crate) struct Recovery<'a> {
     pub(crate) log: &'a mut Appender,
     pub(crate) queues: &'a Queues,
     pub(crate) deleted_topics: &'a DeletedTopics,
-    pub(crate) checkpoint: &'a Checkpoint,
+    pub(crate) checkpoint: &'a StoreCheckpoint,
     pub(crate) clock: &'a dyn Clock,
     /// Whether the last stop was clean (no abort file).
     pub(crate) was_clean: bool,

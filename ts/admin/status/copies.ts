@@ -20,7 +20,7 @@ export interface StoredCopy {
   readonly pending?: { readonly dueAt?: number }
 }
 
-/** What one broker has of a message. `crates/broker-core/src/ops/copies.rs#Gaps` documents the times, which Apache's does not report. */
+/** What one broker has of a message. `crates/broker-core/src/ops/query/copies.rs#Gaps` documents the times, which Apache's does not report. */
 export interface Copies {
   readonly stored: readonly StoredCopy[]
   readonly droppedLetterAt?: number

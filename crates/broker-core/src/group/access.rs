@@ -19,14 +19,14 @@ pub(crate) mod forbidden_type {
 }
 
 /// A group and a topic that it may read.
-pub(crate) struct Reader {
+pub(crate) struct ReadAccess {
     pub(crate) group: Arc<SubscriptionGroupConfig>,
     pub(crate) topic: Arc<Topic>,
 }
 
 impl Groups {
     /// The checks of every read, with Apache's order and remarks. `queue_id` is `None` for all queues.
-    pub(crate) fn check_read(&self, group: &str, topic: &str, queue_id: Option<i32>) -> Result<Reader, Refusal> {
+    pub(crate) fn check_read(&self, group: &str, topic: &str, queue_id: Option<i32>) -> Result<ReadAccess, Refusal> {
         let meta = &self.writer.meta;
         if meta.config().broker_permission & perm::READ == 0 {
             let remark = format!("the broker[{}] pulling message is forbidden", meta.advertised().host);
@@ -53,7 +53,7 @@ impl Groups {
             let remark = format!("the consumer group[{group}] is forbidden for topic[{topic}]");
             return Err(no_permission(remark, forbidden_type::SUBSCRIPTION));
         }
-        Ok(Reader { group: config, topic: found })
+        Ok(ReadAccess { group: config, topic: found })
     }
 }
 

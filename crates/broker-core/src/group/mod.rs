@@ -23,7 +23,7 @@ use std::sync::Arc;
 use crate::clients::Clients;
 use crate::persist::config_file::ConfigFile;
 use crate::pipeline::writer::Writer;
-pub(crate) use access::{Reader, forbidden_type, no_permission};
+pub(crate) use access::{ReadAccess, forbidden_type, no_permission};
 use checkpoints::Checkpoints;
 use contested::ContestedFilters;
 pub(crate) use filter::ReadFilter;

@@ -19,7 +19,7 @@ struct Content {
 
 /// The position of the tables in the change log. The offsets have their own, because they are written less often.
 #[derive(Debug)]
-pub struct Checkpoint {
+pub struct TableCheckpoint {
     /// Of the tables in memory.
     current: Mutex<Content>,
     saved: Mutex<Content>,
@@ -27,7 +27,7 @@ pub struct Checkpoint {
     writer: Unparker,
 }
 
-impl Checkpoint {
+impl TableCheckpoint {
     /// `writer` is woken to call [`save`](Self::save).
     pub(crate) fn load(file: ConfigFile, writer: Unparker) -> Self {
         let content: Content = file.load_or_reset();

@@ -32,10 +32,10 @@ pub(crate) fn window_ms(value: &str) -> Result<i64, String> {
 
 /// Refuses a change to a window that outlasts the commit log, in which the first copies are looked up.
 pub(crate) fn check_window(changes: &BTreeMap<String, String>, log_retention: Duration) -> Result<(), String> {
-    let asked = changes.get(&format!("+{WINDOW}")).and_then(|value| window_ms(value).ok());
-    match asked.filter(|asked| u128::from(asked.unsigned_abs()) > log_retention.as_millis()) {
-        Some(asked) => Err(format!(
-            "{WINDOW}={asked} is longer than the {} hours for which the commit log is kept; raise fileReservedTime first",
+    let requested = changes.get(&format!("+{WINDOW}")).and_then(|value| window_ms(value).ok());
+    match requested.filter(|requested| u128::from(requested.unsigned_abs()) > log_retention.as_millis()) {
+        Some(requested) => Err(format!(
+            "{WINDOW}={requested} is longer than the {} hours for which the commit log is kept; raise fileReservedTime first",
             log_retention.as_secs() / 3_600
         )),
         None => Ok(()),

@@ -23,6 +23,17 @@ const MAX_EVENTS: &str = "lite.sub.client.max.event.cnt";
 pub const DEFAULT_QUOTA: usize = 2_000;
 const MAX_EXPIRATION_MINUTES: i64 = 30 * 24 * 60;
 
+/// A member of a lite group.
+#[derive(Debug, Clone, Copy)]
+pub struct MemberId<'a> {
+    /// The parent topic.
+    pub parent: &'a str,
+    /// The consumer group.
+    pub group: &'a str,
+    /// The client's id.
+    pub client: &'a str,
+}
+
 /// How a group consumes lite topics.
 #[derive(Debug, Clone, Copy)]
 pub struct LiteGroup<'a> {

@@ -44,7 +44,7 @@ use crate::persist::snapshot::Snapshot;
 use crate::persist::table_file::TableFile;
 use crate::stats::BrokerStats;
 use advertised::Advertised;
-use checkpoint::Checkpoint;
+use checkpoint::TableCheckpoint;
 use consumer_filters::ConsumerFilters;
 use delay_offsets::DelayOffsets;
 use groups::SubscriptionGroupManager;
@@ -102,7 +102,7 @@ pub struct Meta {
     pub(crate) consumer_filters: ConsumerFilters,
     pub(crate) journal: Arc<Journal>,
     /// How much of the change log the tables have.
-    pub checkpoint: Checkpoint,
+    pub checkpoint: TableCheckpoint,
     /// Requests to register with the name servers.
     pub routes: RouteUpdates,
     advertised: OnceLock<Advertised>,
@@ -163,7 +163,7 @@ impl Meta {
             order_infos: Snapshot::new(batches.load().ok().flatten().unwrap_or_default(), batches, None),
             delay_offsets: Snapshot::new(delays.load()?.unwrap_or_default(), delays, Some(delays_lost)),
             consumer_filters: ConsumerFilters::load(file("consumerFilter.json")),
-            checkpoint: Checkpoint::load(file("changeLog.json"), writer.clone()),
+            checkpoint: TableCheckpoint::load(file("changeLog.json"), writer.clone()),
             journal,
             live_config,
             routes,

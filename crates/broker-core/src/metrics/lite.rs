@@ -13,7 +13,7 @@ use smol_str::SmolStr;
 
 use crate::context::Core;
 use crate::limits;
-use crate::meta::lite::{LiteGroup, expiration_minutes};
+use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
 use crate::meta::topic::Topic;
 use crate::pipeline::lite::group::Group;
 use crate::pipeline::lite::state::Parent;
@@ -230,7 +230,8 @@ pub fn of_topic(core: &Core, parent: &str, name: &str) -> Result<Value, Refusal>
 }
 
 /// `GetLiteClientInfoResponseBody.java`.
-pub fn of_member(core: &Core, [parent, group, client]: [&str; 3], max_count: usize) -> Result<Value, Refusal> {
+pub fn of_member(core: &Core, member: MemberId<'_>, max_count: usize) -> Result<Value, Refusal> {
+    let MemberId { parent, group, client } = member;
     parent_topic(core, parent)?;
     if parent_of(core, group)? != parent {
         return Err(Refusal::new(
@@ -300,10 +301,10 @@ pub struct Listing<'a> {
 }
 
 /// Not Apache's: `total` names have the prefix, and `liteTopics` are the first, each with the lag of the groups that follow it.
-pub fn list(core: &Core, parent: &str, asked: &Listing<'_>) -> Result<Value, Refusal> {
+pub fn list(core: &Core, parent: &str, request: &Listing<'_>) -> Result<Value, Refusal> {
     parent_topic(core, parent)?;
-    limits::check(asked.count, MAX_LISTED, "lite topics in one response")?;
-    if let Some(group) = asked
+    limits::check(request.count, MAX_LISTED, "lite topics in one response")?;
+    if let Some(group) = request
         .group
         .map(|group| parent_of(core, group).map(|own| (own != parent).then_some(group)))
         .transpose()?
@@ -314,24 +315,25 @@ pub fn list(core: &Core, parent: &str, asked: &Listing<'_>) -> Result<Value, Ref
             format!("group {group} does not consume topic {parent}"),
         ));
     }
-    let groups = bound_groups(core, parent).into_iter().filter(|group| asked.group.is_none_or(|only| only == group));
+    let groups = bound_groups(core, parent).into_iter().filter(|group| request.group.is_none_or(|only| only == group));
     let viewers: Vec<_> = groups.filter_map(|group| Viewer::named(core, &group, parent)).collect();
-    let (mut total, mut first, start) = (0, Least::new(asked.count), core.store.readable_from(parent));
+    let (mut total, mut first, start) = (0, Least::new(request.count), core.store.readable_from(parent));
     core.writer.lite.pass(parent, |of_parent, range| {
         let topics = of_parent.topics[range].iter();
         for (name, topic) in
-            topics.filter(|(name, topic)| name.starts_with(asked.prefix) && topic.span.last_position >= start)
+            topics.filter(|(name, topic)| name.starts_with(request.prefix) && topic.span.last_position >= start)
         {
             total += 1;
             let offsets = || viewers.iter().map(|viewer| viewer.offset(of_parent, name, topic));
-            let rank =
-                Reverse(offsets().flatten().min().filter(|_| asked.by_lag).map_or(0, |least| topic.span.next - least));
+            let rank = Reverse(
+                offsets().flatten().min().filter(|_| request.by_lag).map_or(0, |least| topic.span.next - least),
+            );
             let is_among_first = first.heap.len() < first.limit
                 || first
                     .heap
                     .peek()
                     .is_some_and(|(last_rank, last, ..): &(_, SmolStr, _, _)| (rank, &**name) < (*last_rank, &**last));
-            if **name > *asked.after && is_among_first {
+            if **name > *request.after && is_among_first {
                 first.add((rank, name.as_ref().into(), <[i64; 4]>::from(topic.span), offsets().collect::<Vec<_>>()));
             }
         }

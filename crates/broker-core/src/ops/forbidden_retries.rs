@@ -7,7 +7,7 @@ use rocketmq_codec::message::properties::{self, name};
 use rocketmq_store::{GetResult, GetStatus};
 
 use super::access::authorize_retries;
-use super::send_back::to_dead_letters;
+use super::send::back::to_dead_letters;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::names;

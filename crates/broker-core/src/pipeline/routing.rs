@@ -58,7 +58,7 @@ fn timer_queue(
         );
         Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
     };
-    let deliver_ms = asked_ms(properties, now_ms).map_err(|_no_number| illegal())?;
+    let deliver_ms = requested_ms(properties, now_ms).map_err(|_no_number| illegal())?;
     if deliver_ms <= now_ms {
         let is_recall = properties::get(properties, name::TIMER_DEL_UNIQKEY).is_some();
         return if is_recall { Err(illegal()) } else { Ok(None) };
@@ -86,7 +86,7 @@ pub(crate) fn slot_start_ms(config: &BrokerConfig, deliver_ms: i64) -> i64 {
 }
 
 /// The requested delivery time of a message that arrived at `from_ms`, both in milliseconds since the epoch.
-pub(crate) fn asked_ms(properties: &str, from_ms: i64) -> Result<i64, ParseIntError> {
+pub(crate) fn requested_ms(properties: &str, from_ms: i64) -> Result<i64, ParseIntError> {
     let names = [name::TIMER_DELAY_SEC, name::TIMER_DELAY_MS, name::TIMER_DELIVER_MS];
     match properties::get_each(properties, names) {
         [Some(seconds), ..] => seconds.parse::<i64>().map(|delay| from_ms.saturating_add(delay.saturating_mul(1_000))),

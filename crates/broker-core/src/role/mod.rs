@@ -28,7 +28,8 @@ use crate::group::checkpoints::Reviver;
 use crate::group::{contested, retries, stranded};
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
-use crate::ops::{catalog_copier, delete, lite_upkeep, pop_ack, schedule_firing};
+use crate::ops::admin::{catalog_copier, delete};
+use crate::ops::{ack, lite, schedules};
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
 use crate::services::{delay_levels, housekeeping, retention};
@@ -145,7 +146,7 @@ impl Runtime {
             writing.push(start_service("revive", parker, stats, move |last| reviver.round(last))?);
             let (parker, core) = (Parker::new(clock), Arc::downgrade(&self.core));
             groups.returns.set_service(Some(parker.unparker()));
-            let round = move |_| core.upgrade().map_or(Ok(Duration::MAX), |core| pop_ack::release_returned(&core));
+            let round = move |_| core.upgrade().map_or(Ok(Duration::MAX), |core| ack::release_returned(&core));
             writing.push(start_service("returns", parker, stats, round)?);
             let core = Arc::downgrade(&self.core);
             let round = move |last: bool| {
@@ -161,11 +162,11 @@ impl Runtime {
             writing.push(start_service("filters", Parker::new(clock), stats, round)?);
             let parker = Parker::new(clock);
             writer.lite.set_server(Some(parker.unparker()));
-            writing.push(start_service("lite topics", parker, stats, lite_upkeep::service(&self.core))?);
+            writing.push(start_service("lite topics", parker, stats, lite::upkeep::service(&self.core))?);
             writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
             let parker = Parker::new(clock);
             self.core.scheduler.set_service(Some(parker.unparker()));
-            writing.push(start_service("schedules", parker, stats, schedule_firing::service(&self.core))?);
+            writing.push(start_service("schedules", parker, stats, schedules::firing::service(&self.core))?);
             let mut check = TransactionCheck::new(writer.clone(), clients.clone());
             writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);
             if writer.has_controller() {

@@ -34,23 +34,23 @@ struct GroupForbidden<'a> {
 }
 
 pub(super) fn update_and_create_subscription_group(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    ops::groups::update(core, vec![json_body(request)?], respond_when_written(connection, request))
+    ops::admin::groups::update(core, vec![json_body(request)?], respond_when_written(connection, request))
 }
 
 pub(super) fn update_and_create_subscription_group_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    let asked: SubscriptionGroupList = json_body(request)?;
-    ops::groups::update(core, asked.group_config_list, respond_when_written(connection, request))
+    let body: SubscriptionGroupList = json_body(request)?;
+    ops::admin::groups::update(core, body.group_config_list, respond_when_written(connection, request))
 }
 
 pub(super) fn delete_subscription_group(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let clean_offsets = request.ext.get("cleanOffset").is_some_and(|clean| clean.eq_ignore_ascii_case("true"));
     let group = field(request, "groupName")?.to_owned();
-    ops::delete::groups(core, &[group], clean_offsets, respond_when_written(connection, request))
+    ops::admin::delete::groups(core, &[group], clean_offsets, respond_when_written(connection, request))
 }
 
 pub(super) fn delete_subscription_group_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let DeletedGroups { group_name_list, clean_offset } = json_body(request)?;
-    ops::delete::groups(core, &group_name_list, clean_offset, respond_when_written(connection, request))
+    ops::admin::delete::groups(core, &group_name_list, clean_offset, respond_when_written(connection, request))
 }
 
 pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
@@ -70,7 +70,7 @@ pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }:
 /// A missing group is created if that is allowed (`#getSubscriptionGroup`).
 pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let group = field(request, "group")?;
-    let Some(config) = ops::groups::find_or_create(core, group) else {
+    let Some(config) = ops::admin::groups::find_or_create(core, group) else {
         let remark = format!("No group in this broker. group: {group}");
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
     };
@@ -85,11 +85,11 @@ pub(super) fn update_and_get_group_forbidden(Call { core, connection, request, o
         return succeed_with_json(request, out, &GroupForbidden { group, readable, topic });
     };
     let then = respond_with_when_written(connection, request, json::to_vec(&GroupForbidden { group, readable, topic }));
-    ops::groups::forbid_reading(core, group, topic, !readable, then)
+    ops::admin::groups::forbid_reading(core, group, topic, !readable, then)
 }
 
 pub(super) fn set_message_request_mode(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    ops::groups::set_request_mode(core, json_body(request)?, respond_when_written(connection, request))
+    ops::admin::groups::set_request_mode(core, json_body(request)?, respond_when_written(connection, request))
 }
 
 pub(super) fn get_all_message_request_mode(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -80,12 +80,20 @@ pub(super) fn clone_group_offset(Call { core, connection, request, .. }: Call<'_
     let (source, target) = (field(request, "srcGroup")?, field(request, "destGroup")?);
     let topic = request.ext.get("topic").filter(|topic| !topic.trim().is_empty());
     let is_offline = request.ext.get("offline").is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
-    ops::offsets::clone_group(core, source, target, topic, is_offline, respond_when_written(connection, request))
+    ops::clients::offsets::clone_group(
+        core,
+        source,
+        target,
+        topic,
+        is_offline,
+        respond_when_written(connection, request),
+    )
 }
 
 pub(super) fn reset_offset(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    let offset_table = &ops::reset_offset::reset(core, &header(request)?, request.language == language_code::CPP)?;
+    let offset_table =
+        &ops::admin::reset_offset::reset(core, &header(request)?, request.language == language_code::CPP)?;
     let body = json::to_vec(&ResetOffsetBody { offset_table });
-    ops::reset_offset::when_saved(core, respond_with_when_written(connection, request, body));
+    ops::admin::reset_offset::when_saved(core, respond_with_when_written(connection, request, body));
     Ok(())
 }

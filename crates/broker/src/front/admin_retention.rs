@@ -1,8 +1,8 @@
 //! A topic's retention and size, and purges: 21030 and 21031. Apache's broker has neither.
 
-use rocketmq_broker_core::ops::retention;
+use rocketmq_broker_core::ops::admin::retention;
 use rocketmq_codec::{Command, Refusal, json, response_code};
-use rocketmq_remoting::reply::{Asker, Handled, field, needed, succeed_with_json};
+use rocketmq_remoting::reply::{Handled, Responder, field, needed, succeed_with_json};
 
 use super::context::Call;
 
@@ -18,11 +18,11 @@ pub(super) fn get_topic_storage(Call { core, request, out, .. }: Call<'_>) -> Ha
 }
 
 pub(super) fn purge_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    let asker = Asker::of(connection, request);
+    let responder = Responder::of(connection, request);
     retention::purge(core, field(request, "topic")?, needed(before(request)?, "before")?, move |purged| match purged {
-        Ok(dropped) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
+        Ok(dropped) => responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {
             frame.begin_body().extend_from_slice(&json::to_vec(&dropped))
         })),
-        Err(remark) => asker.refuse(&Refusal::system_error(remark)),
+        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
     })
 }

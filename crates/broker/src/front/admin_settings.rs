@@ -20,5 +20,5 @@ pub(super) fn get_broker_config(Call { core, request, out, .. }: Call<'_>) -> Ha
 
 pub(super) fn update_broker_config(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let text = std::str::from_utf8(request.body).map_err(Refusal::system_error)?;
-    ops::settings::update(core, text, respond_when_written(connection, request))
+    ops::admin::settings::update(core, text, respond_when_written(connection, request))
 }

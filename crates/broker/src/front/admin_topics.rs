@@ -37,33 +37,33 @@ struct TopicConfigAndQueueMapping<'a> {
 }
 
 fn topic_config(request: &Command<'_>) -> Result<TopicConfig, Refusal> {
-    let asked: CreateTopicRequestHeader<'_> = header(request)?;
+    let fields: CreateTopicRequestHeader<'_> = header(request)?;
 
-    let text = asked.attributes.as_deref().unwrap_or_default();
+    let text = fields.attributes.as_deref().unwrap_or_default();
     let attributes = attributes::parse(text).map_err(Refusal::system_error)?;
-    let topic_filter_type = match &*asked.topic_filter_type {
+    let topic_filter_type = match &*fields.topic_filter_type {
         "SINGLE_TAG" => TopicFilterType::SingleTag,
         "MULTI_TAG" => TopicFilterType::MultiTag,
         other => return Err(Refusal::system_error(format_args!("No enum constant TopicFilterType.{other}"))),
     };
     Ok(TopicConfig {
         attributes,
-        order: asked.order,
-        perm: asked.perm,
-        read_queue_nums: asked.read_queue_nums,
+        order: fields.order,
+        perm: fields.perm,
+        read_queue_nums: fields.read_queue_nums,
         topic_filter_type: Some(topic_filter_type),
-        topic_name: asked.topic.clone().into_owned(),
-        topic_sys_flag: asked.topic_sys_flag.unwrap_or_default(),
-        write_queue_nums: asked.write_queue_nums,
+        topic_name: fields.topic.clone().into_owned(),
+        topic_sys_flag: fields.topic_sys_flag.unwrap_or_default(),
+        write_queue_nums: fields.write_queue_nums,
     })
 }
 
 pub(super) fn update_and_create_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    ops::topics::update(core, vec![topic_config(request)?], respond_when_written(connection, request))
+    ops::admin::topics::update(core, vec![topic_config(request)?], respond_when_written(connection, request))
 }
 
 pub(super) fn update_and_create_static_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    ops::topics::update_static(
+    ops::admin::topics::update_static(
         core,
         topic_config(request)?,
         json_body(request)?,
@@ -72,8 +72,8 @@ pub(super) fn update_and_create_static_topic(Call { core, connection, request, .
 }
 
 pub(super) fn update_and_create_topic_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    let asked: CreateTopicListRequestBody = json_body(request)?;
-    ops::topics::update(core, asked.topic_config_list, respond_when_written(connection, request))
+    let body: CreateTopicListRequestBody = json_body(request)?;
+    ops::admin::topics::update(core, body.topic_config_list, respond_when_written(connection, request))
 }
 
 pub(super) fn get_all_topic_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
@@ -85,13 +85,13 @@ pub(super) fn get_all_topic_config(Call { core, request, out, .. }: Call<'_>) ->
 }
 
 pub(super) fn get_topic_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked: GetTopicConfigRequestHeader<'_> = header(request)?;
-    let Some(topic) = tables::topic(core, &asked.topic) else {
-        let remark = format!("No topic in this broker. topic: {}", asked.topic);
+    let fields: GetTopicConfigRequestHeader<'_> = header(request)?;
+    let Some(topic) = tables::topic(core, &fields.topic) else {
+        let remark = format!("No topic in this broker. topic: {}", fields.topic);
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
     };
     let wants_mapping = request.ext.get("lo") == Some("true");
-    let mapping_detail = wants_mapping.then(|| tables::queue_mapping(core, &asked.topic)).flatten();
+    let mapping_detail = wants_mapping.then(|| tables::queue_mapping(core, &fields.topic)).flatten();
     succeed_with_json(request, out, &TopicConfigAndQueueMapping { config: topic.config(), mapping_detail })
 }
 
@@ -102,26 +102,26 @@ pub(super) fn get_system_topic_list(Call { core, request, out, .. }: Call<'_>) -
 
 pub(super) fn delete_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let topic = request.ext.get("topic").unwrap_or_default().to_owned();
-    ops::delete::topics(core, &[topic], respond_when_written(connection, request))
+    ops::admin::delete::topics(core, &[topic], respond_when_written(connection, request))
 }
 
 pub(super) fn delete_topic_list(Call { core, connection, request, .. }: Call<'_>) -> Handled {
     let DeletedTopics { topic_list } = json_body(request)?;
-    ops::delete::topics(core, &topic_list, respond_when_written(connection, request))
+    ops::admin::delete::topics(core, &topic_list, respond_when_written(connection, request))
 }
 
 pub(super) fn clean_unused_topic(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    ops::delete::unused_topics(core, respond_when_written(connection, request));
+    ops::admin::delete::unused_topics(core, respond_when_written(connection, request));
     Ok(())
 }
 
 pub(super) fn clean_expired_consume_queue(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    ops::delete::expired_queues(core, respond_when_written(connection, request));
+    ops::admin::delete::expired_queues(core, respond_when_written(connection, request));
     Ok(())
 }
 
 /// Expired commit log files are deleted in the next rounds, at any hour. (`#deleteExpiredCommitLog`)
 pub(super) fn delete_expired_commit_log(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    ops::delete::expired_files(core);
+    ops::admin::delete::expired_files(core);
     succeed_empty(request, out)
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError, User};
 use rocketmq_broker_core::ops::access::enforce_revocations;
-use rocketmq_broker_core::ops::users::UserChange;
+use rocketmq_broker_core::ops::admin::users::UserChange;
 use rocketmq_codec::body::{AclInfo, UserInfo};
 use rocketmq_codec::{Command, Refusal, json, response_code};
-use rocketmq_remoting::reply::{Asker, Handled, field, json_body, succeed_with_body, succeed_with_json};
+use rocketmq_remoting::reply::{Handled, Responder, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
 use super::context::{Call, Front};
@@ -94,7 +94,7 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
     let accepted = UserChange::begin(core, needs_master)?;
     let user = user.filter(|_| by_super_user != Some("false"));
     let (core, access, audit) = (Arc::clone(core), Arc::clone(&front.access), Arc::clone(&front.audit));
-    let (asker, caller, user) = (Asker::of(connection, request), call.caller(), user.cloned());
+    let (responder, caller, user) = (Responder::of(connection, request), call.caller(), user.cloned());
     let respond = respond_when_written(connection, request);
     let run = move || match access.apply(&change, user.as_deref()) {
         Ok(name) => {
@@ -115,7 +115,7 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
             audit.record(AuditKind::Refusal, || format!("refused a change of users by {caller}: {error}"));
             let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));
             let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::SYSTEM_ERROR };
-            asker.refuse(&Refusal::new(code, error.to_string()));
+            responder.refuse(&Refusal::new(code, error.to_string()));
         }
     };
     front.user_changes.push(run)

@@ -16,7 +16,7 @@ use rocketmq_codec::header::GetConsumerStatusRequestHeader;
 use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::{Command, FrameWriter, Refusal, json, request_code, response_code};
 use rocketmq_remoting::Connection;
-use rocketmq_remoting::reply::{Asker, Handled, field, header};
+use rocketmq_remoting::reply::{Handled, Responder, field, header};
 use serde::{Deserialize, Serialize};
 
 use super::client_calls::{CALL_TIMEOUT, CallError, ClientCalls};
@@ -43,15 +43,15 @@ struct GetConsumerStatusBody {
 
 /// Queries the offsets on a topic from all members of a group, or from one.
 pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }: Call<'_>) -> Handled {
-    let asked: GetConsumerStatusRequestHeader<'_> = header(request)?;
-    let members = consumers(core, &asked.group);
+    let fields: GetConsumerStatusRequestHeader<'_> = header(request)?;
+    let members = consumers(core, &fields.group);
     if members.is_empty() {
-        let remark = format!("No Any Consumer online in the consumer group: [{}]", asked.group);
+        let remark = format!("No Any Consumer online in the consumer group: [{}]", fields.group);
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     }
     refuse_older_than(VERSION_STATUS, &members)?;
-    let only = asked.client_addr.as_deref().filter(|client_id| !client_id.trim().is_empty());
-    let to_client = GetConsumerStatusRequestHeader { client_addr: None, ..asked.clone() };
+    let only = fields.client_addr.as_deref().filter(|client_id| !client_id.trim().is_empty());
+    let to_client = GetConsumerStatusRequestHeader { client_addr: None, ..fields.clone() };
     let calls: Vec<_> = members
         .into_iter()
         .filter(|member| only.is_none_or(|client_id| client_id == member.client_id))
@@ -62,7 +62,7 @@ pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }:
             Some((member.client_id, call.ok()?))
         })
         .collect();
-    let asker = Asker::of(connection, request);
+    let responder = Responder::of(connection, request);
     tokio::spawn(async move {
         let mut body = GetConsumerStatusBody::default();
         // All requests are already in flight. As in Java, members that do not respond are omitted.
@@ -75,7 +75,7 @@ pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }:
             }
         }
         let fill = |frame: &mut FrameWriter<'_>| frame.begin_body().extend_from_slice(&json::to_vec(&body));
-        asker.send(&asker.frame(response_code::SUCCESS, None, fill));
+        responder.send(&responder.frame(response_code::SUCCESS, None, fill));
     });
     Ok(())
 }
@@ -95,7 +95,7 @@ pub(super) fn consume_message_directly(Call { front, core, connection, request, 
     if let Some(topic) = request.ext.get("topic").and_then(|topic| tables::topic(core, topic)) {
         more.push(("topicSysFlag", topic.config().topic_sys_flag.to_string()));
     }
-    if let Some(group) = ops::groups::find_or_create(core, field(request, "consumerGroup")?) {
+    if let Some(group) = ops::admin::groups::find_or_create(core, field(request, "consumerGroup")?) {
         more.push(("groupSysFlag", group.group_sys_flag.to_string()));
     }
     call_consumer(core, &front.client_calls, connection, request, &more, &record)
@@ -118,7 +118,7 @@ fn call_consumer(
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     };
     if let Some(client) = GrpcChannel::of(&*consumer.connection) {
-        let (asker, clock) = (Asker::of(connection, request), Arc::clone(core.connection_clock()));
+        let (responder, clock) = (Responder::of(connection, request), Arc::clone(core.connection_clock()));
         let response = if request.code == request_code::CONSUME_MESSAGE_DIRECTLY {
             client.consume_directly(clock, body)
         } else {
@@ -126,10 +126,10 @@ fn call_consumer(
         };
         tokio::spawn(async move {
             match response.await {
-                Ok(body) => asker.send(
-                    &asker.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body)),
+                Ok(body) => responder.send(
+                    &responder.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body)),
                 ),
-                Err(refusal) => asker.refuse(&refusal),
+                Err(refusal) => responder.refuse(&refusal),
             }
         });
         return Ok(());
@@ -141,23 +141,23 @@ fn call_consumer(
         _ => Refusal::new(response_code::SYSTEM_ERROR, format!("invoke {name} Exception: {error}")),
     };
     let call = calls.call(&*consumer.connection, CALL_TIMEOUT, request.code, |frame| {
-        let asked = request.unsigned_fields().filter(|(key, _)| more.iter().all(|(name, _)| name != key));
-        for (key, value) in asked.chain(more.iter().map(|(key, value)| (*key, value.as_str()))) {
+        let original = request.unsigned_fields().filter(|(key, _)| more.iter().all(|(name, _)| name != key));
+        for (key, value) in original.chain(more.iter().map(|(key, value)| (*key, value.as_str()))) {
             frame.ext_str(key, value);
         }
         frame.begin_body().extend_from_slice(body);
     });
     let call = call.map_err(&failed)?;
-    let asker = Asker::of(connection, request);
+    let responder = Responder::of(connection, request);
     tokio::spawn(async move {
         match call.answer().await {
-            Ok(answer) => asker.send(&asker.frame(answer.code, answer.remark.as_deref(), |frame| {
+            Ok(answer) => responder.send(&responder.frame(answer.code, answer.remark.as_deref(), |frame| {
                 for (key, value) in &answer.ext {
                     frame.ext_str(key, value);
                 }
                 frame.begin_body().extend_from_slice(&answer.body);
             })),
-            Err(error) => asker.refuse(&failed(error)),
+            Err(error) => responder.refuse(&failed(error)),
         }
     });
     Ok(())

@@ -9,7 +9,7 @@ use rocketmq_codec::body::{
 };
 use rocketmq_codec::header::{GetConsumerListByGroupRequestHeader, HeartbeatResponseHeader};
 use rocketmq_codec::{Refusal, json, response_code};
-use rocketmq_remoting::reply::{Asker, Handled, header, json_body, succeed_empty, succeed_with_json};
+use rocketmq_remoting::reply::{Handled, Responder, header, json_body, succeed_empty, succeed_with_json};
 
 use super::channel::RemotingChannel;
 use super::context::Call;
@@ -26,19 +26,19 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
         version: request.version,
         last_update_ms: core.connection_clock().now_ms(),
     };
-    let sub_change = Some(ops::heartbeat::register(core, &client, &heartbeat)?);
+    let sub_change = Some(ops::clients::heartbeat::register(core, &client, &heartbeat)?);
     let response = HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change };
-    acknowledge(call, ops::heartbeat::ticket(core, &heartbeat), |frame| frame.header(&response))
+    acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| frame.header(&response))
 }
 
 pub(super) fn unregister_client(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
-    ops::heartbeat::unregister(core, &*RemotingChannel::of(connection), &header(request)?);
+    ops::clients::heartbeat::unregister(core, &*RemotingChannel::of(connection), &header(request)?);
     succeed_empty(request, out)
 }
 
 pub(super) fn get_consumer_list_by_group(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked: GetConsumerListByGroupRequestHeader<'_> = header(request)?;
-    let consumer_id_list = consumer_ids(core, &asked.consumer_group)?;
+    let fields: GetConsumerListByGroupRequestHeader<'_> = header(request)?;
+    let consumer_id_list = consumer_ids(core, &fields.consumer_group)?;
     succeed_with_json(request, out, &GetConsumerListByGroupResponseBody { consumer_id_list })
 }
 
@@ -46,25 +46,25 @@ pub(super) fn check_client_config(Call { core, request, out, .. }: Call<'_>) -> 
     if request.body.is_empty() {
         return succeed_empty(request, out);
     }
-    let asked: CheckClientRequestBody = json_body(request)?;
-    if let Some(data) = asked.subscription_data {
-        ops::heartbeat::check_filter(core, data)?;
+    let requested: CheckClientRequestBody = json_body(request)?;
+    if let Some(data) = requested.subscription_data {
+        ops::clients::heartbeat::check_filter(core, data)?;
     }
     succeed_empty(request, out)
 }
 
 pub(super) fn lock_batch_mq(Call { core, connection, request, .. }: Call<'_>) -> Handled {
-    let asker = Asker::of(connection, request);
+    let responder = Responder::of(connection, request);
     let respond = move |locked| match locked {
-        Ok(lock_ok_mq_set) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
+        Ok(lock_ok_mq_set) => responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {
             frame.begin_body().extend_from_slice(&json::to_vec(&LockBatchResponseBody { lock_ok_mq_set }));
         })),
-        Err(remark) => asker.refuse(&Refusal::system_error(remark)),
+        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
     };
-    ops::locks::lock(core, &*RemotingChannel::of(connection), json_body(request)?, Box::new(respond))
+    ops::clients::locks::lock(core, &*RemotingChannel::of(connection), json_body(request)?, Box::new(respond))
 }
 
 pub(super) fn unlock_batch_mq(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    ops::locks::unlock(core, &json_body(request)?)?;
+    ops::clients::locks::unlock(core, &json_body(request)?)?;
     succeed_empty(request, out)
 }

@@ -6,7 +6,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
 use rocketmq_codec::{Command, FrameWriter, Head, MAX_FRAME_BYTES, Refusal, frame_length, response_code};
 use rocketmq_remoting::Connection;
-use rocketmq_remoting::reply::{Asker, Handled, Written, succeed};
+use rocketmq_remoting::reply::{Handled, Responder, Written, succeed};
 
 use super::context::Call;
 
@@ -17,12 +17,11 @@ pub(super) fn respond_when_written(connection: &Arc<Connection>, request: &Comma
 
 /// As [`respond_when_written`], with a body.
 pub(super) fn respond_with_when_written(connection: &Arc<Connection>, request: &Command<'_>, body: Vec<u8>) -> Written {
-    let asker = Asker::of(connection, request);
+    let responder = Responder::of(connection, request);
     Box::new(move |written| match written {
-        Ok(()) => {
-            asker.send(&asker.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body)))
-        }
-        Err(remark) => asker.refuse(&Refusal::system_error(remark)),
+        Ok(()) => responder
+            .send(&responder.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body))),
+        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
     })
 }
 

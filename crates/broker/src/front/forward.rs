@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use rocketmq_broker_core::ops::lite_upkeep;
+use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::tickets::when_acknowledged;
 use rocketmq_codec::{Command, Refusal, language_code, response_code};
 use rocketmq_remoting::Connection;
-use rocketmq_remoting::reply::{Asker, Handled, field, succeed_empty};
+use rocketmq_remoting::reply::{Handled, Responder, field, succeed_empty};
 use tokio::sync::oneshot;
 
 use super::context::{Call, Front, Session};
@@ -17,7 +17,7 @@ use super::link::{self, Link};
 use crate::cluster::master_location::Place;
 
 /// What becomes of a request.
-pub(super) enum Passage {
+pub(super) enum Routing {
     /// This broker serves or refuses it.
     Local,
     /// It waits, and so does everything behind it on its connection.
@@ -26,36 +26,36 @@ pub(super) enum Passage {
 }
 
 #[inline]
-pub(super) fn passage(
+pub(super) fn routing(
     front: &Front,
     connection: &Connection,
     session: &mut Session,
     request: &Command<'_>,
     is_forwardable: impl FnOnce() -> bool,
-) -> Passage {
+) -> Routing {
     let place = if connection.is_forwarded() { front.master.place_of_forwarded() } else { front.master.place() };
     if place == Place::Here && session.link.is_none() || !is_forwardable() {
-        return Passage::Local;
+        return Routing::Local;
     }
     // Our client finds a new master at once. What it then sends there would overtake what was forwarded.
     let follows_masters = request.language == language_code::NODE_JS && !request.is_oneway();
     if front.core.is_stopping() || follows_masters && place != Place::Changing {
-        return Passage::Local;
+        return Routing::Local;
     }
     if let Some(link) = &session.link {
         match &place {
             Place::At(address) if link.leads_to(address) => {
-                return if link.has_room() { Passage::Forward(Arc::clone(address)) } else { Passage::Wait };
+                return if link.has_room() { Routing::Forward(Arc::clone(address)) } else { Routing::Wait };
             }
             // Nothing may overtake the requests on it.
-            _ if link.awaits_responses() => return Passage::Wait,
+            _ if link.awaits_responses() => return Routing::Wait,
             _ => session.link = None,
         }
     }
     match place {
-        Place::Here | Place::Nowhere => Passage::Local,
-        Place::Changing => Passage::Wait,
-        Place::At(address) => Passage::Forward(address),
+        Place::Here | Place::Nowhere => Routing::Local,
+        Place::Changing => Routing::Wait,
+        Place::At(address) => Routing::Forward(address),
     }
 }
 
@@ -84,18 +84,18 @@ pub(super) fn forward_for_client(Call { connection, request, out, .. }: Call<'_>
 
 /// The controller is about to elect another master. The response tells it that no request would fail by that.
 pub(super) fn prepare_hand_over(Call { front, connection, request, .. }: Call<'_>) -> Handled {
-    let (asker, drained) = (Asker::of(connection, request), front.master.yield_role());
+    let (responder, drained) = (Responder::of(connection, request), front.master.yield_role());
     let core = Arc::clone(&front.core);
     tokio::spawn(async move {
         let is_drained = drained.await;
         // Or the next master would repeat the last acknowledged messages of lite topics.
-        let logged = lite_upkeep::log(&core).unwrap_or_default();
+        let logged = lite::upkeep::log(&core).unwrap_or_default();
         let (sender, copied) = oneshot::channel();
         when_acknowledged(&core, logged, 0, Box::new(move |_| drop(sender)));
         let _dropped: Result<(), _> = copied.await;
         match is_drained {
-            true => asker.send(&asker.frame(response_code::SUCCESS, None, |_| {})),
-            false => asker.refuse(&Refusal::new(response_code::SYSTEM_BUSY, "requests are still in flight")),
+            true => responder.send(&responder.frame(response_code::SUCCESS, None, |_| {})),
+            false => responder.refuse(&Refusal::new(response_code::SYSTEM_BUSY, "requests are still in flight")),
         }
     });
     Ok(())

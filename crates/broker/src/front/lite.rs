@@ -5,11 +5,12 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rocketmq_broker_core::meta::lite::MemberId;
 use rocketmq_broker_core::metrics::lite::{self, Listing};
-use rocketmq_broker_core::ops::lite_members::{Action, Start, Subscribing, dispatch_again, subscribe};
-use rocketmq_broker_core::ops::lite_pop::pop_or_hold;
+use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, dispatch_again, subscribe};
+use rocketmq_broker_core::ops::lite::pop::pop_or_hold;
+use rocketmq_broker_core::ops::pop::hold::OnPopped;
 use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped};
-use rocketmq_broker_core::ops::pop_hold::OnPopped;
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::header::{PopLiteMessageRequestHeader, PopMessageResponseHeader};
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, response_code};
@@ -71,7 +72,7 @@ pub(super) fn lite_subscription_ctl(mut call: Call<'_>) -> Handled {
     let subscriptions = body.map(|body| body.subscription_set).filter(|all| !all.is_empty());
     let empty = || Refusal::new(response_code::ILLEGAL_OPERATION, "LiteSubscriptionCtlRequestBody is empty.");
     for each in subscriptions.ok_or_else(empty)? {
-        let asked = Subscribing {
+        let subscribing = Subscribing {
             channel: &channel,
             parent: &each.topic,
             group: &each.group,
@@ -80,7 +81,7 @@ pub(super) fn lite_subscription_ctl(mut call: Call<'_>) -> Handled {
             names: each.lite_topic_set.as_deref().unwrap_or_default(),
             start: each.offset_option.as_ref().map_or(Ok(Start::Current), OffsetOption::start)?,
         };
-        ticket = ticket.and(subscribe(call.core, &asked)?);
+        ticket = ticket.and(subscribe(call.core, &subscribing)?);
     }
     acknowledge(call, ticket, |_| {})
 }
@@ -88,19 +89,19 @@ pub(super) fn lite_subscription_ctl(mut call: Call<'_>) -> Handled {
 pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { core, connection, session, request, out, .. } = call;
-    let asked: PopLiteMessageRequestHeader<'_> = header(request)?;
+    let fields: PopLiteMessageRequestHeader<'_> = header(request)?;
     let Command { serialize_type, opaque, .. } = *request;
     let pop = PopRequest {
         channel,
-        group: (&*asked.consumer_group).into(),
-        subscription: pop::subscription(core, &asked.topic, "", None)?,
+        group: (&*fields.consumer_group).into(),
+        subscription: pop::subscription(core, &fields.topic, "", None)?,
         queue_id: None,
-        max_messages: asked.max_msg_num.try_into().unwrap_or_default(),
-        invisible_time: asked.invisible_time,
-        wait: Duration::from_millis(asked.poll_time.try_into().unwrap_or_default()),
+        max_messages: fields.max_msg_num.try_into().unwrap_or_default(),
+        invisible_time: fields.invisible_time,
+        wait: Duration::from_millis(fields.poll_time.try_into().unwrap_or_default()),
         from_start: true,
         orderly: true,
-        attempt_id: asked.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
+        attempt_id: fields.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
         is_renewed: false,
         gives_up_at: None,
     };
@@ -116,7 +117,7 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
             connection.send_coalesced(&frame);
         })
     };
-    let popped = pop_or_hold(core, pop, (&asked.client_id, asked.has_names), &mut session.records, later)?;
+    let popped = pop_or_hold(core, pop, (&fields.client_id, fields.has_names), &mut session.records, later)?;
     popped.map_or(Ok(()), |popped| write(&popped, &session.records, (serialize_type, opaque), out))
 }
 
@@ -174,7 +175,8 @@ pub(super) fn get_lite_topic_info(Call { core, request, out, .. }: Call<'_>) -> 
 }
 
 pub(super) fn get_lite_client_info(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let member = [field(request, "parentTopic")?, field(request, "group")?, field(request, "clientId")?];
+    let (parent, group) = (field(request, "parentTopic")?, field(request, "group")?);
+    let member = MemberId { parent, group, client: field(request, "clientId")? };
     succeed_with_json(request, out, &lite::of_member(core, member, parsed(request, "maxCount", 1_000)?)?)
 }
 
@@ -190,12 +192,12 @@ pub(super) fn trigger_lite_dispatch(Call { core, request, out, .. }: Call<'_>) -
 }
 
 pub(super) fn list_lite_topics(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked = Listing {
+    let listing = Listing {
         prefix: given(request, "prefix").unwrap_or_default(),
         after: given(request, "after").unwrap_or_default(),
         group: given(request, "group"),
         by_lag: parsed(request, "byLag", false)?,
         count: parsed(request, "maxCount", 100)?,
     };
-    succeed_with_json(request, out, &lite::list(core, field(request, "topic")?, &asked)?)
+    succeed_with_json(request, out, &lite::list(core, field(request, "topic")?, &listing)?)
 }

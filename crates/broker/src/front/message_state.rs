@@ -1,7 +1,7 @@
 //! What became of a message: 21047 and 21049. Apache's broker has neither.
 
 use rocketmq_broker_core::metrics::delivery_state;
-use rocketmq_broker_core::ops::copies;
+use rocketmq_broker_core::ops::query::copies;
 use rocketmq_codec::Refusal;
 use rocketmq_remoting::reply::{Handled, field, succeed, succeed_with_json};
 use rocketmq_store::IndexKey;

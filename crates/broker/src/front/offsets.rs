@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use rocketmq_broker_core::metrics::queues::{Position, earliest_time, offset_at};
 use rocketmq_broker_core::ops;
-use rocketmq_broker_core::ops::offsets::Committed;
+use rocketmq_broker_core::ops::clients::offsets::Committed;
 use rocketmq_codec::header::{
     BoundaryType, GetEarliestMsgStoretimeRequestHeader, GetEarliestMsgStoretimeResponseHeader,
     GetMaxOffsetRequestHeader, GetMinOffsetRequestHeader, OffsetResponseHeader, SearchOffsetRequestHeader,
@@ -18,9 +18,9 @@ use super::context::Call;
 use super::deferred::respond_when_written;
 
 pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked = header(request)?;
-    let generation = ops::offsets::take_queue(core, &asked);
-    let found = ops::offsets::query(core, &asked);
+    let fields = header(request)?;
+    let generation = ops::clients::offsets::take_queue(core, &fields);
+    let found = ops::clients::offsets::query(core, &fields);
     let head = match &found {
         Ok(_) => Head::response(response_code::SUCCESS, request.opaque),
         // A new group has a generation before it has an offset.
@@ -37,7 +37,7 @@ pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -
 
 pub(super) fn update_consumer_offset(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
     let later = (!request.is_oneway()).then_some(|| respond_when_written(connection, request));
-    let remark = match ops::offsets::commit(core, &header(request)?, later)? {
+    let remark = match ops::clients::offsets::commit(core, &header(request)?, later)? {
         Committed::Stored => None,
         Committed::Confirming => return Ok(()),
         Committed::Ignored => Some("Offset has been previously reset"),
@@ -52,35 +52,35 @@ fn queue_topic<'t>(request: &Command<'_>, topic: &'t str) -> Cow<'t, str> {
 }
 
 pub(super) fn search_offset_by_timestamp(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked: SearchOffsetRequestHeader<'_> = header(request)?;
-    let boundary = match asked.boundary_type.unwrap_or_default() {
+    let fields: SearchOffsetRequestHeader<'_> = header(request)?;
+    let boundary = match fields.boundary_type.unwrap_or_default() {
         BoundaryType::Lower => Boundary::Lower,
         BoundaryType::Upper => Boundary::Upper,
     };
     let offset = offset_at(
         core,
-        &queue_topic(request, &asked.topic),
-        asked.queue_id,
-        Position::Time(asked.timestamp, boundary),
+        &queue_topic(request, &fields.topic),
+        fields.queue_id,
+        Position::Time(fields.timestamp, boundary),
     )?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_max_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked: GetMaxOffsetRequestHeader<'_> = header(request)?;
-    let offset = offset_at(core, &queue_topic(request, &asked.topic), asked.queue_id, Position::End)?;
+    let fields: GetMaxOffsetRequestHeader<'_> = header(request)?;
+    let offset = offset_at(core, &queue_topic(request, &fields.topic), fields.queue_id, Position::End)?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_min_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked: GetMinOffsetRequestHeader<'_> = header(request)?;
-    let offset = offset_at(core, &queue_topic(request, &asked.topic), asked.queue_id, Position::Start)?;
+    let fields: GetMinOffsetRequestHeader<'_> = header(request)?;
+    let offset = offset_at(core, &queue_topic(request, &fields.topic), fields.queue_id, Position::Start)?;
     succeed_with_header(request, out, &OffsetResponseHeader { offset })
 }
 
 pub(super) fn get_earliest_msg_storetime(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    let asked: GetEarliestMsgStoretimeRequestHeader<'_> = header(request)?;
-    let time = earliest_time(core, &asked.topic, asked.queue_id)?;
+    let fields: GetEarliestMsgStoretimeRequestHeader<'_> = header(request)?;
+    let time = earliest_time(core, &fields.topic, fields.queue_id)?;
     let answer = GetEarliestMsgStoretimeResponseHeader { timestamp: time.unwrap_or(-1) };
     succeed_with_header(request, out, &answer)
 }

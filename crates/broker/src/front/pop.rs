@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped, PoppedMessage};
-use rocketmq_broker_core::ops::pop_hold::{
+use rocketmq_broker_core::ops::pop::hold::{
     OnNotified, OnPopped, end_held_pops, held_pops, notify_or_hold, pop_or_hold,
 };
+use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped, PoppedMessage};
 use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
 use rocketmq_codec::header::{PopMessageRequestHeader, PopMessageResponseHeader};
 use rocketmq_codec::message::properties::{self, name};
@@ -17,7 +17,7 @@ use rocketmq_codec::message::{
     ORDERLY_REVIVE_QUEUE, ReceiptHandle, RecordFields, RetryKind, decode_record, encode_record, patch_record,
 };
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, response_code};
-use rocketmq_remoting::reply::{Asker, Handled, header, succeed};
+use rocketmq_remoting::reply::{Handled, Responder, header, succeed};
 
 use super::context::Call;
 
@@ -27,14 +27,14 @@ const LATE_MS: i64 = 500;
 pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { core, connection, session, request, out, .. } = call;
-    let asked: PopMessageRequestHeader<'_> = header(request)?;
-    let pop = typed(core, channel, &asked)?;
-    if asked.ends_held == Some(true) {
+    let fields: PopMessageRequestHeader<'_> = header(request)?;
+    let pop = typed(core, channel, &fields)?;
+    if fields.ends_held == Some(true) {
         end_held_pops(core, &pop);
     }
-    let response = Response::to(core, request, &asked.topic, response_code::POLLING_TIMEOUT);
-    let late_ms = core.connection_clock().now_ms().saturating_sub(asked.born_time.saturating_add(asked.poll_time));
-    if asked.born_time != 0 && late_ms > LATE_MS {
+    let response = Response::to(core, request, &fields.topic, response_code::POLLING_TIMEOUT);
+    let late_ms = core.connection_clock().now_ms().saturating_sub(fields.born_time.saturating_add(fields.poll_time));
+    if fields.born_time != 0 && late_ms > LATE_MS {
         let remark =
             format!("the pop arrived {late_ms} ms after its poll time ended; check the clocks of client and broker");
         return response.write(Err(Refusal::new(response_code::POLLING_TIMEOUT, remark)), &[], out);
@@ -60,10 +60,10 @@ pub(super) fn pop_message(mut call: Call<'_>) -> Handled {
 pub(super) fn peek_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { core, session, request, out, .. } = call;
-    let asked: PopMessageRequestHeader<'_> = header(request)?;
-    let peeked = pop::peek(core, &typed(core, channel, &asked)?, &mut session.records)?;
+    let fields: PopMessageRequestHeader<'_> = header(request)?;
+    let peeked = pop::peek(core, &typed(core, channel, &fields)?, &mut session.records)?;
     let response =
-        Response { has_handles: false, ..Response::to(core, request, &asked.topic, response_code::PULL_NOT_FOUND) };
+        Response { has_handles: false, ..Response::to(core, request, &fields.topic, response_code::PULL_NOT_FOUND) };
     response.write(Ok(peeked), &session.records, out)
 }
 
@@ -77,10 +77,12 @@ pub(super) fn notification(mut call: Call<'_>) -> Handled {
         }
     };
     let later = || -> OnNotified {
-        let asker = Asker::of(connection, request);
+        let responder = Responder::of(connection, request);
         Box::new(move |result| match result {
-            Ok(has_messages) => asker.send(&asker.frame(response_code::SUCCESS, None, fields(has_messages, false))),
-            Err(refusal) => asker.refuse(&refusal),
+            Ok(has_messages) => {
+                responder.send(&responder.frame(response_code::SUCCESS, None, fields(has_messages, false)))
+            }
+            Err(refusal) => responder.refuse(&refusal),
         })
     };
     match notify_or_hold(core, typed(core, channel, &header(request)?)?, later) {
@@ -99,22 +101,22 @@ pub(super) fn polling_info(mut call: Call<'_>) -> Handled {
 fn typed(
     core: &Core,
     channel: Arc<dyn ClientChannel>,
-    asked: &PopMessageRequestHeader<'_>,
+    request: &PopMessageRequestHeader<'_>,
 ) -> Result<PopRequest, Refusal> {
-    let expression = asked.exp.as_deref().unwrap_or_default();
+    let expression = request.exp.as_deref().unwrap_or_default();
     Ok(PopRequest {
         channel,
-        group: (&*asked.consumer_group).into(),
-        subscription: pop::subscription(core, &asked.topic, expression, asked.exp_type.as_deref())?,
-        queue_id: Some(asked.queue_id).filter(|queue_id| *queue_id >= 0),
-        max_messages: asked.max_msg_nums.try_into().unwrap_or_default(),
-        invisible_time: asked.invisible_time,
-        wait: Duration::from_millis(asked.poll_time.try_into().unwrap_or_default()),
-        from_start: asked.init_mode == 0,
-        orderly: asked.order,
-        attempt_id: asked.attempt_id.as_deref().map(Into::into),
-        is_renewed: asked.renews == Some(true),
-        gives_up_at: asked
+        group: (&*request.consumer_group).into(),
+        subscription: pop::subscription(core, &request.topic, expression, request.exp_type.as_deref())?,
+        queue_id: Some(request.queue_id).filter(|queue_id| *queue_id >= 0),
+        max_messages: request.max_msg_nums.try_into().unwrap_or_default(),
+        invisible_time: request.invisible_time,
+        wait: Duration::from_millis(request.poll_time.try_into().unwrap_or_default()),
+        from_start: request.init_mode == 0,
+        orderly: request.order,
+        attempt_id: request.attempt_id.as_deref().map(Into::into),
+        is_renewed: request.renews == Some(true),
+        gives_up_at: request
             .timeout
             .map(|ms| core.connection_clock().uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
     })

@@ -2,8 +2,9 @@
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::lite::ack::GroupTopic;
 use rocketmq_broker_core::ops::tickets::Ticket;
-use rocketmq_broker_core::ops::{lite_ack, pop_ack};
+use rocketmq_broker_core::ops::{ack, lite};
 use rocketmq_codec::body::{BatchAck, BatchAckMessageRequestBody};
 use rocketmq_codec::header::{AckMessageRequestHeader, ChangeInvisibleTimeResponseHeader};
 use rocketmq_codec::message::{InvalidHandle, ReceiptHandle};
@@ -17,11 +18,11 @@ use super::deferred::acknowledge;
 const MAX_BATCH_MESSAGES: usize = 65_536;
 
 pub(super) fn ack_message(call: Call<'_>) -> Handled {
-    let asked: AckMessageRequestHeader<'_> = header(call.request)?;
-    let (topic, handle) = handle_of(&asked)?;
-    let ticket = match lite_place(call.core, &asked) {
-        Some(place) => lite_ack::ack(call.core, place, &handle).map(|()| Ticket::default()),
-        None => pop_ack::ack(call.core, &asked.consumer_group, topic, &[handle]),
+    let fields: AckMessageRequestHeader<'_> = header(call.request)?;
+    let (topic, handle) = handle_of(&fields)?;
+    let ticket = match lite_place(call.core, &fields) {
+        Some(place) => lite::ack::ack(call.core, place, &handle).map(|()| Ticket::default()),
+        None => ack::ack(call.core, &fields.consumer_group, topic, &[handle]),
     }?;
     acknowledge(call, ticket, |_| {})
 }
@@ -58,14 +59,14 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
             }));
             if handles
                 .get(first)
-                .is_some_and(|handle| pop_ack::has_expired(call.core, &ack.consumer_group, &ack.topic, handle))
+                .is_some_and(|handle| ack::has_expired(call.core, &ack.consumer_group, &ack.topic, handle))
             {
                 expired.push(number.to_string());
             }
         }
         // As Apache's broker does, it skips messages that no longer exist.
-        ticket = ticket
-            .and(pop_ack::ack_existing(call.core, &same_topic[0].consumer_group, &same_topic[0].topic, &handles)?.0);
+        ticket =
+            ticket.and(ack::ack_existing(call.core, &same_topic[0].consumer_group, &same_topic[0].topic, &handles)?.0);
     }
     acknowledge(call, ticket, |frame| {
         // An extension: the entries that came too late. Java's client would take an error for all of them.
@@ -77,17 +78,17 @@ pub(super) fn batch_ack_message(call: Call<'_>) -> Handled {
 
 pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
-    let asked: AckMessageRequestHeader<'_> = header(call.request)?;
-    let ((topic, handle), invisible_time) = (handle_of(&asked)?, needed(asked.invisible_time, "invisibleTime")?);
-    let (core, group) = (call.core, &*asked.consumer_group);
-    let (renewed, ticket) = match lite_place(core, &asked) {
-        Some(place) => lite_ack::change_invisible_time(core, place, &handle, invisible_time, asked.suspend)
+    let fields: AckMessageRequestHeader<'_> = header(call.request)?;
+    let ((topic, handle), invisible_time) = (handle_of(&fields)?, needed(fields.invisible_time, "invisibleTime")?);
+    let (core, group) = (call.core, &*fields.consumer_group);
+    let (renewed, ticket) = match lite_place(core, &fields) {
+        Some(place) => lite::ack::change_invisible_time(core, place, &handle, invisible_time, fields.suspend)
             .map(|changed| (changed, Ticket::default())),
-        _ if asked.failure.is_some() || asked.failed == Some(true) => {
-            pop_ack::retry_after(core, group, topic, &handle, invisible_time, asked.failure.as_deref())
+        _ if fields.failure.is_some() || fields.failed == Some(true) => {
+            ack::retry_after(core, group, topic, &handle, invisible_time, fields.failure.as_deref())
         }
-        _ if asked.renews == Some(true) => pop_ack::renew(core, group, topic, &handle, invisible_time, &channel),
-        _ => pop_ack::change_invisible_time(core, group, topic, &handle, invisible_time, asked.suspend),
+        _ if fields.renews == Some(true) => ack::renew(core, group, topic, &handle, invisible_time, &channel),
+        _ => ack::change_invisible_time(core, group, topic, &handle, invisible_time, fields.suspend),
     }?;
     let ReceiptHandle { pop_time, invisible_time, revive_queue_id, .. } = renewed;
     let response = ChangeInvisibleTimeResponseHeader { pop_time, invisible_time, revive_qid: revive_queue_id };
@@ -95,17 +96,18 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
 }
 
 /// The topic that was popped, and the handle. The header's topic decides whether the message came from a retry topic.
-fn handle_of<'a>(asked: &'a AckMessageRequestHeader<'_>) -> Result<(&'a str, ReceiptHandle<'a>), Refusal> {
-    let handle =
-        ReceiptHandle::from_extra_info(&asked.extra_info, asked.queue_id, asked.offset).map_err(invalid_handle)?;
-    let (topic, retry) = names::pop_origin(&asked.topic, &asked.consumer_group);
+fn handle_of<'a>(request: &'a AckMessageRequestHeader<'_>) -> Result<(&'a str, ReceiptHandle<'a>), Refusal> {
+    let handle = ReceiptHandle::from_extra_info(&request.extra_info, request.queue_id, request.offset)
+        .map_err(invalid_handle)?;
+    let (topic, retry) = names::pop_origin(&request.topic, &request.consumer_group);
     Ok((topic, ReceiptHandle { retry, ..handle }))
 }
 
 /// A proxy also names the lite topic of a message that an ordinary group has popped.
-fn lite_place<'a>(core: &Core, asked: &'a AckMessageRequestHeader<'_>) -> Option<[&'a str; 3]> {
-    let name = asked.lite_topic.as_deref().filter(|name| !name.is_empty())?;
-    lite_ack::is_lite_group(core, &asked.consumer_group).then_some([&asked.consumer_group, &asked.topic, name])
+fn lite_place<'a>(core: &Core, request: &'a AckMessageRequestHeader<'_>) -> Option<GroupTopic<'a>> {
+    let name = request.lite_topic.as_deref().filter(|name| !name.is_empty())?;
+    let group = &request.consumer_group;
+    lite::ack::is_lite_group(core, group).then_some(GroupTopic { group, parent: &request.topic, name })
 }
 
 fn invalid_handle(error: InvalidHandle) -> Refusal {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rocketmq_broker_core::ops::pull::{OnPulled, PullRequest, Pulled};
-use rocketmq_broker_core::ops::pull_hold::pull_or_hold;
+use rocketmq_broker_core::ops::lite;
+use rocketmq_broker_core::ops::pull::{OnPulled, PullRequest, Pulled, hold};
 use rocketmq_broker_core::ops::traffic::{RequestTimer, ResponseMode};
 use rocketmq_codec::header::pull_sys_flag;
 use rocketmq_codec::{
@@ -59,6 +59,7 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
             connection.send_coalesced(&frame);
         })
     };
+    let pull_or_hold = if lite::pull::is_of_lite_topic(&pull) { lite::pull::pull_or_hold } else { hold::pull_or_hold };
     let pulled = pull_or_hold(core, pull, max_bytes, &mut session.records, later)?;
     pulled.map_or(Ok(()), |pulled| write_pulled(&pulled, &session.records, serialize_type, opaque, out))
 }

@@ -16,20 +16,20 @@ const TAG_TYPE: &str = "T";
 pub(super) fn query_message(mut call: Call<'_>) -> Handled {
     let channel = call.channel();
     let Call { core, request, out, .. } = call;
-    let asked: QueryMessageRequestHeader<'_> = header(request)?;
+    let fields: QueryMessageRequestHeader<'_> = header(request)?;
     let is_unique = request.ext.get(UNIQUE_KEY_QUERY).is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
     let max_count = if is_unique {
         core.config().default_query_max_num
     } else {
-        usize::try_from(needed(asked.max_num, "maxNum")?).unwrap_or_default()
+        usize::try_from(needed(fields.max_num, "maxNum")?).unwrap_or_default()
     };
-    let key = match asked.index_type.as_deref() {
-        _ if is_unique => IndexKey::Unique(&asked.key),
-        Some(TAG_TYPE) => IndexKey::Tag(&asked.key),
-        _ => IndexKey::Key(&asked.key),
+    let key = match fields.index_type.as_deref() {
+        _ if is_unique => IndexKey::Unique(&fields.key),
+        Some(TAG_TYPE) => IndexKey::Tag(&fields.key),
+        _ => IndexKey::Key(&fields.key),
     };
-    let times = asked.begin_timestamp..=asked.end_timestamp;
-    let Found { records, header } = query::by_key(core, &*channel, &asked.topic, key, max_count, times)?;
+    let times = fields.begin_timestamp..=fields.end_timestamp;
+    let Found { records, header } = query::by_key(core, &*channel, &fields.topic, key, max_count, times)?;
     if records.is_empty() {
         let remark = Some("can not find message, maybe time range not correct");
         let head = Head { remark, ..Head::response(response_code::QUERY_NOT_FOUND, request.opaque) };

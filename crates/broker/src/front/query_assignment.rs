@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use rocketmq_broker_core::ops::assignment::AssignmentQuery;
+use rocketmq_broker_core::ops::clients::assignment::AssignmentQuery;
 use rocketmq_codec::body::QueryAssignmentResponseBody;
 use rocketmq_codec::{FrameWriter, Head, json, response_code};
 use rocketmq_remoting::reply::{Handled, json_body};

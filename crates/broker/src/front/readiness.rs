@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_remoting::reply::{Asker, Handled};
+use rocketmq_remoting::reply::{Handled, Responder};
 
 use super::context::{Call, MAX_READINESS_CHECKS};
 use crate::cluster::survey::node_readiness;
@@ -16,11 +16,12 @@ pub(super) fn get_broker_readiness(Call { front, core, connection, request, .. }
             format!("{MAX_READINESS_CHECKS} readiness checks are in flight already"),
         )
     })?;
-    let (asker, core, client) = (Asker::of(connection, request), Arc::clone(core), front.name_server_client.clone());
+    let (responder, core, client) =
+        (Responder::of(connection, request), Arc::clone(core), front.name_server_client.clone());
     tokio::spawn(async move {
         let readiness = node_readiness(&core, &client).await;
         drop(slot);
-        asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
+        responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {
             frame.ext_bool("ready", readiness.is_ok());
             if let Err(reason) = &readiness {
                 frame.ext_str("reason", reason);

@@ -9,7 +9,7 @@ use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageRequestHeader
 use rocketmq_codec::message::message_id::offset_id;
 use rocketmq_codec::message::{HostAddr, properties};
 use rocketmq_codec::{request_code, response_code};
-use rocketmq_remoting::reply::{Asker, Handled};
+use rocketmq_remoting::reply::{Handled, Responder};
 
 use super::client_calls::{CALL_TIMEOUT, ClientCall};
 use super::context::{Call, Front};
@@ -23,7 +23,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
     let reply = send_request(&header, request.body, connection);
     let (queue_id, stored) = session.batch.store_reply(core, &reply)?;
     let pushed = push_reply(front, &header, &reply);
-    let (asker, core, connection) = (Asker::of(connection, request), Arc::clone(core), Arc::clone(connection));
+    let (responder, core, connection) = (Responder::of(connection, request), Arc::clone(core), Arc::clone(connection));
     // Requests are served on an event loop, so a runtime is available.
     tokio::spawn(async move {
         let refusal = match pushed {
@@ -36,7 +36,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
         };
         let code = if refusal.is_none() { response_code::SUCCESS } else { response_code::SYSTEM_ERROR };
         let msg_id = stored.map(|(at, _)| offset_id(&core.advertised().store_host, at.physical_offset));
-        let frame = asker.frame(code, refusal.as_deref(), |frame| {
+        let frame = responder.frame(code, refusal.as_deref(), |frame| {
             frame.header(&SendMessageResponseHeader {
                 msg_id: msg_id.as_deref().unwrap_or("0").into(),
                 queue_id,
@@ -49,10 +49,10 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
             write_broker_fields(&core.config(), frame);
         });
         match stored {
-            Some((_, ticket)) if refusal.is_none() && !asker.is_oneway() => {
+            Some((_, ticket)) if refusal.is_none() && !responder.is_oneway() => {
                 send_when_acknowledged(&core, &connection, ticket, frame);
             }
-            _ => asker.send(&frame),
+            _ => responder.send(&frame),
         }
     });
     Ok(())

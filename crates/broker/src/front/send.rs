@@ -6,13 +6,13 @@ use std::sync::Arc;
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops;
-use rocketmq_broker_core::ops::recall::{RecallRequest, recall_timer};
+use rocketmq_broker_core::ops::send::back::send_back;
+use rocketmq_broker_core::ops::send::recall::{RecallRequest, recall_timer};
+use rocketmq_broker_core::ops::send::transaction::{EndRequest, Resolution};
 use rocketmq_broker_core::ops::send::{
     AddedSend, Duplicate, Receipt, SendBatch, SendOptions, SendRequest, prepare_retry,
 };
-use rocketmq_broker_core::ops::send_back::send_back;
 use rocketmq_broker_core::ops::tickets::Ticket;
-use rocketmq_broker_core::ops::transaction::{EndRequest, Resolution};
 use rocketmq_codec::header::{
     ConsumerSendMsgBackRequestHeader, EndTransactionRequestHeader, RecallMessageRequestHeader,
     RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader,
@@ -197,12 +197,12 @@ pub(super) fn end_transaction(call: Call<'_>) -> Handled {
         },
         is_from_check: end.from_transaction_check,
     };
-    let ticket = ops::transaction::end(call.core, &end)?;
+    let ticket = ops::send::transaction::end(call.core, &end)?;
     acknowledge(call, ticket, |_| {})
 }
 
 pub(super) fn resume_check_half_message(call: Call<'_>) -> Handled {
-    let ticket = ops::transaction::resume_check(call.core, field(call.request, "msgId")?)?;
+    let ticket = ops::send::transaction::resume_check(call.core, field(call.request, "msgId")?)?;
     acknowledge(call, ticket, |_| {})
 }
 

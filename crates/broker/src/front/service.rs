@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::event::BrokerEvent;
-use rocketmq_broker_core::ops::heartbeat::forget_clients;
+use rocketmq_broker_core::ops::clients::heartbeat::forget_clients;
 use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_broker_core::ops::traffic::{self, RequestTimer, ResponseMode, Served};
 use rocketmq_codec::{Command, request_code, response_code};
@@ -13,7 +13,7 @@ use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service, coale
 
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, Session};
-use super::forward::{Forwarding, Passage, passage};
+use super::forward::{Forwarding, Routing, routing};
 use super::gate::admit;
 use super::send::{store_batch, write_send_refusal};
 use super::slow_reads::{is_slow, serve_later};
@@ -37,10 +37,10 @@ impl Service for Front {
                 store_batch(self, connection, session, burst.reply);
             }
             let is_forwardable = || row.as_ref().is_some_and(|row| row.is_forwarded(request.code));
-            let forwarding = match passage(self, connection, session, request, is_forwardable) {
-                Passage::Local => None,
-                Passage::Forward(master) => Some(Forwarding { master, frame: burst.last_frame() }),
-                Passage::Wait => {
+            let forwarding = match routing(self, connection, session, request, is_forwardable) {
+                Routing::Local => None,
+                Routing::Forward(master) => Some(Forwarding { master, frame: burst.last_frame() }),
+                Routing::Wait => {
                     burst.defer(self.master.pause());
                     break;
                 }

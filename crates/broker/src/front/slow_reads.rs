@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::lite::has_lite_topics;
 use rocketmq_broker_core::ops::backlog::{has_archive, is_archived_at, is_topic_archived, read_in_background};
-use rocketmq_broker_core::ops::lite_ack::is_lite_group;
+use rocketmq_broker_core::ops::lite::ack::is_lite_group;
 use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_codec::Command;
 use rocketmq_remoting::Connection;

@@ -10,7 +10,7 @@ use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::snapshot::{Progress, Tables, lite_topics};
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
-use rocketmq_remoting::reply::{Asker, Handled, field, json_body};
+use rocketmq_remoting::reply::{Handled, Responder, field, json_body};
 
 use super::serial_queue::SerialQueue;
 
@@ -49,9 +49,9 @@ impl Snapshots {
     ) -> Handled {
         let (name, part) = (field(request, "snapshot")?.to_owned(), part.to_owned());
         let from: usize = field(request, "from")?.parse().map_err(Refusal::system_error)?;
-        let (asker, connection) = (Asker::of(connection, request), Arc::clone(connection));
+        let (responder, connection) = (Responder::of(connection, request), Arc::clone(connection));
         let (core, kept) = (Arc::clone(core), Arc::clone(&self.kept));
-        let page = move |asker: &Asker| {
+        let page = move |responder: &Responder| {
             let earlier = kept.lock().remove(&connection.id()).filter(|earlier| earlier.name == name);
             let bytes = match earlier {
                 _ if from == 0 => build(&core, &part, connection.id())?,
@@ -59,7 +59,7 @@ impl Snapshots {
                 None => return Err(Refusal::system_error("the snapshot is gone; start again at its first page")),
             };
             let page = bytes.get(from..bytes.len().min(from.saturating_add(PAGE_BYTES))).unwrap_or_default();
-            let response = asker.frame(response_code::SUCCESS, None, |frame| {
+            let response = responder.frame(response_code::SUCCESS, None, |frame| {
                 frame.ext_i64("length", bytes.len() as i64);
                 frame.begin_body().extend_from_slice(page);
             });
@@ -75,19 +75,21 @@ impl Snapshots {
             }
             Ok(response)
         };
-        self.builder.push(move || match page(&asker) {
-            Ok(response) => asker.send(&response),
-            Err(refusal) => asker.refuse(&refusal),
+        self.builder.push(move || match page(&responder) {
+            Ok(response) => responder.send(&response),
+            Err(refusal) => responder.refuse(&refusal),
         })
     }
 
     /// Responds with the part of the archive that the body asks for.
     pub(super) fn archive(&self, core: &Arc<Core>, connection: &Arc<Connection>, request: &Command<'_>) -> Handled {
         let wanted: ArchiveRequest = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
-        let (asker, core) = (Asker::of(connection, request), Arc::clone(core));
+        let (responder, core) = (Responder::of(connection, request), Arc::clone(core));
         self.builder.push(move || match wanted.serve(&core) {
-            Ok(body) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend(body))),
-            Err(refusal) => asker.refuse(&refusal),
+            Ok(body) => {
+                responder.send(&responder.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend(body)))
+            }
+            Err(refusal) => responder.refuse(&refusal),
         })
     }
 
@@ -105,14 +107,14 @@ impl Snapshots {
             None if request.body.is_empty() => Selection::After(String::new()),
             None => Selection::Names(json_body(request)?),
         };
-        let asker = Asker::of(connection, request);
+        let responder = Responder::of(connection, request);
         // It waits for a change that is being written.
         self.builder.push(move || match access.export_users(&selection, &requester) {
-            Ok(users) => asker.send(&asker.frame(response_code::SUCCESS, None, |frame| {
+            Ok(users) => responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {
                 users.next.iter().for_each(|next| frame.ext_str("next", next));
                 frame.begin_body().extend_from_slice(&users.sealed);
             })),
-            Err(error) => asker.refuse(&Refusal::system_error(error)),
+            Err(error) => responder.refuse(&Refusal::system_error(error)),
         })
     }
 }

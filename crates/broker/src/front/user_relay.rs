@@ -6,7 +6,7 @@ use std::time::Duration;
 use rocketmq_auth::{AuditKind, Change};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::OwnedCommand;
-use rocketmq_remoting::reply::{Asker, Handled};
+use rocketmq_remoting::reply::{Handled, Responder};
 
 use super::context::{Call, Front};
 use super::shared_users::MAX_IN_FLIGHT;
@@ -31,7 +31,7 @@ pub(super) fn pass_on(call: &Call<'_>, first: Arc<Front>, change: &Change) -> Ha
         ["username", "subject", "policyType", "resource"].map(|key| Some((key, request.ext.get(key)?.to_owned())));
     let is_super = user.is_some_and(|user| user.is_super());
     let fields: Vec<_> = own.into_iter().flatten().chain([(BY_SUPER_USER, is_super.to_string())]).collect();
-    let (asker, code, body) = (Asker::of(connection, request), request.code, request.body.to_vec());
+    let (responder, code, body) = (Responder::of(connection, request), request.code, request.body.to_vec());
     let line = format!("{} {change}", call.caller());
     tokio::spawn(async move {
         let fields: Vec<_> = fields.iter().map(|(key, value)| (*key, value.as_str())).collect();
@@ -41,12 +41,12 @@ pub(super) fn pass_on(call: &Call<'_>, first: Arc<Front>, change: &Change) -> Ha
                 if response.code == response_code::SUCCESS {
                     first.audit.record(AuditKind::Change, || line);
                 }
-                asker.send(&asker.frame(response.code, response.remark.as_deref(), |_| {}));
+                responder.send(&responder.frame(response.code, response.remark.as_deref(), |_| {}));
             }
             Err(cause) => {
                 let name = &first.core.config().broker_name;
                 let remark = format!("users are changed by the master of {name}, but {cause}; repeat the change");
-                asker.refuse(&Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+                responder.refuse(&Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
             }
         }
         drop(slot);

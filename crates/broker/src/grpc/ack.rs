@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::ops::pop_ack;
+use rocketmq_broker_core::ops::ack;
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
@@ -81,12 +81,12 @@ impl InFlight<'_> {
         if let [_, _, ..] = handles
             && let Ok((first, current)) =
                 handles.iter().map(|text| self.resolve(text)).collect::<Outcome<(Vec<_>, Vec<_>)>>()
-            && let Ok(ticket) = pop_ack::ack(core, &group, topic, &current)
+            && let Ok(ticket) = ack::ack(core, &group, topic, &current)
         {
             first.iter().for_each(|handle| self.leases.remove(&group, handle));
             return vec![Ok(ticket); handles.len()];
         }
-        handles.iter().map(|text| self.settle(text, |handle| pop_ack::ack(core, &group, topic, &[*handle]))).collect()
+        handles.iter().map(|text| self.settle(text, |handle| ack::ack(core, &group, topic, &[*handle]))).collect()
     }
 }
 
@@ -170,8 +170,8 @@ pub(super) async fn change_invisible_duration(
             let (core, has_failed) =
                 (in_flight.core, in_flight.is_leased(&request.receipt_handle) && !request.suspend());
             in_flight.settle(&request.receipt_handle, |handle| match has_failed {
-                true => pop_ack::retry_after(core, group, topic, handle, ms, None),
-                false => pop_ack::change_invisible_time(core, group, topic, handle, ms, request.suspend()),
+                true => ack::retry_after(core, group, topic, handle, ms, None),
+                false => ack::change_invisible_time(core, group, topic, handle, ms, request.suspend()),
             })
         })?;
         call.grpc.acknowledged(ticket).await?;
@@ -194,7 +194,7 @@ pub(super) async fn forward_to_dead_letter_queue(
     if let Some(response) = forward::to_broker(call, broker_of(call, &request.receipt_handle).await, &request).await? {
         return Ok(response);
     }
-    let forward = |handle: &_| pop_ack::dead_letter(core, group, topic, handle, None);
+    let forward = |handle: &_| ack::dead_letter(core, group, topic, handle, None);
     let ticket = with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))?;
     call.grpc.acknowledged(ticket).await?;
     Ok(StatusResponse::ok())

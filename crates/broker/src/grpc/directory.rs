@@ -38,7 +38,7 @@ struct Entry {
     targets: Arc<[Target]>,
     /// When the lookup of these began, and when the latest one did.
     as_of: Instant,
-    asked_at: Instant,
+    requested_at: Instant,
     /// When a lookup last ended, with a route or without.
     checked_at: Instant,
 }
@@ -77,7 +77,7 @@ impl Directory {
         let entry = topics.entry(topic.into()).or_insert(Entry {
             targets: Arc::new([]),
             as_of,
-            asked_at: as_of,
+            requested_at: as_of,
             checked_at: as_of,
         });
         entry.checked_at = Instant::now();
@@ -141,14 +141,14 @@ impl Directory {
     }
 
     async fn recent(self: &Arc<Self>, topic: &str, max_age: Duration) -> Arc<[Target]> {
-        let is_old = |entry: &Entry| entry.asked_at.elapsed() > max_age;
+        let is_old = |entry: &Entry| entry.requested_at.elapsed() > max_age;
         let cached = || self.topics.read().get(topic).map(|entry| (Arc::clone(&entry.targets), is_old(entry)));
         let Some((targets, needs_refresh)) = cached() else {
             self.lookup(topic).await;
             return cached().map(|(targets, _)| targets).unwrap_or_default();
         };
         if needs_refresh && let Some(entry) = self.topics.write().get_mut(topic).filter(|entry| is_old(entry)) {
-            entry.asked_at = Instant::now();
+            entry.requested_at = Instant::now();
             let (this, topic) = (Arc::clone(self), SmolStr::from(topic));
             tokio::spawn(async move { this.lookup(&topic).await });
         }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use rocketmq_auth::Resource;
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::ops::pop_ack::change_invisible_time;
+use rocketmq_broker_core::ops::ack::change_invisible_time;
 use rocketmq_codec::message::ReceiptHandle;
 use smol_str::SmolStr;
 

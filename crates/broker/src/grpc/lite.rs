@@ -7,7 +7,8 @@ use futures_util::future::{Either, join_all};
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::names::validate_lite_topic;
-use rocketmq_broker_core::ops::lite_members::{self, Action, Start, Subscribing};
+use rocketmq_broker_core::ops::lite;
+use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing};
 use rocketmq_codec::{Refusal, language_code, response_code};
 use smol_str::SmolStr;
 
@@ -65,13 +66,13 @@ pub(super) async fn sync(call: &Call, mut request: SyncLiteSubscriptionRequest) 
             Some(status.unwrap_or_default()).filter(|it| it.code() != Code::Ok).map_or(Ok(()), Err)
         }
         None => {
-            if let Some(config) = lite_members::find_or_create(&grpc.core, group, parent) {
+            if let Some(config) = lite::members::find_or_create(&grpc.core, group, parent) {
                 check_group(&config, true, Some(parent))?;
             }
             let channel: Arc<dyn ClientChannel> = GrpcChannel::new(call, &client);
             let (client, names, start) = (&*client.key.id, &*request.lite_topic_set, start_of(&request)?);
-            let asked = Subscribing { channel: &channel, parent, group, client, action, names, start };
-            grpc.acknowledged(lite_members::subscribe(&grpc.core, &asked).map_err(status_of)?).await
+            let requested = Subscribing { channel: &channel, parent, group, client, action, names, start };
+            grpc.acknowledged(lite::members::subscribe(&grpc.core, &requested).map_err(status_of)?).await
         }
     };
     join_all(brokers.iter().map(at_broker)).await.into_iter().collect::<Outcome<()>>()?;

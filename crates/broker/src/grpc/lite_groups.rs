@@ -5,8 +5,9 @@ use std::sync::Arc;
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::meta::lite::LiteGroup;
 use rocketmq_broker_core::metrics::tables;
-use rocketmq_broker_core::ops::groups;
-use rocketmq_broker_core::ops::lite_members::{self, Action, Start, Subscribing, check_binding};
+use rocketmq_broker_core::ops::admin::groups;
+use rocketmq_broker_core::ops::lite;
+use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, check_binding};
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::language_code;
 
@@ -30,7 +31,7 @@ pub(super) fn group_of_receive(call: &Call, group: &str, topic: &str) -> Outcome
             && tables::topic(core, topic).is_some_and(|own| accepted_types(own.config()) == [MessageType::Lite])
     };
     let config = match is_lite_caller(call) {
-        true => lite_members::find_or_create(core, group, topic),
+        true => lite::members::find_or_create(core, group, topic),
         false if core.config().auto_create_subscription_group && may_be_lite() => return Ok(None),
         false => groups::find_or_create(core, group),
     };
@@ -61,7 +62,7 @@ pub(super) fn leave(grpc: &Grpc, client: &Arc<Client>) {
     let Some((group, parent)) = client.state.lock().lite_group.take().filter(|_| grpc.core.is_master()) else { return };
     let channel: Arc<dyn ClientChannel> = Arc::new(GrpcChannel::anonymous(client));
     let (action, start) = (Action::CompleteRemove, Start::Current);
-    let asked = Subscribing {
+    let subscribing = Subscribing {
         channel: &channel,
         parent: &parent,
         group: &group,
@@ -70,7 +71,7 @@ pub(super) fn leave(grpc: &Grpc, client: &Arc<Client>) {
         names: &[],
         start,
     };
-    if let Err(cause) = lite_members::subscribe(&grpc.core, &asked) {
+    if let Err(cause) = lite::members::subscribe(&grpc.core, &subscribing) {
         tracing::debug!(%group, client = %client.key.id, %cause, "a member's subscriptions were not removed");
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::clients::channel::ClientChannelInfo;
 use rocketmq_broker_core::metrics::tables;
-use rocketmq_broker_core::ops::heartbeat::{forget_clients, register, ticket};
+use rocketmq_broker_core::ops::clients::heartbeat::{forget_clients, register, ticket};
 use rocketmq_codec::body::{ConsumeFromWhere, ConsumeType, ConsumerData, HeartbeatData, MessageModel, ProducerData};
 use rocketmq_codec::{VERSION, language_code};
 use rocketmq_env::sleep;

@@ -8,9 +8,9 @@ use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::lite::LiteGroup;
 use rocketmq_broker_core::metrics::tables;
-use rocketmq_broker_core::ops::lite_pop;
+use rocketmq_broker_core::ops::lite;
+use rocketmq_broker_core::ops::pop::hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
-use rocketmq_broker_core::ops::pop_hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::subscription::Subscription;
 use rocketmq_codec::body::SubscriptionData;
 use rocketmq_env::sleep;
@@ -175,12 +175,12 @@ fn not_found() -> Status {
 
 /// How long to wait for messages. Go's simple consumer conveys it only through its deadline.
 fn wait_of(call: &Call, request: &ReceiveMessageRequest) -> Outcome<Duration> {
-    let asked = request.long_polling_timeout.map_or(Ok(MAX_WAIT), |asked| {
+    let requested = request.long_polling_timeout.map_or(Ok(MAX_WAIT), |requested| {
         let negative = |_| Status::new(Code::IllegalPollingTime, "long_polling_timeout cannot be negative");
-        u64::try_from(asked.ms()).map(Duration::from_millis).map_err(negative)
+        u64::try_from(requested.ms()).map(Duration::from_millis).map_err(negative)
     })?;
     let before_deadline = call.time_left().map_or(MAX_WAIT, |timeout| timeout - DEADLINE_MARGIN.min(timeout / 2));
-    Ok(asked.min(before_deadline).min(MAX_WAIT))
+    Ok(requested.min(before_deadline).min(MAX_WAIT))
 }
 
 /// Lists the caller as a member of the group, unless its settings have done that.
@@ -229,7 +229,7 @@ async fn pop_batch(
         })
     };
     let popped = match is_lite {
-        true => lite_pop::pop_or_hold(&call.grpc.core, request, (&call.client.id, false), &mut records, later),
+        true => lite::pop::pop_or_hold(&call.grpc.core, request, (&call.client.id, false), &mut records, later),
         false => pop_or_hold(&call.grpc.core, request, &mut records, later),
     };
     if let Some(popped) = popped? {

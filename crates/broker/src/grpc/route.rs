@@ -10,7 +10,7 @@ use rocketmq_broker_core::meta::lite::LiteGroup;
 use rocketmq_broker_core::meta::topic::Topic;
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::topics;
+use rocketmq_broker_core::ops::admin::topics;
 use rocketmq_codec::body::{QueueData, perm};
 use rocketmq_codec::language_code;
 use tokio::sync::oneshot;

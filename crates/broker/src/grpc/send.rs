@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 use hyper::body::Incoming;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use rocketmq_auth::Actions;
-use rocketmq_broker_core::ops::recall::{RecallRequest, broker_of_handle, recall_timer};
+use rocketmq_broker_core::ops::send::recall::{RecallRequest, broker_of_handle, recall_timer};
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendOptions, SendRequest};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::body::perm;

@@ -10,9 +10,9 @@ use prost::Message as _;
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::meta::lite::{DEFAULT_QUOTA, LiteGroup};
 use rocketmq_broker_core::names::LITE_TOPIC_MAX_LENGTH;
-use rocketmq_broker_core::ops::groups::find_or_create;
-use rocketmq_broker_core::ops::heartbeat::forget_producers;
-use rocketmq_broker_core::ops::lite_members;
+use rocketmq_broker_core::ops::admin::groups::find_or_create;
+use rocketmq_broker_core::ops::clients::heartbeat::forget_producers;
+use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::pop::MAX_MESSAGES;
 use rocketmq_codec::body::{GroupRetryPolicyType, SubscriptionGroupConfig};
 use tokio::sync::mpsc;
@@ -206,7 +206,7 @@ fn join_as_consumer(
     // The same goes for a group that does not exist.
     let parent = subscription.subscriptions.first().map(|entry| name_of(&entry.topic));
     let config = match parent.filter(|_| is_lite) {
-        Some(parent) => lite_members::find_or_create(core, &group, parent),
+        Some(parent) => lite::members::find_or_create(core, &group, parent),
         None => find_or_create(core, &group),
     };
     config.iter().try_for_each(|config| check_group(config, is_lite, parent))?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_auth::Actions;
-use rocketmq_broker_core::ops::transaction::{self, EndRequest, Resolution};
+use rocketmq_broker_core::ops::send::transaction::{self, EndRequest, Resolution};
 
 use super::context::Call;
 use super::forward::{self, presence};

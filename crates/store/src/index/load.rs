@@ -8,7 +8,7 @@ use rocketmq_log::{LogError, LogReader, io_failed, sync_failed};
 
 use super::file::IndexFile;
 use super::layout::Layout;
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::directory::entries;
 use crate::record::record_head;
 use crate::{StoreConfig, StoreError};
@@ -61,7 +61,7 @@ impl IndexFiles {
     }
 
     /// Durably removes the files that index a message at or after `end`, and empty ones.
-    pub(super) fn cut(&mut self, end: i64, checkpoint: &Checkpoint) -> Result<(), StoreError> {
+    pub(super) fn cut(&mut self, end: i64, checkpoint: &StoreCheckpoint) -> Result<(), StoreError> {
         let kept = self
             .good
             .iter()
@@ -74,7 +74,7 @@ impl IndexFiles {
     }
 
     /// Durably removes the unusable files and rewinds the checkpoint accordingly.
-    pub(crate) fn settle(&mut self, checkpoint: &Checkpoint) -> Result<(), StoreError> {
+    pub(crate) fn settle(&mut self, checkpoint: &StoreCheckpoint) -> Result<(), StoreError> {
         // Newest first, so that a crash leaves a contiguous sequence of files.
         while let Some(path) = self.bad.last() {
             self.fs.remove_file(path).map_err(io_failed("remove", path, 0))?;

@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 use rocketmq_env::{Clock, Parker, Worker};
 use rocketmq_log::{LogError, LogReader, io_failed};
 
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::commit_log::MAPPED_READ_BYTES;
 use crate::health::Health;
 use crate::{StoreConfig, StoreError};
@@ -69,7 +69,7 @@ pub struct QueryResult {
 pub(crate) struct Index {
     clock: Arc<dyn Clock>,
     log: LogReader,
-    checkpoint: Arc<Checkpoint>,
+    checkpoint: Arc<StoreCheckpoint>,
     health: Arc<Health>,
     max_count: usize,
     state: Mutex<State>,
@@ -102,7 +102,7 @@ impl Index {
         clock: Arc<dyn Clock>,
         config: &StoreConfig,
         log: LogReader,
-        checkpoint: Arc<Checkpoint>,
+        checkpoint: Arc<StoreCheckpoint>,
         health: Arc<Health>,
         files: IndexFiles,
         is_held: bool,

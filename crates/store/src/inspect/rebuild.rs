@@ -15,7 +15,7 @@ use rocketmq_log::{ListedFiles, sync_failed};
 use super::archive::restore_manifests;
 use super::verify::{VerifyReport, verify_log};
 use crate::batch::has_queue_offset;
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::deletion::DeletedTopics;
 use crate::directory::{io_at, lock, write_abort};
 use crate::topic_directories::TopicDirectories;
@@ -57,7 +57,7 @@ pub fn rebuild(
     }
     let lock = lock(&**fs, root)?;
     // Before the abort file records that this implementation ran here.
-    let checkpoint = Checkpoint::open(&**fs, root)?;
+    let checkpoint = StoreCheckpoint::open(&**fs, root)?;
     write_abort(&**fs, root)?;
     checkpoint.forget_queues()?;
     checkpoint.index_flushed(0)?;

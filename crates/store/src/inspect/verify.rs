@@ -13,7 +13,7 @@ use super::queue_units::QueueUnits;
 use super::walk::{WalkEvent, walk};
 use crate::archive::Archive;
 use crate::batch::has_queue_offset;
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, subdirectories, was_clean};
@@ -136,7 +136,7 @@ impl<'a> Verifier<'a> {
         check_stopped(&**fs, config)?;
         let was_clean = was_clean(&**fs, &config.root)?;
         let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(fs)));
-        let checkpoint = Checkpoint::open(&*overlay, &config.root)?.values();
+        let checkpoint = StoreCheckpoint::open(&*overlay, &config.root)?.values();
         let files = Segments::open_undamaged(overlay, config.commit_log_dir.clone(), config.commit_log_segment_bytes);
         let (mut files, faults) = files?;
         let strays = files.take_strays();

@@ -12,7 +12,7 @@ use rocketmq_log::{Appender, Flusher, FlusherOptions, Segments, Space, sync_fail
 
 use super::MessageStore;
 use crate::background::Background;
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::commit_log::CommitLog;
 use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, io_at, lock, make_root, was_clean};
@@ -276,7 +276,7 @@ pub(crate) struct Parts {
     pub(crate) log: Appender,
     pub(crate) queues: Arc<Queues>,
     deleted_topics: Arc<DeletedTopics>,
-    checkpoint: Checkpoint,
+    checkpoint: StoreCheckpoint,
     recovered: Recovered,
     /// See [`MessageStore::stray_files`].
     strays: Vec<PathBuf>,
@@ -296,7 +296,7 @@ impl Parts {
         let mut queues = Queues::load(Arc::clone(fs), config)?;
         let mut strays = files.take_strays();
         strays.append(&mut queues.strays);
-        let checkpoint = Checkpoint::open(&**fs, root)?;
+        let checkpoint = StoreCheckpoint::open(&**fs, root)?;
         let deleted_topics = DeletedTopics::load(Arc::clone(fs), root)?;
         let mut log = Appender::new(
             files,

@@ -2,7 +2,7 @@
 
 use rocketmq_codec::Refusal;
 
-use super::in_flight::{Checkpoint, Place};
+use super::in_flight::{Place, PopCheckpoint};
 use super::revive_log::{CHECKPOINT_LEAD_MS, Records};
 use super::{State, uptime_ms};
 use crate::pipeline::delivery::{CHUNK, first_offset_from, is_before};
@@ -52,7 +52,7 @@ fn carry(
     writer: &Writer,
     state: &mut State,
     lane: usize,
-    mut checkpoints: Vec<Checkpoint>,
+    mut checkpoints: Vec<PopCheckpoint>,
     to_timers: bool,
 ) -> Result<(), Refusal> {
     let (State { log, in_flight, .. }, config) = (state, writer.meta.config());

@@ -46,7 +46,7 @@ pub(super) struct Source {
 
 /// Up to 32 messages that were popped together. Source, start offset and pop time are its key.
 #[derive(Debug, Clone)]
-pub(super) struct Checkpoint {
+pub(super) struct PopCheckpoint {
     pub(super) source: Arc<Source>,
     pub(super) start_offset: i64,
     pub(super) pop_time: i64,
@@ -71,7 +71,7 @@ struct Details {
     renewer: Option<Box<(Renewer, i64)>>,
 }
 
-impl Checkpoint {
+impl PopCheckpoint {
     /// Takes from 1 to 32 ascending offsets.
     pub(super) fn new(source: Arc<Source>, offsets: &[i64], pop_time: i64, due_ms: i64) -> Self {
         Self::starting_at(source, offsets[0], offsets, pop_time, due_ms)
@@ -195,7 +195,7 @@ struct Block {
     place: Place,
     /// None of its checkpoints is due before this.
     earliest_ms: i64,
-    checkpoints: Vec<Checkpoint>,
+    checkpoints: Vec<PopCheckpoint>,
     /// How many were ever added.
     added: usize,
 }
@@ -238,7 +238,7 @@ impl InFlight {
     }
 
     /// The latest checkpoint in which the message at an offset is pending. It looks at all of them.
-    pub(super) fn with_message(&self, name: &SourceName, offset: i64) -> Option<&Checkpoint> {
+    pub(super) fn with_message(&self, name: &SourceName, offset: i64) -> Option<&PopCheckpoint> {
         let source = self.sources.get(name).filter(|source| source.count.load(Ordering::Relaxed) > 0)?;
         self.iter()
             .filter(|open| Arc::ptr_eq(&open.source, source) && open.offsets(open.pending).any(|other| other == offset))
@@ -253,7 +253,7 @@ impl InFlight {
         Arc::clone(self.sources.entry(name.clone()).or_insert_with(create))
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Checkpoint> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &PopCheckpoint> {
         self.blocks.iter().flat_map(|block| &block.checkpoints)
     }
 
@@ -265,7 +265,7 @@ impl InFlight {
     fn locate(&self, name: &SourceName, start_offset: i64, pop_time: i64) -> Option<(u32, usize)> {
         let source = self.sources.get(name)?;
         let hash = self.key_hash(source, start_offset, pop_time);
-        let has_key = |other: &Checkpoint| {
+        let has_key = |other: &PopCheckpoint| {
             (other.start_offset, other.pop_time) == (start_offset, pop_time) && Arc::ptr_eq(&other.source, source)
         };
         self.index
@@ -274,14 +274,14 @@ impl InFlight {
     }
 
     /// An open checkpoint with its lane.
-    pub(super) fn find(&self, name: &SourceName, start_offset: i64, pop_time: i64) -> Option<(usize, &Checkpoint)> {
+    pub(super) fn find(&self, name: &SourceName, start_offset: i64, pop_time: i64) -> Option<(usize, &PopCheckpoint)> {
         let (id, at) = self.locate(name, start_offset, pop_time)?;
         let block = &self.blocks[id as usize];
         Some((block.place.lane, &block.checkpoints[at]))
     }
 
     /// Adds a checkpoint whose key is not in use. Its place is not before that of the lane's previous one.
-    pub(super) fn insert(&mut self, place: Place, mut checkpoint: Checkpoint) {
+    pub(super) fn insert(&mut self, place: Place, mut checkpoint: PopCheckpoint) {
         let key = (place.lane, place.is_replayed);
         let id = match self.filling.get(&key) {
             Some(id) if self.blocks[*id as usize].added < BLOCK_CHECKPOINTS => *id,
@@ -348,7 +348,7 @@ impl InFlight {
     }
 
     /// Copies of about `limit` due checkpoints, earliest first. `until_ms` gets whether a checkpoint is replayed.
-    pub(super) fn due(&mut self, until_ms: impl Fn(bool) -> i64, limit: usize) -> Vec<Checkpoint> {
+    pub(super) fn due(&mut self, until_ms: impl Fn(bool) -> i64, limit: usize) -> Vec<PopCheckpoint> {
         let is_due = |block: &&mut Block| {
             !block.checkpoints.is_empty() && block.earliest_ms <= until_ms(block.place.is_replayed)
         };
@@ -375,7 +375,7 @@ impl InFlight {
     }
 
     /// Changes when a checkpoint is due.
-    pub(super) fn reschedule(&mut self, checkpoint: &Checkpoint, due_ms: i64) {
+    pub(super) fn reschedule(&mut self, checkpoint: &PopCheckpoint, due_ms: i64) {
         if let Some((id, at)) = self.locate(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time) {
             let block = &mut self.blocks[id as usize];
             block.checkpoints[at].due_ms = due_ms;
@@ -384,7 +384,7 @@ impl InFlight {
     }
 
     /// Lets a checkpoint be revived when it is due, even if its consumer has time left.
-    pub(super) fn forget_renewer(&mut self, checkpoint: &Checkpoint) {
+    pub(super) fn forget_renewer(&mut self, checkpoint: &PopCheckpoint) {
         if let Some((id, at)) = self.locate(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time)
             && let Some(details) = &mut self.blocks[id as usize].checkpoints[at].details
         {
@@ -400,7 +400,7 @@ impl InFlight {
     }
 
     /// Copies of about `limit` checkpoints of a lane that may lie before `offset`. What is inserted next gets a new block.
-    pub(super) fn before(&mut self, lane: usize, offset: i64, limit: usize) -> Vec<Checkpoint> {
+    pub(super) fn before(&mut self, lane: usize, offset: i64, limit: usize) -> Vec<PopCheckpoint> {
         self.filling.retain(|(filled, _), _| *filled != lane);
         let blocks = self.used_blocks().filter(|block| block.place.lane == lane && block.place.offset < offset);
         blocks.flat_map(|block| &block.checkpoints).take(limit).cloned().collect()
@@ -425,7 +425,7 @@ mod tests {
 
     #[test]
     fn a_checkpoint_takes_48_bytes() {
-        assert!(size_of::<Checkpoint>() <= 48);
+        assert!(size_of::<PopCheckpoint>() <= 48);
     }
 
     #[test]
@@ -442,7 +442,7 @@ mod tests {
             if random(3) == 0 {
                 let gap = 1 + random(2);
                 let offsets: Vec<i64> = (0..=random(4)).map(|index| step * 10 + index * gap).collect();
-                let checkpoint = Checkpoint::new(in_flight.source(&name), &offsets, 5, random(1_000));
+                let checkpoint = PopCheckpoint::new(in_flight.source(&name), &offsets, 5, random(1_000));
                 model.insert(offsets[0], (offsets.iter().copied().collect(), checkpoint.due_ms));
                 in_flight.insert(Place { lane: random(2) as usize, offset: step, is_replayed: false }, checkpoint);
             } else if let Some((&start, (pending, _))) = model.range_mut(random(step * 10 + 1)..).next() {

@@ -29,7 +29,7 @@ use crate::limits;
 use crate::pipeline::writer::{Ticket, Writer};
 use crate::services::runner::Attempt;
 pub(crate) use in_flight::SourceName;
-use in_flight::{Checkpoint, InFlight};
+use in_flight::{InFlight, PopCheckpoint};
 pub(crate) use replay::replay_pops_before;
 pub(crate) use revive::Reviver;
 use revive_log::{Records, ReviveLog};
@@ -93,7 +93,7 @@ struct State {
 }
 
 impl State {
-    fn insert(&mut self, lane: usize, checkpoint: Checkpoint) {
+    fn insert(&mut self, lane: usize, checkpoint: PopCheckpoint) {
         if checkpoint.due_ms < self.reviver_wakes_ms {
             self.reviver_wakes_ms = checkpoint.due_ms;
             self.reviver.unpark();
@@ -179,7 +179,7 @@ impl Checkpoints {
         let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
         let (mut records, mut added) = (Records::new(writer), Vec::with_capacity(taken.len()));
         for Taken { source, offsets, next_offset } in taken {
-            let checkpoint = Checkpoint::new(state.in_flight.source(source), offsets, pop_time, due_ms)
+            let checkpoint = PopCheckpoint::new(state.in_flight.source(source), offsets, pop_time, due_ms)
                 .renewed_by(self.renewer(renewed_by), invisible_time);
             records.checkpoint(&state.log, lane, &checkpoint, invisible_time, Some(*next_offset))?;
             added.push(checkpoint);
@@ -229,7 +229,7 @@ impl Checkpoints {
         let earliest = if (now_ms..now_ms + 1_000).contains(&handle.pop_time) { handle.pop_time + 1 } else { now_ms };
         let pop_time = state.unused_pop_time(earliest, std::iter::once((&source, handle.queue_offset)));
         let (lane, due_ms) = (state.log.lane_for(invisible_time), uptime_ms(writer).saturating_add(invisible_time));
-        let checkpoint = Checkpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
+        let checkpoint = PopCheckpoint::new(state.in_flight.source(&source), &[handle.queue_offset], pop_time, due_ms)
             .suspended(redelivery.is_suspended)
             .renewed_by(self.renewer(redelivery.renewed_by), invisible_time)
             .failed(redelivery.has_failed, redelivery.failure.filter(|_| state.in_flight.has_room_for_failures()));
@@ -245,7 +245,7 @@ impl Checkpoints {
         state: &mut State,
         mut records: Records<'_>,
         acks: &[(SourceName, ReceiptHandle<'_>)],
-        added: Option<(usize, Checkpoint)>,
+        added: Option<(usize, PopCheckpoint)>,
     ) -> Result<Ticket, Refusal> {
         let mut ended = Vec::new();
         let same_checkpoint = |(a, first): &(SourceName, ReceiptHandle<'_>),
@@ -279,9 +279,9 @@ impl Checkpoints {
 
     /// Closes checkpoints permanently. Memory forgets them even if the write fails: a restart then redelivers their
     /// messages.
-    fn close(&self, state: &mut State, checkpoints: &[Checkpoint]) -> Result<(), Refusal> {
+    fn close(&self, state: &mut State, checkpoints: &[PopCheckpoint]) -> Result<(), Refusal> {
         let (mut records, mut outcome) = (Records::new(&self.writer), Ok(()));
-        for Checkpoint { source, start_offset, pop_time, .. } in checkpoints {
+        for PopCheckpoint { source, start_offset, pop_time, .. } in checkpoints {
             if let Some((lane, open)) = state.in_flight.find(&source.name, *start_offset, *pop_time) {
                 outcome = outcome.and(records.ack(&state.log, lane, open, open.pending));
                 state.in_flight.end(&source.name, *start_offset, *pop_time, u32::MAX);

@@ -4,9 +4,9 @@ use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::{Refusal, json};
 
-use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
+use super::in_flight::{InFlight, Place, PopCheckpoint, SourceName};
 use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
-use super::revive_log::{Lane, ReviveLog};
+use super::revive_log::{ReviveLog, ReviveQueue};
 use super::uptime_ms;
 use crate::names;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
@@ -67,7 +67,7 @@ pub(super) fn read_log(writer: &Writer, log: &mut ReviveLog, in_flight: &mut InF
 pub(crate) fn replay_pops_before(writer: &Writer, position: i64) -> Result<(), Refusal> {
     let (topic, mut buffer) = (names::revive_topic(&writer.meta.config().broker_cluster_name), Vec::new());
     for queue in writer.store.queues_of(&topic) {
-        let mut lane = Lane { topic: topic.clone(), queue_id: queue.queue_id(), next: 0 };
+        let mut lane = ReviveQueue { topic: topic.clone(), queue_id: queue.queue_id(), next: 0 };
         lane.next = lane.committed(writer, names::POP_OFFSETS_GROUP).unwrap_or(0);
         loop {
             let mut entries = writer.store.entries(&topic, lane.queue_id, lane.next, CHUNK).map_err(store_error)?;
@@ -120,7 +120,7 @@ fn apply(
             // The wall clock may have been set back since the pop.
             let elapsed_ms = writer.clock.now_ms().saturating_sub(record.pop_time).max(0);
             let due_ms = uptime_ms(writer).saturating_add(record.invisible_time.saturating_sub(elapsed_ms));
-            let mut checkpoint = Checkpoint::starting_at(
+            let mut checkpoint = PopCheckpoint::starting_at(
                 in_flight.source(&source),
                 record.start_offset,
                 &offsets,

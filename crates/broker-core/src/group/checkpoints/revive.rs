@@ -12,7 +12,7 @@ use rocketmq_env::Unparker;
 use rocketmq_store::{MessageStore, StoreError};
 
 use super::carry::carry_forward;
-use super::in_flight::{Checkpoint, InFlight, SourceName};
+use super::in_flight::{InFlight, PopCheckpoint, SourceName};
 use super::replay::{Scope, has_timers, read_log};
 use super::{Checkpoints, State, uptime_ms};
 use crate::event::BrokerEvent;
@@ -115,7 +115,7 @@ impl Reviver {
 }
 
 /// Copies the messages of due checkpoints, and then closes those. It holds no lock while it reads and wakes consumers.
-fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
+fn revive(checkpoints: &Checkpoints, due: &[PopCheckpoint]) -> Attempt {
     let writer = &*checkpoints.writer;
     let (mut remaining, mut buffer, mut outcome) = (due.iter().peekable(), Vec::new(), Ok(()));
     while remaining.peek().is_some() {
@@ -133,7 +133,7 @@ fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
             }
         }
         delivery.commit()?;
-        for Checkpoint { source, pending, .. } in &copied {
+        for PopCheckpoint { source, pending, .. } in &copied {
             let SourceName { group, topic, .. } = &source.name;
             if let Some(topic) = writer.meta.topics.select(names::pop_origin(topic, group).0) {
                 topic.stats().count_group(group, |group| {
@@ -153,7 +153,7 @@ fn revive(checkpoints: &Checkpoints, due: &[Checkpoint]) -> Attempt {
 fn copy_messages(
     writer: &Writer,
     delivery: &mut Delivery<'_>,
-    checkpoint: &Checkpoint,
+    checkpoint: &PopCheckpoint,
     buffer: &mut Vec<u8>,
 ) -> Attempt {
     let Writer { store, meta, .. } = writer;
@@ -222,7 +222,7 @@ pub(super) fn with_messages_before(
     in_flight: &InFlight,
     position: i64,
     limit: usize,
-) -> Result<Vec<Checkpoint>, StoreError> {
+) -> Result<Vec<PopCheckpoint>, StoreError> {
     let (mut bounds, mut found) = (HashMap::new(), Vec::new());
     for checkpoint in in_flight.iter() {
         let (source, key) = (&checkpoint.source.name, Arc::as_ptr(&checkpoint.source));

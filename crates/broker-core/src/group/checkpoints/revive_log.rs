@@ -7,7 +7,7 @@ use rocketmq_codec::message::{ReceiptHandle, body_crc};
 use rocketmq_codec::{Refusal, json};
 use rocketmq_store::{MessageStore, StoreError};
 
-use super::in_flight::{Checkpoint, InFlight, Place, SourceName};
+use super::in_flight::{InFlight, Place, PopCheckpoint, SourceName};
 use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
@@ -23,7 +23,7 @@ pub(super) const CHECKPOINT_LEAD_MS: i64 = 1_000;
 
 /// One queue of a revive topic.
 #[derive(Debug)]
-pub(super) struct Lane {
+pub(super) struct ReviveQueue {
     pub(super) topic: String,
     pub(super) queue_id: i32,
     /// Memory reflects all records before this offset.
@@ -33,7 +33,7 @@ pub(super) struct Lane {
 /// The lanes: first those that are written, then those of an earlier cluster name or `reviveQueueNum`.
 #[derive(Debug)]
 pub(super) struct ReviveLog {
-    pub(super) lanes: Vec<Lane>,
+    pub(super) lanes: Vec<ReviveQueue>,
     written: usize,
 }
 
@@ -57,7 +57,7 @@ impl ReviveLog {
             let (min, max) = (store.min_offset(&topic, queue_id)?, store.max_offset(&topic, queue_id)?);
             // Apache's offset is that of the last finished record. One beyond the end belongs to another log.
             let finished = meta.offsets.query(names::REVIVE_GROUP, &topic, queue_id).filter(|offset| *offset < max);
-            lanes.push(Lane { next: finished.map_or(min, |offset| min.max(offset + 1)), topic, queue_id });
+            lanes.push(ReviveQueue { next: finished.map_or(min, |offset| min.max(offset + 1)), topic, queue_id });
         }
         Ok(Self { lanes, written: written as usize })
     }
@@ -130,7 +130,7 @@ impl ReviveLog {
     }
 }
 
-impl Lane {
+impl ReviveQueue {
     /// Looks only at memory: asking the store for a queue that does not exist costs a system call.
     pub(super) fn has_unread(&self, store: &MessageStore) -> bool {
         store
@@ -161,7 +161,7 @@ pub(super) struct Records<'w> {
 /// The outcome of an append.
 pub(super) struct Stored {
     pub(super) ticket: Ticket,
-    /// Lane and queue offset of each record that memory reflects.
+    /// ReviveQueue and queue offset of each record that memory reflects.
     offsets: Vec<(usize, i64)>,
 }
 
@@ -174,7 +174,7 @@ impl<'w> Records<'w> {
         &mut self,
         log: &ReviveLog,
         lane: usize,
-        checkpoint: &Checkpoint,
+        checkpoint: &PopCheckpoint,
         invisible_time: i64,
         next_offset: Option<i64>,
     ) -> Result<(), Refusal> {
@@ -187,14 +187,14 @@ impl<'w> Records<'w> {
         &mut self,
         log: &ReviveLog,
         lane: usize,
-        checkpoint: &Checkpoint,
+        checkpoint: &PopCheckpoint,
         due_ms: i64,
     ) -> Result<(), Refusal> {
         let body = self.checkpoint_body(checkpoint, due_ms.saturating_sub(checkpoint.pop_time), None);
         self.schedule(&log.lanes[lane], CHECKPOINT_TAG, &body, due_ms - CHECKPOINT_LEAD_MS)
     }
 
-    fn checkpoint_body(&self, checkpoint: &Checkpoint, invisible_time: i64, next_offset: Option<i64>) -> Vec<u8> {
+    fn checkpoint_body(&self, checkpoint: &PopCheckpoint, invisible_time: i64, next_offset: Option<i64>) -> Vec<u8> {
         let (config, source) = (self.writer.meta.config(), &checkpoint.source.name);
         let unused = checkpoint.pending.leading_zeros();
         let record = CheckpointRecord {
@@ -222,7 +222,7 @@ impl<'w> Records<'w> {
         &mut self,
         log: &ReviveLog,
         lane: usize,
-        checkpoint: &Checkpoint,
+        checkpoint: &PopCheckpoint,
         bits: u32,
     ) -> Result<(), Refusal> {
         let offsets: Vec<_> = checkpoint.offsets(bits).collect();
@@ -255,7 +255,7 @@ impl<'w> Records<'w> {
     }
 
     /// Adds a record that reaches its lane through the timer wheel, and memory when it is read from there.
-    fn schedule(&mut self, lane: &Lane, tag: &str, body: &[u8], due_ms: i64) -> Result<(), Refusal> {
+    fn schedule(&mut self, lane: &ReviveQueue, tag: &str, body: &[u8], due_ms: i64) -> Result<(), Refusal> {
         let Writer { clock, meta, .. } = self.writer;
         let latest_ms = clock.now_ms().saturating_add(meta.config().timer_max_delay_sec.saturating_mul(1_000));
         let mut text = tagged(tag, due_ms.min(latest_ms));
@@ -284,7 +284,7 @@ impl<'w> Records<'w> {
         Ok(self.delivery.add_to_queue(message)?)
     }
 
-    fn message<'a>(&self, lane: &'a Lane, body: &'a [u8], properties: String) -> InnerMessage<'a> {
+    fn message<'a>(&self, lane: &'a ReviveQueue, body: &'a [u8], properties: String) -> InnerMessage<'a> {
         let (host, now_ms) = (self.writer.meta.advertised().store_host, self.writer.clock.now_ms());
         InnerMessage {
             queue_id: lane.queue_id,

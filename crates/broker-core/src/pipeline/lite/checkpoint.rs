@@ -23,7 +23,8 @@ const STEP: usize = 1_024;
 enum Line {
     Start {
         position: i64,
-        is_foreign: bool,
+        #[serde(rename = "isForeign")]
+        needs_snapshot: bool,
     },
     Topics {
         parent: SmolStr,
@@ -56,11 +57,11 @@ pub(super) fn write(
     let mut checksum = 0;
     let mut put = |line: Line| put_line(out, &line).map(|bytes| checksum = XxHash32::oneshot(checksum, &bytes));
     let position = |state: &State| state.applied.unwrap_or_else(|| store.max_physical_offset());
-    let (from, is_foreign, parents) = {
+    let (from, needs_snapshot, parents) = {
         let state = state.lock();
-        (position(&state), state.is_foreign, state.parents.keys().cloned().collect::<Vec<_>>())
+        (position(&state), state.needs_snapshot, state.parents.keys().cloned().collect::<Vec<_>>())
     };
-    put(Line::Start { position: from, is_foreign })?;
+    put(Line::Start { position: from, needs_snapshot })?;
     for name in &parents {
         let lines = subscriptions(name, state.lock().parent(name).0);
         lines.into_iter().try_for_each(&mut put)?;
@@ -114,8 +115,8 @@ pub(super) fn read(text: impl BufRead) -> io::Result<(State, Reach)> {
     for line in text.split(b'\n') {
         let line = line?;
         match (serde_json::from_slice(&line)?, state.applied) {
-            (Line::Start { position, is_foreign }, _) => {
-                (state.applied, state.is_foreign) = (Some(position), is_foreign)
+            (Line::Start { position, needs_snapshot }, _) => {
+                (state.applied, state.needs_snapshot) = (Some(position), needs_snapshot)
             }
             (_, None) => break,
             (Line::Topics { parent, spans }, _) => {

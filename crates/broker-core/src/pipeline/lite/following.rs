@@ -166,7 +166,7 @@ impl Lite {
         }
         let mut state = self.state.lock();
         if state.applied.is_none() {
-            (state.applied, state.is_foreign, index.note) = (Some(first), log_start > 0, log_start);
+            (state.applied, state.needs_snapshot, index.note) = (Some(first), log_start > 0, log_start);
         }
         (*self.index.lock(), *files) = (index, Some(loaded));
         self.is_active.store(true, Ordering::Release);
@@ -259,7 +259,7 @@ impl Lite {
         });
         let is_indexed = index.follow(store, (STEP_BYTES, false), add_to_index)?;
         let (applied, log_start) = (applied?, store.min_physical_offset());
-        (state.applied, state.is_foreign) = (Some(applied), state.is_foreign || from < log_start);
+        (state.applied, state.needs_snapshot) = (Some(applied), state.needs_snapshot || from < log_start);
         if indexed_from < log_start {
             index.note = log_start;
         }
@@ -280,7 +280,7 @@ impl Lite {
             group.members.values_mut().for_each(|member| member.seen = now);
             group.offer_all(called);
         }
-        (state.applied, state.is_foreign, *self.serving_since.write()) = (None, false, Some(now));
+        (state.applied, state.needs_snapshot, *self.serving_since.write()) = (None, false, Some(now));
         self.server.lock().iter().for_each(Unparker::unpark);
     }
 
@@ -297,7 +297,7 @@ impl Lite {
                     is_past = record.physical_offset() >= before;
                     if let Some(place) = LitePlace::of(&record).filter(|_| !is_past) {
                         let mut state = self.state.lock();
-                        if state.is_foreign {
+                        if state.needs_snapshot {
                             state.apply_archived(place, record.physical_offset());
                         }
                         add_to_index(&mut self.index.lock(), &record);
@@ -406,7 +406,7 @@ impl Lite {
     fn take_back(&self, end: i64) -> Result<(), StoreError> {
         let state = &mut *self.state.lock();
         if end < self.store.min_physical_offset() {
-            *state = State { is_foreign: true, ..State::default() };
+            *state = State { needs_snapshot: true, ..State::default() };
         } else {
             self.store.walk_log(end, u64::MAX, |record| {
                 state.undo(record, end);
@@ -446,12 +446,12 @@ impl Lite {
                 true
             })?;
         }
-        (state.applied, state.is_foreign) = (Some(applied), false);
+        (state.applied, state.needs_snapshot) = (Some(applied), false);
         let replaced = std::mem::replace(&mut *self.state.lock(), state);
         drop(replaced);
         let saved = self.save(file);
         let state = &mut *self.state.lock();
-        state.is_foreign |= saved.is_err();
+        state.needs_snapshot |= saved.is_err();
         self.publish(state);
         saved
     }

@@ -115,7 +115,7 @@ impl Lite {
         self.waiters.call(&mut state.called);
         self.waiters.set_has_arrivals(!state.arrivals.is_empty());
         self.count.store(state.topic_count(), Ordering::Relaxed);
-        let complete_from = if state.is_foreign { i64::MIN } else { state.applied.unwrap_or(i64::MAX) };
+        let complete_from = if state.needs_snapshot { i64::MIN } else { state.applied.unwrap_or(i64::MAX) };
         self.needs_snapshot_before.store(complete_from, Ordering::Release);
     }
 

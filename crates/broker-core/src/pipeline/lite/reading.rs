@@ -30,7 +30,7 @@ pub(super) fn index_entry(place: LitePlace<'_>, position: i64) -> Entry {
 }
 
 /// A lite topic as it was when the reader was made.
-pub(crate) struct Reader<'a> {
+pub(crate) struct LiteReader<'a> {
     lite: &'a Lite,
     parent: &'a str,
     name: &'a str,
@@ -79,12 +79,12 @@ pub(crate) struct Read {
 }
 
 impl Lite {
-    pub(crate) fn reader<'a>(&'a self, parent: &'a str, name: &'a str, span: Span) -> Reader<'a> {
-        Reader { lite: self, parent, name, span }
+    pub(crate) fn reader<'a>(&'a self, parent: &'a str, name: &'a str, span: Span) -> LiteReader<'a> {
+        LiteReader { lite: self, parent, name, span }
     }
 }
 
-impl Reader<'_> {
+impl LiteReader<'_> {
     fn place(&self, offset: i64) -> LitePlace<'_> {
         LitePlace { parent: self.parent, name: self.name, offset }
     }

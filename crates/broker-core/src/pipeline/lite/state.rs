@@ -11,6 +11,7 @@ use smol_str::SmolStr;
 use super::entry::{Entry, MAX_NAMES};
 use super::group::Group;
 use super::topic::{LiteTopic, Span};
+use crate::meta::lite::MemberId;
 
 /// The lite topics of one topic.
 #[derive(Debug, Default)]
@@ -91,7 +92,7 @@ pub(crate) struct State {
     /// The records before this position are applied; `None` if this broker writes them, or has no lite topics.
     pub(super) applied: Option<i64>,
     /// It may differ from what the log says, or from what the start of the log said before retention took that.
-    pub(super) is_foreign: bool,
+    pub(super) needs_snapshot: bool,
     /// The changes that are not in the log yet, besides the groups' offsets.
     pub(crate) unlogged: Vec<Entry>,
     /// Parent and name of the awaited messages that are not announced yet, by position.
@@ -194,7 +195,7 @@ impl State {
         }
     }
 
-    pub(crate) fn subscribe(&mut self, [parent, group, client]: [&str; 3], names: &[SmolStr]) {
+    pub(crate) fn subscribe(&mut self, MemberId { parent, group, client }: MemberId<'_>, names: &[SmolStr]) {
         self.change(names, |names| Entry::Subscribed {
             parent: parent.into(),
             group: group.into(),
@@ -203,7 +204,7 @@ impl State {
         });
     }
 
-    pub(crate) fn unsubscribe(&mut self, [parent, group, client]: [&str; 3], names: &[SmolStr]) {
+    pub(crate) fn unsubscribe(&mut self, MemberId { parent, group, client }: MemberId<'_>, names: &[SmolStr]) {
         self.change(names, |names| Entry::Unsubscribed {
             parent: parent.into(),
             group: group.into(),
@@ -213,7 +214,7 @@ impl State {
     }
 
     /// Removes a member with its subscriptions.
-    pub(crate) fn remove_member(&mut self, member @ [parent, group, client]: [&str; 3]) {
+    pub(crate) fn remove_member(&mut self, member @ MemberId { parent, group, client }: MemberId<'_>) {
         let Some(found) = self.parent(parent).0.group(group).members.get(client) else { return };
         let names: Vec<_> = found.names.iter().cloned().collect();
         self.unsubscribe(member, &names);
@@ -286,7 +287,7 @@ impl State {
     /// Takes back a record that is about to be truncated with the log from `log_end` on.
     pub(super) fn undo(&mut self, record: &RecordParts<'_>, log_end: i64) {
         let place = LitePlace::of(record);
-        self.is_foreign |= place.is_some() || Entry::of(record).is_some();
+        self.needs_snapshot |= place.is_some() || Entry::of(record).is_some();
         let Some(LitePlace { parent, name, offset }) = place else { return };
         let (parent, called) = self.parent(parent);
         match parent.topics.get_mut(name) {
@@ -298,7 +299,7 @@ impl State {
 
     /// Forgets what only a master has, and calls all waiters.
     pub(super) fn resign(&mut self) {
-        self.is_foreign |= !std::mem::take(&mut self.unlogged).is_empty();
+        self.needs_snapshot |= !std::mem::take(&mut self.unlogged).is_empty();
         self.arrivals.clear();
         for parent in self.parents.values_mut() {
             self.called.extend(parent.readers.drain().flat_map(|(_, numbers)| numbers));

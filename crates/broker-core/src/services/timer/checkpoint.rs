@@ -12,7 +12,7 @@ const FILE_BYTES: usize = 4_096;
 
 /// The contents of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Checkpoint {
+pub(super) struct TimerCheckpoint {
     /// Messages due before this time, milliseconds since the epoch, were delivered.
     pub(super) read_ms: i64,
     /// Up to here the log is on disk.
@@ -26,7 +26,7 @@ pub(super) struct Checkpoint {
     pub(super) is_copy: bool,
 }
 
-impl Checkpoint {
+impl TimerCheckpoint {
     /// Whether the message at this offset of the timer topic, whose slot starts at `out_ms`, was delivered.
     pub(super) fn has_delivered(&self, queue_offset: i64, out_ms: i64) -> bool {
         queue_offset < self.queue_offset && out_ms < self.read_ms
@@ -68,16 +68,16 @@ pub(super) struct CheckpointFile {
 
 impl CheckpointFile {
     /// Reads the checkpoint; zeros if the file is missing.
-    pub(super) fn load(&self) -> io::Result<Checkpoint> {
+    pub(super) fn load(&self) -> io::Result<TimerCheckpoint> {
         let bytes = match self.fs.read(&self.path, 1024 * 1024) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             bytes => bytes?,
         };
-        Ok(Checkpoint::decode(&bytes))
+        Ok(TimerCheckpoint::decode(&bytes))
     }
 
     /// Durably replaces the checkpoint. It fits in one block of any disk, so the write cannot be torn.
-    pub(super) fn write(&self, checkpoint: &Checkpoint) -> io::Result<()> {
+    pub(super) fn write(&self, checkpoint: &TimerCheckpoint) -> io::Result<()> {
         let file = match self.fs.open(&self.path, OpenMode::ReadWrite) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if let Some(directory) = self.path.parent() {

@@ -15,7 +15,7 @@ use super::log::{DAMAGED_LOG, Unit, magic, unit_at};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
-use crate::pipeline::routing::asked_ms;
+use crate::pipeline::routing::requested_ms;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 use crate::stats::timers::Counts;
@@ -158,7 +158,7 @@ pub(super) fn slot_end_ms(message: &MessageRecord<'_>) -> i64 {
 
 /// When a message may be delivered. The end of its slot bounds a delay that would be counted from the store time of a rolled copy.
 fn due_ms(message: &MessageRecord<'_>) -> i64 {
-    asked_ms(&message.properties, message.store_timestamp).unwrap_or(i64::MAX).min(slot_end_ms(message))
+    requested_ms(&message.properties, message.store_timestamp).unwrap_or(i64::MAX).min(slot_end_ms(message))
 }
 
 /// When a message of the timer topic is due, in milliseconds since the epoch; `None` if the service has passed that time.

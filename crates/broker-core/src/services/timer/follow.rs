@@ -5,7 +5,7 @@ use std::time::Duration;
 use rocketmq_codec::message::decode_record;
 use rocketmq_store::StoreError;
 
-use super::checkpoint::Checkpoint;
+use super::checkpoint::TimerCheckpoint;
 use super::{CHECKPOINT_INTERVAL, Timers};
 use crate::names;
 use crate::pipeline::delivery::CHUNK;
@@ -31,7 +31,8 @@ impl Timers {
 
     /// A slave's round: saves the master's latest checkpoint.
     pub(crate) fn follow(&mut self) -> Attempt<Duration> {
-        let Checkpoint { read_ms, queue_offset, .. } = Checkpoint::decode(&self.writer.meta.timer_checkpoint.lock());
+        let TimerCheckpoint { read_ms, queue_offset, .. } =
+            TimerCheckpoint::decode(&self.writer.meta.timer_checkpoint.lock());
         self.maybe_delivered = self.writer.store.last_store_timestamp() / self.precision_ms;
         if queue_offset != self.checkpoint.queue_offset || queue_offset > 0 && read_ms != self.checkpoint.read_ms {
             self.adopt(read_ms, queue_offset);
@@ -58,7 +59,7 @@ impl Timers {
     }
 
     fn adopt(&mut self, read_ms: i64, queue_offset: i64) {
-        self.checkpoint = Checkpoint { read_ms, queue_offset, is_copy: true, ..Checkpoint::default() };
+        self.checkpoint = TimerCheckpoint { read_ms, queue_offset, is_copy: true, ..TimerCheckpoint::default() };
         (self.queue_offset, self.damage, self.checkpoint_due) = (queue_offset, Some(WAS_SLAVE), Some(Duration::ZERO));
     }
 

@@ -23,7 +23,7 @@ use super::runner::Attempt;
 use crate::error::BrokerError;
 use crate::names;
 use crate::pipeline::writer::Writer;
-use checkpoint::{Checkpoint, CheckpointFile};
+use checkpoint::{CheckpointFile, TimerCheckpoint};
 use dequeue::OpenSlot;
 pub(crate) use dequeue::pending_until;
 use log::{TimerLog, unit_at};
@@ -56,7 +56,7 @@ pub(crate) struct Timers {
     /// The uptime at which the checkpoint has to be written; `None` while it is up to date.
     checkpoint_due: Option<Duration>,
     checkpointed: Duration,
-    checkpoint: Checkpoint,
+    checkpoint: TimerCheckpoint,
     checkpoint_file: CheckpointFile,
 }
 
@@ -214,7 +214,7 @@ impl Timers {
         self.wheel.flush()?;
         let now_ms = self.writer.clock.now_ms();
         let first_ms = self.wheel.first().map_or(now_ms, |(time, _)| time * self.precision_ms);
-        let mut checkpoint = Checkpoint {
+        let mut checkpoint = TimerCheckpoint {
             read_ms: first_ms.min(now_ms - now_ms.rem_euclid(self.precision_ms)),
             log_end: self.log.end(),
             queue_offset: self.queue_offset,

@@ -153,9 +153,9 @@ impl ControllerApi {
     /// one of them names.
     async fn find_leader(&self) -> Attempt<String> {
         let (mut calls, code) = (JoinSet::new(), request_code::CONTROLLER_GET_METADATA_INFO);
-        let mut asked = BTreeSet::new();
+        let mut tried = BTreeSet::new();
         let mut ask = |calls: &mut JoinSet<_>, address: String| {
-            if asked.insert(address.clone()) {
+            if tried.insert(address.clone()) {
                 let (client, timeout, claim) = (Arc::clone(&self.client), self.timeout, self.claim());
                 calls.spawn(async move { (client.invoke(&address, code, &claim, &[], timeout).await, address) });
             }

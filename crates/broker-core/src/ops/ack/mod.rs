@@ -1,0 +1,299 @@
+//! What a consumer does with a popped message (`AckMessageProcessor.java`, `ChangeInvisibleTimeProcessor.java`).
+//!
+//! `topic` is always the topic that was popped; a handle says whether its message came from a retry topic. Respond when the returned ticket
+//! allows it.
+
+pub mod discard;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_codec::message::{ReceiptHandle, RetryKind};
+use rocketmq_codec::{Refusal, response_code};
+
+use super::lite;
+use super::lite::ack::GroupTopic;
+use super::pop::check_invisible_time;
+use super::send::back::to_dead_letters;
+use super::send::check::no_such_group;
+use crate::clients::channel::ClientChannel;
+use crate::context::Core;
+use crate::group::checkpoints::{Redelivery, SourceName};
+use crate::group::limits::wake_limited;
+use crate::group::{Returned, retries};
+use crate::names;
+use crate::pipeline::delivery::read_record;
+use crate::pipeline::failure;
+use crate::pipeline::store_error;
+use crate::pipeline::writer::Ticket;
+use crate::services::runner::Attempt;
+
+/// Acknowledges messages in one write. A handle that is acknowledged already, replaced or expired has no effect.
+///
+/// # Errors
+/// The error of the first handle that names no message; the others are acknowledged anyway.
+pub fn ack(core: &Core, group: &str, topic: &str, handles: &[ReceiptHandle<'_>]) -> Result<Ticket, Refusal> {
+    let (ticket, invalid) = ack_existing(core, group, topic, handles)?;
+    invalid.map_or(Ok(ticket), Err)
+}
+
+/// As [`ack`], but it fails only if the write does. The refusal of the first invalid handle comes with the ticket.
+pub fn ack_existing(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handles: &[ReceiptHandle<'_>],
+) -> Result<(Ticket, Option<Refusal>), Refusal> {
+    if handles.iter().any(|handle| is_lite(core, group, handle)) {
+        for handle in handles {
+            let name = &lite::ack::name_of(core, group, topic, handle)?;
+            lite::ack::ack(core, GroupTopic { group, parent: topic, name }, handle)?;
+        }
+        return Ok((Ticket::default(), None));
+    }
+    core.groups.checkpoints.check_loaded()?;
+    core.writer.acks.check_capacity()?;
+    let (mut acks, mut outcome) = (Vec::with_capacity(handles.len()), Ok(()));
+    for same_queue in handles.chunk_by(|a, b| (a.retry, a.queue_id) == (b.retry, b.queue_id)) {
+        let located = locate(core, group, topic, &same_queue[0]);
+        for handle in same_queue {
+            let checked = located.clone().and_then(|(source, (min, max))| {
+                // A message that has expired while its consumer worked on it was consumed all the same.
+                let min = if handle.queue_offset < min && is_in_flight(core, group, topic, handle) { 0 } else { min };
+                check_offset(&source, handle, min..max + 1).map(|()| source)
+            });
+            match checked {
+                Ok(source) if handle.is_orderly() => outcome = outcome.and(ack_orderly(core, &source, handle)),
+                Ok(source) => acks.push((source, *handle)),
+                Err(refusal) => outcome = outcome.and(Err(refusal)),
+            }
+        }
+    }
+    let ticket = if acks.is_empty() { Ok(Ticket::default()) } else { core.groups.checkpoints.ack(&acks) };
+    wake_limited(&core.writer, group);
+    Ok((ticket?, outcome.err()))
+}
+
+/// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. With `suspend` the redelivery does not count
+/// as an attempt.
+pub fn change_invisible_time<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    suspend: bool,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    change(core, group, topic, handle, invisible_time, Redelivery { is_suspended: suspend, ..Redelivery::default() })
+}
+
+/// As [`change_invisible_time`], for a client that still works on the message and will renew it again.
+pub fn renew<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    channel: &Arc<dyn ClientChannel>,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    change(
+        core,
+        group,
+        topic,
+        handle,
+        invisible_time,
+        Redelivery { renewed_by: Some(channel), ..Redelivery::default() },
+    )
+}
+
+/// A round of the service behind [`hand_back`](super::pop::hold::hand_back). A message that it fails on waits out its invisible time.
+pub(crate) fn release_returned(core: &Core) -> Attempt<Duration> {
+    let mut outcome = Ok(());
+    for Returned { group, topic, handles } in core.groups.returns.take() {
+        for handle in handles.iter().filter(|handle| is_in_flight(core, &group, &topic, handle)) {
+            outcome = outcome.and(change_invisible_time(core, &group, &topic, handle, 0, true).map(drop));
+        }
+    }
+    Ok(outcome.map(|()| Duration::MAX)?)
+}
+
+/// Whether an ack comes too late: the message is redelivered, or was acknowledged before.
+pub fn has_expired(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> bool {
+    handle.visible_at() <= core.clock.now_ms() && !is_in_flight(core, group, topic, handle)
+}
+
+fn is_in_flight(core: &Core, group: &str, topic: &str, handle: &ReceiptHandle<'_>) -> bool {
+    if is_lite(core, group, handle) {
+        return lite::ack::is_in_flight(core, group, topic, handle);
+    }
+    let source = SourceName::new(group, &names::pop_topic(topic, group, handle.retry), handle.queue_id);
+    if !handle.is_orderly() {
+        return core.groups.checkpoints.is_open(&source, handle);
+    }
+    let mut infos = core.meta.order_infos.lock();
+    infos.batch(group, &source.topic, source.queue_id).is_some_and(|batch| batch.pop_time == handle.pop_time)
+}
+
+/// As [`change_invisible_time`], for a message that has failed. Its redelivery carries the reason, and meanwhile it does not count
+/// toward the group's limit of messages in flight. Neither holds in an orderly queue.
+pub fn retry_after<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    reason: Option<&str>,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    let failure = reason.filter(|reason| failure::is_valid(reason));
+    change(
+        core,
+        group,
+        topic,
+        handle,
+        invisible_time,
+        Redelivery { has_failed: true, failure, ..Redelivery::default() },
+    )
+}
+
+fn change<'a>(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'a>,
+    invisible_time: i64,
+    redelivery: Redelivery<'_>,
+) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
+    if is_lite(core, group, handle) {
+        let place = GroupTopic { group, parent: topic, name: &lite::ack::name_of(core, group, topic, handle)? };
+        let changed = lite::ack::change_invisible_time(core, place, handle, invisible_time, redelivery.is_suspended)?;
+        return Ok((changed, Ticket::default()));
+    }
+    check_invisible_time(invisible_time)?;
+    core.writer.acks.check_capacity()?;
+    let (source, (min, max)) = locate(core, group, topic, handle)?;
+    check_offset(&source, handle, min..max)?;
+    core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
+    if handle.is_orderly() {
+        core.groups.checkpoints.check_loaded()?;
+        let now_ms = core.clock.now_ms();
+        let mut infos = core.meta.order_infos.lock();
+        if let Some(batch) =
+            infos.batch(group, &source.topic, source.queue_id).filter(|batch| batch.pop_time == handle.pop_time)
+        {
+            batch.change_invisible_time(handle.queue_offset, invisible_time, redelivery.is_suspended, now_ms);
+        }
+        drop(infos);
+        core.waiters.serve_queue(group, &source.topic, source.queue_id);
+        wake_limited(&core.writer, group);
+        let invisible_time = now_ms.saturating_add(invisible_time).saturating_sub(handle.pop_time).max(0);
+        return Ok((ReceiptHandle { invisible_time, ..*handle }, Ticket::default()));
+    }
+    let receipt = core.groups.checkpoints.renew(source, handle, invisible_time, redelivery)?;
+    if redelivery.has_failed || redelivery.is_suspended {
+        wake_limited(&core.writer, group);
+    }
+    let (pop_time, revive_queue_id) = (receipt.pop_time, receipt.revive_queue_id);
+    let renewed =
+        ReceiptHandle { start_offset: handle.queue_offset, pop_time, invisible_time, revive_queue_id, ..*handle };
+    Ok((renewed, receipt.ticket))
+}
+
+/// Copies a message to the group's dead letter topic, and then acknowledges it.
+pub fn dead_letter(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'_>,
+    failure: Option<&str>,
+) -> Result<Ticket, Refusal> {
+    if is_lite(core, group, handle) {
+        let place = GroupTopic { group, parent: topic, name: &lite::ack::name_of(core, group, topic, handle)? };
+        let copied = to_dead_letters(core, group, lite::ack::position_of(core, place, handle)?, failure)?;
+        core.waiters.wake_arrived(&mut Vec::new());
+        return lite::ack::ack(core, place, handle).map(|()| copied);
+    }
+    let (source, (min, max)) = locate(core, group, topic, handle)?;
+    check_offset(&source, handle, min..max)?;
+    // The commit log offset in a handle is untrusted client input, and could name a message of any topic.
+    let entries = core.store.entries(&source.topic, source.queue_id, handle.queue_offset, 1).map_err(store_error)?;
+    let position = entries
+        .first()
+        .filter(|entry| entry.queue_offset == handle.queue_offset)
+        .map_or(-1, |entry| entry.physical_offset);
+    let is_own = |properties: &str| {
+        handle.retry == RetryKind::None || retries::is_for(properties.as_bytes(), &source.topic, group)
+    };
+    if !read_record(&core.store, position, &mut Vec::new())?.is_some_and(|record| is_own(&record.properties)) {
+        let remark = format!("group {group} has no message at offset {} of {}", handle.queue_offset, source.topic);
+        return Err(Refusal::new(response_code::NO_MESSAGE, remark));
+    }
+    let copied = to_dead_letters(core, group, position, failure)?;
+    core.waiters.wake_arrived(&mut Vec::new());
+    Ok(copied.and(ack(core, group, topic, &[*handle])?))
+}
+
+fn is_lite(core: &Core, group: &str, handle: &ReceiptHandle<'_>) -> bool {
+    handle.is_orderly() && lite::ack::is_lite_group(core, group)
+}
+
+/// The queue of a handle, with its min and max offset.
+fn locate(
+    core: &Core,
+    group: &str,
+    topic: &str,
+    handle: &ReceiptHandle<'_>,
+) -> Result<(SourceName, (i64, i64)), Refusal> {
+    let (topic, queue_id) = (core.meta.topics.find(&names::pop_topic(topic, group, handle.retry))?, handle.queue_id);
+    // A queue that was removed from the topic may still have messages in flight.
+    let queue = core.store.find_queue(topic.name(), queue_id).map_err(store_error)?;
+    let count = topic.config().read_queue_nums;
+    if queue.is_none() && !(0..count).contains(&queue_id) {
+        let remark =
+            format!("queueId[{queue_id}] is illegal, topic:[{}] topicConfig.readQueueNums:[{count}]", topic.name());
+        return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+    }
+    Ok((SourceName::new(group, topic.name(), queue_id), queue.map_or((0, 0), |queue| core.store.offsets(&queue))))
+}
+
+fn check_offset(source: &SourceName, handle: &ReceiptHandle<'_>, valid: std::ops::Range<i64>) -> Result<(), Refusal> {
+    let (SourceName { topic, queue_id, .. }, offset) = (source, handle.queue_offset);
+    if !valid.contains(&offset) {
+        let remark =
+            format!("queue {queue_id} of topic {topic} has no message at offset {offset}; it may have expired");
+        return Err(Refusal::new(response_code::NO_MESSAGE, remark));
+    }
+    Ok(())
+}
+
+/// Moves the group's offset to the first unacknowledged message of the batch (`AckMessageProcessor#ackOrderly`).
+fn ack_orderly(core: &Core, source: &SourceName, handle: &ReceiptHandle<'_>) -> Result<(), Refusal> {
+    let (group, topic, queue_id, offset) = (&*source.group, &*source.topic, source.queue_id, handle.queue_offset);
+    {
+        let _exclusive = core.groups.pop_locks.lock(group, topic);
+        let Some(committed) = core.meta.offsets.query(group, topic, queue_id).filter(|committed| *committed <= offset)
+        else {
+            return Ok(());
+        };
+        let mut infos = core.meta.order_infos.lock();
+        let (next_offset, is_done) = match infos.batch(group, topic, queue_id) {
+            Some(batch) if batch.pop_time != handle.pop_time => return Ok(()),
+            Some(batch) => {
+                let next_offset = batch.ack(offset).ok_or_else(|| {
+                    let remark =
+                        format!("offset {offset} is not in the last batch of queue {queue_id} of topic {topic}");
+                    Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
+                })?;
+                (next_offset, batch.pending().next().is_none())
+            }
+            // A crash or a failover lost the batch. Apache's broker moves past any offset then, and so skips unacknowledged messages.
+            None if offset == committed => (offset + 1, true),
+            None => return Ok(()),
+        };
+        core.meta.offsets.commit(group, topic, queue_id, next_offset);
+        if is_done {
+            infos.remove(group, topic, queue_id);
+        }
+    }
+    core.waiters.serve_queue(group, topic, queue_id);
+    Ok(())
+}

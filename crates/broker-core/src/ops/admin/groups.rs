@@ -1,0 +1,80 @@
+//! Administering consumer groups (`broker/processor/AdminBrokerProcessor.java`). Each operation calls `then` when its change is on disk
+//! and confirmed.
+
+use std::sync::Arc;
+
+use rocketmq_codec::body::SubscriptionGroupConfig;
+use rocketmq_codec::{Refusal, response_code};
+
+use super::catalog::Edit;
+use crate::context::Core;
+use crate::meta::attributes::drop_those_in_effect;
+use crate::meta::journal::Key;
+use crate::meta::request_modes::RequestMode;
+use crate::meta::versions::Item;
+use crate::persist::Written;
+use crate::stats::measures::{Created, Creation};
+use crate::{limits, names};
+
+/// Creates or changes all of the groups, or none.
+pub fn update(core: &Arc<Core>, mut configs: Vec<SubscriptionGroupConfig>, then: Written) -> Result<(), Refusal> {
+    let creation = Creation::begin(core.stats.measures.as_ref(), Created::Groups);
+    let edit = Edit::begin(core, configs.iter().map(|config| Item::Group(config.group_name.clone())))?;
+    for config in &mut configs {
+        if let Some(current) = core.meta.groups.get(&config.group_name).filter(|_| edit.may_be_repeated()) {
+            drop_those_in_effect(&mut config.attributes, &current.attributes);
+        }
+        names::validate_group(&config.group_name)
+            .map_err(|remark| Refusal::new(response_code::INVALID_PARAMETER, remark))?;
+        limits::check_queues(&names::retry_topic(&config.group_name), config.retry_queue_nums.max(0))?;
+        core.meta.groups.check_attributes(config).map_err(Refusal::system_error)?;
+    }
+    core.writer.check_confirmable()?;
+    let changed: Vec<_> = configs.iter().map(|config| config.group_name.clone()).collect();
+    for config in configs {
+        core.meta.groups.update(config).map_err(Refusal::system_error)?;
+    }
+    edit.changed();
+    // A limit may have been raised or removed.
+    changed.iter().for_each(|group| core.waiters.serve_group(group));
+    core.meta.groups.when_written(core.writer.confirming(creation.until(then)));
+    Ok(())
+}
+
+/// Forbids a group to read a topic, or allows it again.
+pub fn forbid_reading(core: &Arc<Core>, group: &str, topic: &str, forbid: bool, then: Written) -> Result<(), Refusal> {
+    core.writer.check_confirmable()?;
+    let edit = Edit::begin(core, [Item::Ban(group.to_owned(), topic.to_owned())])?;
+    core.meta.groups.forbid_reading(group, topic, forbid);
+    edit.changed();
+    core.meta.groups.when_written(core.writer.confirming(then));
+    Ok(())
+}
+
+/// Sets whether a group pulls or pops a topic (`QueryAssignmentProcessor#setMessageRequestMode`).
+pub fn set_request_mode(core: &Arc<Core>, request: RequestMode, then: Written) -> Result<(), Refusal> {
+    if request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
+        return Err(Refusal::new(response_code::NO_PERMISSION, "retry topic is not allowed to set mode"));
+    }
+    let edit = Edit::begin(core, [Item::Mode(request.consumer_group.clone(), request.topic.clone())])?;
+    if !core.meta.topics.contains(&request.topic) {
+        let remark = format!("topic[{}] not exist", request.topic);
+        return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
+    }
+    if core.meta.groups.find(&request.consumer_group).is_none() {
+        let remark = "subscription group does not exist";
+        return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
+    }
+    core.writer.check_confirmable()?;
+    let key = Key::Mode { group: request.consumer_group.clone(), topic: request.topic.clone() };
+    core.meta.request_modes.set(request);
+    core.meta.journal.note(|| key);
+    edit.changed();
+    core.meta.request_modes.when_written(core.writer.confirming(then));
+    Ok(())
+}
+
+/// The settings of a group. A missing one is created if `autoCreateSubscriptionGroup` allows it.
+pub fn find_or_create(core: &Core, group: &str) -> Option<Arc<SubscriptionGroupConfig>> {
+    core.meta.groups.find(group)
+}

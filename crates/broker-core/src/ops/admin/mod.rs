@@ -1,0 +1,13 @@
+//! Changes that administrators make to topics, groups, offsets, settings and users.
+
+mod background;
+mod catalog;
+pub(crate) mod catalog_copier;
+pub mod delete;
+pub mod groups;
+mod removal;
+pub mod reset_offset;
+pub mod retention;
+pub mod settings;
+pub mod topics;
+pub mod users;

@@ -1,0 +1,129 @@
+//! Creating and changing topics (`broker/processor/AdminBrokerProcessor.java`).
+
+use std::sync::Arc;
+
+use rocketmq_auth::Resource;
+use rocketmq_codec::body::{TopicConfig, TopicQueueMappingDetail};
+use rocketmq_codec::{Refusal, response_code};
+
+use super::catalog::{Edit, has_messages_from};
+use crate::context::Core;
+use crate::event::BrokerEvent;
+use crate::meta::attributes::drop_those_in_effect;
+use crate::meta::deduplication::check_window;
+use crate::meta::journal::Key;
+use crate::meta::retention::RETENTION_MS;
+use crate::meta::routes::Published;
+use crate::meta::static_topics::is_served;
+use crate::meta::topic::Topic;
+use crate::meta::versions::Item;
+use crate::persist::Written;
+use crate::stats::measures::{Created, Creation};
+use crate::{limits, names};
+
+/// Creates or changes all of the topics, or none. Calls `then` when they are on disk, confirmed and published, so that the caller finds their routes.
+pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) -> Result<(), Refusal> {
+    let topics = &core.meta.topics;
+    let is_system = configs.iter().any(|config| topics.is_system_topic(&config.topic_name));
+    let creation = Creation::begin(core.stats.measures.as_ref(), Created::Topics { is_system });
+    let edit = Edit::begin(core, configs.iter().map(|config| Item::Topic(config.topic_name.clone())))?;
+    for config in configs.iter_mut().filter(|_| edit.may_be_repeated()) {
+        if let Some(current) = topics.select(&config.topic_name) {
+            drop_those_in_effect(&mut config.attributes, &current.config().attributes);
+        }
+    }
+    check_topics(core, &configs)?;
+    // A copy may not have been published yet.
+    let mut is_changed = edit.may_be_repeated();
+    for config in configs {
+        let (name, requested) = (config.topic_name.clone(), config.read_queue_nums);
+        is_changed |=
+            topics.update(config, |first| has_messages_from(core, &name, first)).map_err(Refusal::system_error)?;
+        if topics.select(&name).is_some_and(|topic| topic.config().read_queue_nums > requested) {
+            core.meta.config().events.emit(BrokerEvent::QueuesKept { topic: name, requested });
+        }
+    }
+    edit.changed();
+    let then = creation.until(then);
+    // Another request may have just created the same topic.
+    let then = if is_changed { core.meta.routes.publish_before(then) } else { core.meta.after_routes(then) };
+    topics.when_written(core.writer.confirming(then));
+    Ok(())
+}
+
+/// As [`update`], for a static topic.
+pub fn update_static(
+    core: &Core,
+    config: TopicConfig,
+    mapping: TopicQueueMappingDetail,
+    then: Written,
+) -> Result<(), Refusal> {
+    check_topics(core, std::slice::from_ref(&config))?;
+    let (meta, topic) = (Arc::clone(&core.meta), &config.topic_name);
+    if mapping.topic != *topic || !is_served(&mapping, &meta.config().broker_name) {
+        return Err(invalid(format!(
+            "{topic}: this broker takes static topics that have all their queues on it, each from its first message on"
+        )));
+    }
+    let known = meta.static_topics.mapping(topic);
+    if known.is_some_and(|known| known.epoch > mapping.epoch || known.total_queues > mapping.total_queues) {
+        return Err(invalid(format!("{topic}: there is a newer mapping of its queues, or one with more of them")));
+    }
+    let key = Key::Topic(mapping.topic.clone());
+    // First, or another replica group could copy the topic as an ordinary one.
+    meta.static_topics.set(mapping);
+    meta.topics.update(config, |_| true).map_err(Refusal::system_error)?;
+    meta.journal.note(|| key);
+    // A topic that already existed is published again, with its mapping.
+    meta.topics.republish_all();
+    let then = core.writer.confirming(meta.routes.publish_before(then));
+    core.meta.static_topics.when_written(Box::new(move |written| match written {
+        Ok(()) => meta.topics.when_written(then),
+        failed => then(failed),
+    }));
+    Ok(())
+}
+
+/// A topic of this master. With `may_create`, a missing one is created if `autoCreateTopicEnable` allows it.
+pub fn find_or_create(core: &Core, name: &str, may_create: bool) -> Result<Option<Arc<Topic>>, Refusal> {
+    let topics = &core.meta.topics;
+    // Retry and dead letter topics are created with the queues that their group needs.
+    let may_create = may_create && !Resource::topic(name).is_group();
+    let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0, false);
+    topics.select(name).map(Ok).or_else(|| may_create.then(create).flatten()).transpose()
+}
+
+/// Registers the topics with the name servers now, and calls `then` when they have responded or have taken too long.
+pub fn publish(core: &Core, then: Published) {
+    core.meta.routes.publish(Some(then));
+}
+
+fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {
+    for config in configs {
+        let topic = &config.topic_name;
+        names::validate_topic(topic).map_err(invalid)?;
+        refuse_system_topic(core, topic)?;
+        if names::is_system_topic(topic) && config.attributes.contains_key(&format!("+{RETENTION_MS}")) {
+            return Err(invalid(format!("{topic} is a system topic, and cannot have a retention of its own")));
+        }
+        core.meta.topics.check_not_deleting(topic)?;
+        limits::check_queues(topic, config.read_queue_nums)?;
+        limits::check_queues(topic, config.write_queue_nums)?;
+        core.meta.topics.check_attributes(config).map_err(Refusal::system_error)?;
+        let log_retention = core.meta.config().store.retention.file_reserved_time;
+        check_window(&config.attributes, log_retention).map_err(|cause| invalid(format!("topic {topic}: {cause}")))?;
+    }
+    core.meta.topics.check_room(configs, 0)?;
+    core.writer.check_confirmable()
+}
+
+pub(super) fn refuse_system_topic(core: &Core, topic: &str) -> Result<(), Refusal> {
+    if core.meta.config().validate_system_topic_when_update_topic && core.meta.topics.is_system_topic(topic) {
+        return Err(invalid(format!("The topic[{topic}] is conflict with system topic.")));
+    }
+    Ok(())
+}
+
+pub(crate) fn invalid(remark: String) -> Refusal {
+    Refusal::new(response_code::INVALID_PARAMETER, remark)
+}

@@ -1,0 +1,329 @@
+//! Popping lite topics (`PopLiteMessageProcessor.java`): a member gets the next messages of its names, and each name is closed to its
+//! whole group until those are acknowledged or visible again.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, RetryKind};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::{GetResult, GetStatus};
+use smol_str::SmolStr;
+
+use super::members::{check_read, touch};
+use crate::context::Core;
+use crate::event::BrokerEvent;
+use crate::group::{ReadAccess, attempts};
+use crate::meta::lite::LiteGroup;
+use crate::meta::order_info::OrderInfo;
+use crate::ops::backlog::{recent_from, turn_in_background};
+use crate::ops::pop::hold::OnPopped;
+use crate::ops::pop::{MAX_BYTES, PopRequest, Popped, PoppedMessage, check_amounts};
+use crate::pipeline::lite::group::{Batch, Wildcard};
+use crate::pipeline::lite::reading::{Limits, Read, Stop};
+use crate::pipeline::lite::state::{Parent, State};
+use crate::pipeline::lite::topic::Span;
+use crate::pipeline::waiters::{Interest, Waiter};
+
+/// Names that a pass of a wildcard group offers at a time.
+const PASS_NAMES: usize = 64;
+
+/// A pop with the member that sent it. Its queue, filter and start do not count.
+struct LitePop {
+    request: PopRequest,
+    client: SmolStr,
+    has_names: bool,
+    deadline: Duration,
+}
+
+enum Outcome {
+    /// With or without messages.
+    Popped(Popped),
+    /// Its next message may have to come from the disk.
+    Old,
+}
+
+/// Pops into `records` for the member `client`. Returns `None` if the pop is held or runs on another thread; the callback that `later`
+/// creates gets the result then. A member that `has_names` is refused if the broker knows none of them, as after its group was deleted.
+pub fn pop_or_hold(
+    core: &Arc<Core>,
+    request: PopRequest,
+    (client, has_names): (&str, bool),
+    records: &mut Vec<u8>,
+    later: impl FnOnce() -> OnPopped,
+) -> Result<Option<Popped>, Refusal> {
+    check_amounts(&request)?;
+    let deadline = core.clock.uptime().saturating_add(request.wait);
+    let pop = LitePop { request, client: client.into(), has_names, deadline };
+    let outcome = pop.once(core, false, records);
+    core.waiters.wake_called(&mut Vec::new());
+    let is_old = match outcome? {
+        Outcome::Popped(popped) if !popped.messages.is_empty() || pop.request.wait.is_zero() => {
+            return Ok(Some(popped));
+        }
+        Outcome::Popped(_) if core.waiters.is_full() => {
+            return Err(Refusal::new(response_code::POLLING_FULL, "the broker holds too many requests; retry later"));
+        }
+        outcome => matches!(outcome, Outcome::Old),
+    };
+    let interest = Interest {
+        channel: Arc::clone(&pop.request.channel),
+        group: pop.request.group.clone(),
+        subscription: Arc::clone(&pop.request.subscription),
+        offset: 0,
+        deadline,
+    };
+    let number = core.waiters.next_number();
+    let held = Box::new(HeldPop { core: Arc::downgrade(core), pop, interest, number, respond: later() });
+    if is_old {
+        held.continue_in_background(core)
+    } else {
+        held.wait(core)
+    }
+    core.waiters.wake_called(records);
+    Ok(None)
+}
+
+impl LitePop {
+    /// The caller wakes the waiters that were called.
+    fn once(&self, core: &Core, may_block: bool, records: &mut Vec<u8>) -> Result<Outcome, Refusal> {
+        let (PopRequest { group, max_messages, invisible_time, .. }, parent) = (&self.request, self.request.topic());
+        let (lite, reader) = (&core.writer.lite, check_read(core, group, parent)?);
+        let _exclusive = core.groups.pop_locks.lock(group, parent);
+        let pop_time = lite.serve(|state| self.begin(core, state, &reader))??;
+        let mut popped = Popped {
+            pop_time,
+            invisible_time: *invisible_time,
+            revive_queue_id: ORDERLY_REVIVE_QUEUE,
+            ..Popped::default()
+        };
+        let (recent_from, mut names, mut missing) = ((!may_block).then(|| recent_from(core)), Vec::new(), 0);
+        let mut outcome = Ok(Stop::Done);
+        records.clear();
+        while popped.messages.len() < *max_messages && records.len() < MAX_BYTES && matches!(outcome, Ok(Stop::Done)) {
+            let Some((name, span, offset)) = lite.serve(|state| self.next_name(core, state, &names))? else { break };
+            let limits = Limits { count: max_messages - popped.messages.len(), bytes: MAX_BYTES, recent_from };
+            let read = lite.reader(parent, &name, span).read(offset, limits, records);
+            let (found, is_full) = read.as_ref().map_or((0, false), |it| (it.messages.len(), it.is_full));
+            missing += read.as_ref().map_or(0, |read| read.missing);
+            lite.serve(|state| self.take(state, (&name, span, offset), read.as_ref().ok(), &mut popped))?;
+            names.extend((found > 0).then_some(name));
+            outcome = read.map(|read| if read.stop == Stop::Old && found == 0 { Stop::Old } else { Stop::Done });
+            if is_full {
+                break;
+            }
+        }
+        lite.serve(|state| self.end(state, names, pop_time))?;
+        if missing > 0 {
+            let (topic, group) = (parent.to_owned(), group.to_string());
+            core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count: missing });
+        }
+        if popped.messages.is_empty() {
+            return Ok(if outcome? == Stop::Old { Outcome::Old } else { Outcome::Popped(popped) });
+        }
+        for message in &mut popped.messages {
+            message.has_attempt = attempts::allows(message.reconsume_times, reader.group.retry_max_times);
+        }
+        let (status, count, bytes) = (GetStatus::Found, popped.messages.len(), records.len());
+        let result = GetResult { status, next_begin_offset: 0, min_offset: 0, max_offset: 1, count, bytes };
+        core.stats.got(reader.topic.stats(), group, 0, &result, pop_time);
+        Ok(Outcome::Popped(popped))
+    }
+
+    /// Returns the pop time.
+    fn begin(&self, core: &Core, state: &mut State, reader: &ReadAccess) -> Result<i64, Refusal> {
+        let (parent, called) = state.parent(self.request.topic());
+        let group = parent.group(&self.request.group);
+        let is_wildcard = LiteGroup::of(&reader.group).is_some_and(|lite| lite.is_wildcard());
+        if group.wildcard.is_some() != is_wildcard {
+            group.call_all(called);
+            group.wildcard = is_wildcard.then(|| Wildcard { needs_pass: true, ..Wildcard::default() });
+        }
+        let member = touch(core, group, &self.client, &self.request.channel)?;
+        if self.has_names && !is_wildcard && member.names.is_empty() {
+            let remark = format!("member {} of group {} has no lite topics here", self.client, self.request.group);
+            return Err(Refusal::new(response_code::SUBSCRIPTION_NOT_EXIST, remark));
+        }
+        // Its client has not got the response.
+        let repeated = member.last_attempt.take_if(|(id, _)| Some(&*id) == self.request.attempt_id.as_ref());
+        if let Some(((_, names), inbox)) = repeated.zip(group.inbox(&self.client)) {
+            names.iter().for_each(|name| inbox.push(name, called));
+        }
+        Ok(core.clock.now_ms())
+    }
+
+    /// The next name that is open and has a message, with the group's offset there.
+    fn next_name(&self, core: &Core, state: &mut State, taken: &[SmolStr]) -> Option<(SmolStr, Span, i64)> {
+        let (Parent { topics, groups, .. }, called) = state.parent(self.request.topic());
+        let group = groups.get_mut(&self.request.group)?;
+        loop {
+            // On every turn, so that busy names cannot keep the others out.
+            let mut offered = 0;
+            while let Some(wildcard) = &mut group.wildcard
+                && offered < if wildcard.inbox.len() < PASS_NAMES { PASS_NAMES } else { 1 }
+                && (wildcard.unscanned > 0 || std::mem::take(&mut wildcard.needs_pass))
+            {
+                let end = if wildcard.unscanned > 0 { wildcard.unscanned.min(topics.len()) } else { topics.len() };
+                wildcard.unscanned = end.saturating_sub(1);
+                if let Some((name, topic)) = end.checked_sub(1).and_then(|index| topics.get_index(index))
+                    && topic.start(group.number) < topic.span.next
+                {
+                    wildcard.inbox.push(&name.as_ref().into(), called);
+                    offered += 1;
+                }
+            }
+            let name = group.inbox(&self.client)?.pop()?;
+            let is_own = group.wildcard.is_some() || group.subscribers(&name).contains(&self.client);
+            let Some(topic) = topics.get(&*name).filter(|_| is_own && !taken.contains(&name)) else { continue };
+            if let Some(batch) = group.batches.get_mut(&name)
+                && batch.info.blocks_for(self.request.attempt_id.as_deref(), core.clock.now_ms()).is_some()
+            {
+                batch.is_overdue = false;
+                continue;
+            }
+            let offset = topic.start(group.number);
+            if offset < topic.span.next {
+                return Some((name, topic.span, offset));
+            }
+        }
+    }
+
+    /// Closes a name for the messages that were read, or else notes when to look at it again.
+    fn take(
+        &self,
+        state: &mut State,
+        (name, span, offset): (&SmolStr, Span, i64),
+        read: Option<&Read>,
+        popped: &mut Popped,
+    ) {
+        let (parent_name, group_name) = (self.request.topic(), &*self.request.group);
+        if let Some(Read { stop: Stop::Unconfirmed(position), .. }) = read {
+            state.arrivals.insert(*position, (parent_name.into(), name.clone()));
+        }
+        let (parent, _) = state.parent(parent_name);
+        let is_same = parent.topics.get(&**name).is_some_and(|topic| topic.span.first_position <= span.last_position);
+        if let Some(read) = read.filter(|read| is_same && (read.missing > 0 || !read.messages.is_empty())) {
+            // From now on its lag counts.
+            parent.commit(group_name, name, offset + read.missing);
+        }
+        let group = parent.group(group_name);
+        let Some((first, read)) = read.filter(|_| is_same).and_then(|read| Some((read.messages.first()?, read))) else {
+            if !matches!(read, Some(Read { stop: Stop::Unconfirmed(_), .. })) {
+                group.inbox(&self.client).into_iter().for_each(|inbox| inbox.put_back(name, read.is_some()));
+            }
+            return;
+        };
+        let previous = group.open(name).map(|batch| batch.info).unwrap_or_default();
+        let offsets: Vec<_> = read.messages.iter().map(|message| message.offset).collect();
+        let PopRequest { attempt_id, invisible_time, .. } = &self.request;
+        let info = OrderInfo::new(&offsets, attempt_id.as_deref(), popped.pop_time, *invisible_time, popped.pop_time);
+        let info = info.after(&previous);
+        popped.messages.extend(read.messages.iter().map(|message| PoppedMessage {
+            record: message.record.clone(),
+            reconsume_times: info.redeliveries(message.offset),
+            has_attempt: true,
+            retry: RetryKind::None,
+            queue_id: 0,
+            start_offset: first.position,
+            queue_offset: message.offset,
+            physical_offset: message.position,
+        }));
+        group.close(name, Batch { info, start: first.position, is_overdue: false });
+    }
+
+    fn end(&self, state: &mut State, names: Vec<SmolStr>, pop_time: i64) {
+        let (parent, called) = state.parent(self.request.topic());
+        let group = parent.group(&self.request.group);
+        if let Some(member) = group.members.get_mut(&self.client).filter(|_| !names.is_empty()) {
+            (member.consumed_ms, member.last_attempt) = (pop_time, self.request.attempt_id.clone().zip(Some(names)));
+            group.pass_turn(&self.client, called);
+        }
+    }
+}
+
+struct HeldPop {
+    core: Weak<Core>,
+    pop: LitePop,
+    interest: Interest,
+    number: u64,
+    respond: OnPopped,
+}
+
+impl HeldPop {
+    /// Waits for a name. If there is one already, it is called at once.
+    fn wait(self: Box<Self>, core: &Core) {
+        let (number, mut held) = (self.number, Some(self));
+        let waits = core.writer.lite.serve(|state| {
+            let Some(held) = held.take() else { return };
+            let (parent, called) = state.parent(held.pop.request.topic());
+            let group = parent.group(&held.pop.request.group);
+            let must_turn = core.is_stopping() || group.has_names(&held.pop.client);
+            match group.inbox(&held.pop.client).filter(|_| !must_turn) {
+                Some(inbox) => inbox.waiting.push_back(number),
+                None => called.push(number),
+            }
+            core.waiters.wait_for_call(number, held);
+        });
+        if let Some((held, refusal)) = held.zip(waits.err()) {
+            (held.respond)(Err(refusal), &[]);
+        }
+    }
+
+    fn continue_in_background(self: Box<Self>, core: &Arc<Core>) {
+        let channel = Arc::clone(&self.interest.channel);
+        let refused = turn_in_background(core, &channel, self, |held, core, records| held.turn(core, true, records));
+        if let Some((held, refusal)) = refused {
+            (held.respond)(Err(refusal), &[]);
+        }
+    }
+
+    fn turn(self: Box<Self>, core: &Arc<Core>, may_block: bool, records: &mut Vec<u8>) {
+        match self.interest.authorize().and_then(|()| self.pop.once(core, may_block, records)) {
+            Ok(Outcome::Old) => self.continue_in_background(core),
+            Ok(Outcome::Popped(popped)) if popped.messages.is_empty() && core.clock.uptime() < self.pop.deadline => {
+                self.wait(core);
+            }
+            Ok(Outcome::Popped(popped)) => (self.respond)(Ok(popped), records),
+            Err(refusal) => {
+                self.leave(core, true);
+                (self.respond)(Err(refusal), &[]);
+            }
+        }
+    }
+
+    /// Leaves the line. If it may have been called for a name that it does not take, the next one is.
+    fn leave(&self, core: &Core, passes_turn: bool) {
+        // A broker that no longer serves has called all.
+        let _ = core.writer.lite.serve(|state| {
+            let (parent, called) = state.parent(self.pop.request.topic());
+            let Some(group) = parent.groups.get_mut(&self.pop.request.group) else { return };
+            group
+                .inbox(&self.pop.client)
+                .into_iter()
+                .for_each(|inbox| inbox.waiting.retain(|other| *other != self.number));
+            if passes_turn {
+                group.pass_turn(&self.pop.client, called);
+            }
+        });
+    }
+}
+
+impl Waiter for HeldPop {
+    fn interest(&self) -> &Interest {
+        &self.interest
+    }
+
+    fn wake(self: Box<Self>, records: &mut Vec<u8>) {
+        let (Some(core), channel) = (self.core.upgrade(), &self.interest.channel) else { return };
+        // Messages sent to a client that is not reading would just sit out their invisible time.
+        if !channel.is_open() || channel.is_congested() || core.is_stopping() {
+            return self.end();
+        }
+        self.leave(&core, false);
+        self.turn(&core, false, records);
+    }
+
+    fn end(self: Box<Self>) {
+        self.core.upgrade().inspect(|core| self.leave(core, true));
+        (self.respond)(Ok(Popped::default()), &[]);
+    }
+}

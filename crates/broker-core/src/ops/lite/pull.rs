@@ -1,0 +1,264 @@
+//! Pulling a lite topic, by its parent and its name or by the name of its light queue. It changes nothing, and unlike on Apache's broker
+//! an arrival wakes it.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use rocketmq_codec::body::MASTER_ID;
+use rocketmq_codec::header::{PullMessageResponseHeader, pull_sys_flag};
+use rocketmq_codec::message::{RecordParts, lite, properties};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::{GetResult, GetStatus, MessageFilter};
+use smol_str::SmolStr;
+
+use crate::context::Core;
+use crate::names;
+use crate::ops::backlog::{overload, recent_from, turn_in_background};
+use crate::ops::pull::check::{Permitted, check_pull};
+use crate::ops::pull::{OnPulled, PullRequest, Pulled, outcome};
+use crate::pipeline::lite::reading::{Limits, Stop};
+use crate::pipeline::lite::topic::Span;
+use crate::pipeline::waiters::{Interest, Waiter};
+
+/// Whether a pull is for this module.
+pub fn is_of_lite_topic(PullRequest { header, .. }: &PullRequest<'_>) -> bool {
+    header.lite_topic.as_deref().is_some_and(|name| !name.is_empty()) || header.topic.starts_with(lite::QUEUE_PREFIX)
+}
+
+/// What one look at the lite topic has found.
+struct ReadResult {
+    pulled: Pulled,
+    span: Option<Span>,
+    stop: Stop,
+}
+
+/// As [the pull of a queue](crate::ops::pull::hold::pull_or_hold).
+pub fn pull_or_hold(
+    core: &Arc<Core>,
+    request: PullRequest<'_>,
+    max_bytes: usize,
+    records: &mut Vec<u8>,
+    later: impl FnOnce() -> OnPulled,
+) -> Result<Option<Pulled>, Refusal> {
+    let (mut request, invalid) =
+        (request.into_owned(), |remark| Refusal::new(response_code::INVALID_PARAMETER, remark));
+    if let Some((parent, name)) = lite::split_queue_name(&request.header.topic) {
+        (request.header.lite_topic, request.header.topic) = (Some(name.to_owned().into()), parent.to_owned().into());
+    }
+    let name = SmolStr::from(request.header.lite_topic.as_deref().unwrap_or_default());
+    names::validate_lite_topic(&name).map_err(invalid)?;
+    if request.header.queue_id != 0 || request.has_flag(pull_sys_flag::COMMIT_OFFSET) {
+        return Err(invalid("a pull of a lite topic names queue 0, and commits no offset".to_owned()));
+    }
+    let permitted = check(core, &request)?;
+    let found = look(core, (&request, &name, &permitted), Some(max_bytes), records)?;
+    let waits = found.pulled.code == response_code::PULL_NOT_FOUND && request.has_flag(pull_sys_flag::SUSPEND);
+    if !waits && found.stop != Stop::Old {
+        return Ok(Some(found.pulled));
+    }
+    if core.waiters.is_full() {
+        return Err(overload("too many pulls are held"));
+    }
+    let hold_ms =
+        request.header.suspend_timeout_millis.try_into().ok().filter(|_| request.has_flag(pull_sys_flag::SUSPEND));
+    let interest = Interest {
+        channel: Arc::clone(&request.channel),
+        group: request.authorized_group(),
+        subscription: permitted.subscription,
+        offset: 0,
+        deadline: core.clock.uptime().saturating_add(Duration::from_millis(hold_ms.unwrap_or_default())),
+    };
+    let number = core.waiters.next_number();
+    Box::new(HeldPull { core: Arc::downgrade(core), request, name, interest, number, respond: later() }).resume(
+        core,
+        found,
+        &[],
+    );
+    core.waiters.wake_called(records);
+    Ok(None)
+}
+
+fn check(core: &Core, request: &PullRequest<'_>) -> Result<Permitted, Refusal> {
+    let permitted = check_pull(core, &request.header, request.is_lite)?;
+    if !permitted.topic.is_lite() {
+        let remark =
+            format!("topic {} has no lite topics: its attribute message.type is not LITE", request.header.topic);
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    Ok(permitted)
+}
+
+/// Only an event loop has a limit in bytes of its own, and it reads nothing old.
+fn look(
+    core: &Core,
+    (request, name, permitted): (&PullRequest<'_>, &str, &Permitted),
+    of_event_loop: Option<usize>,
+    records: &mut Vec<u8>,
+) -> Result<ReadResult, Refusal> {
+    let (fields, lite, began_ms) = (&request.header, &core.writer.lite, core.clock.now_ms());
+    let (found, offset) = (lite.serve(|state| state.span(&fields.topic, name))?, fields.queue_offset);
+    let mut reader = lite.reader(&fields.topic, name, found.unwrap_or_default());
+    let Span { first, first_position, next, .. } = reader.span;
+    // The reader has been in an expired lite topic of this name, or retention has passed it.
+    let is_behind = offset > next || offset != first && fields.after.is_some_and(|after| after < first_position);
+    let (mut status, mut next_begin_offset, mut stop, mut count) =
+        (GetStatus::OffsetOverflowOne, offset, Stop::Done, 0);
+    records.clear();
+    if is_behind {
+        (status, next_begin_offset) = (GetStatus::OffsetOverflowBadly, first);
+    } else if offset < next {
+        let bytes = of_event_loop.unwrap_or(usize::MAX).min(core.store.limits().max_transfer_bytes());
+        let recent_from = of_event_loop.map(|_| recent_from(core));
+        let read =
+            reader.read(offset, Limits { count: request.max_count(core).max(1), bytes, recent_from }, records)?;
+        if read.missing > 0 {
+            (status, next_begin_offset) = (GetStatus::OffsetTooSmall, offset + read.missing);
+        } else if read.messages.is_empty() {
+            stop = read.stop;
+        } else {
+            let mut end = 0;
+            for message in &read.messages {
+                if permitted.subscription.filter().is_none_or(|filter| wants(filter, &records[message.record.clone()]))
+                {
+                    records.copy_within(message.record.clone(), end);
+                    (end, count) = (end + message.record.len(), count + 1);
+                }
+            }
+            records.truncate(end);
+            next_begin_offset += read.messages.len() as i64;
+            status = if count > 0 { GetStatus::Found } else { GetStatus::NoMatchedMessage };
+        }
+    }
+    records.truncate(if count > 0 { records.len() } else { 0 });
+    let result = GetResult {
+        status,
+        next_begin_offset,
+        min_offset: reader.span.first,
+        max_offset: next,
+        count,
+        bytes: records.len(),
+    };
+    if count > 0 {
+        // Its offsets are not those of the parent's queue.
+        core.stats.got(
+            permitted.topic.stats(),
+            &fields.consumer_group,
+            0,
+            &GetResult { next_begin_offset: 0, ..result },
+            began_ms,
+        );
+    }
+    let header = PullMessageResponseHeader {
+        suggest_which_broker_id: MASTER_ID,
+        next_begin_offset,
+        min_offset: result.min_offset,
+        max_offset: next,
+        offset_delta: None,
+        topic_sys_flag: Some(permitted.topic.config().topic_sys_flag),
+        group_sys_flag: Some(permitted.group_sys_flag),
+        forbidden_type: None,
+        generation: None,
+    };
+    let (code, status) = outcome(&result, offset);
+    Ok(ReadResult { pulled: Pulled { code, status, header, count, is_partial: false }, span: found, stop })
+}
+
+fn wants(filter: &dyn MessageFilter, record: &[u8]) -> bool {
+    let tags_code =
+        RecordParts::of(record).map(|parts| properties::tags_code(&String::from_utf8_lossy(parts.properties)));
+    tags_code.is_ok_and(|code| filter.matches(code)) && filter.matches_record(record)
+}
+
+struct HeldPull {
+    core: Weak<Core>,
+    request: PullRequest<'static>,
+    name: SmolStr,
+    interest: Interest,
+    number: u64,
+    respond: OnPulled,
+}
+
+impl HeldPull {
+    fn resume(mut self: Box<Self>, core: &Arc<Core>, found: ReadResult, records: &[u8]) {
+        let may_wait = core.clock.uptime() < self.interest.deadline && !core.is_stopping();
+        if found.stop == Stop::Old {
+            self.continue_in_background(core);
+        } else if found.pulled.code == response_code::PULL_NOT_FOUND && may_wait {
+            self.wait(core, &found);
+        } else {
+            (self.respond)(Ok(found.pulled), records);
+        }
+    }
+
+    fn wait(self: Box<Self>, core: &Core, found: &ReadResult) {
+        let (number, mut held) = (self.number, Some(self));
+        let waits = core.writer.lite.serve(|state| {
+            let Some(held) = held.take() else { return };
+            let (parent, name) = (&*held.request.header.topic, &held.name);
+            if state.span(parent, name) != found.span || core.is_stopping() {
+                state.called.push(number);
+            } else {
+                state.parent(parent).0.readers.entry(name.clone()).or_default().push(number);
+            }
+            if let Stop::Unconfirmed(position) = found.stop {
+                state.arrivals.insert(position, (parent.into(), name.clone()));
+            }
+            core.waiters.wait_for_call(number, held);
+        });
+        if let Some((mut held, refusal)) = held.zip(waits.err()) {
+            (held.respond)(Err(refusal), &[]);
+        }
+    }
+
+    fn continue_in_background(self: Box<Self>, core: &Arc<Core>) {
+        let channel = Arc::clone(&self.interest.channel);
+        let refused = turn_in_background(core, &channel, self, |held, core, records| held.turn(core, None, records));
+        if let Some((mut held, refusal)) = refused {
+            (held.respond)(Err(refusal), &[]);
+        }
+    }
+
+    fn turn(mut self: Box<Self>, core: &Arc<Core>, of_event_loop: Option<usize>, records: &mut Vec<u8>) {
+        let permitted = self.interest.authorize().and_then(|()| check(core, &self.request));
+        match permitted
+            .and_then(|permitted| look(core, (&self.request, &self.name, &permitted), of_event_loop, records))
+        {
+            Ok(found) => self.resume(core, found, records),
+            Err(refusal) => (self.respond)(Err(refusal), &[]),
+        }
+    }
+
+    fn leave(&self, core: &Core) {
+        // A broker that no longer serves has called all.
+        let _ = core.writer.lite.serve(|state| {
+            let readers = &mut state.parent(&self.request.header.topic).0.readers;
+            if let Some(numbers) = readers.get_mut(&self.name) {
+                numbers.retain(|other| *other != self.number);
+                if numbers.is_empty() {
+                    readers.remove(&self.name);
+                }
+            }
+        });
+    }
+}
+
+impl Waiter for HeldPull {
+    fn interest(&self) -> &Interest {
+        &self.interest
+    }
+
+    fn wake(self: Box<Self>, records: &mut Vec<u8>) {
+        let Some(core) = self.core.upgrade() else { return };
+        self.leave(&core);
+        if self.interest.channel.is_congested() {
+            // That waits until the client reads again.
+            self.continue_in_background(&core);
+        } else if self.interest.channel.is_open() {
+            self.turn(&core, Some(usize::MAX), records);
+        }
+    }
+
+    fn end(self: Box<Self>) {
+        self.wake(&mut Vec::new());
+    }
+}

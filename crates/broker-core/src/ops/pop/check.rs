@@ -1,0 +1,127 @@
+//! The request of a pop, whether it is allowed, and which queues it reads (`PopMessageProcessor#processRequest`).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use rocketmq_codec::message::RetryKind;
+use rocketmq_codec::{Refusal, response_code};
+use smol_str::SmolStr;
+
+use crate::clients::channel::ClientChannel;
+use crate::context::Core;
+use crate::group::limits::Allowance;
+use crate::group::{ReadAccess, retries};
+use crate::limits;
+use crate::meta::attributes;
+use crate::meta::group_limits::GroupLimits;
+use crate::meta::lite::LiteGroup;
+use crate::meta::topic::Topic;
+use crate::subscription::Subscription;
+
+/// Counts pops. Its hash stands in for a random number, and makes a simulation repeatable.
+static POPS: AtomicU64 = AtomicU64::new(0);
+
+/// A pop.
+#[derive(Debug)]
+pub struct PopRequest {
+    /// The client.
+    pub channel: Arc<dyn ClientChannel>,
+    /// The consumer group.
+    pub group: SmolStr,
+    /// The topic and its filter, from the function `subscription` of the `pop` module.
+    pub subscription: Arc<Subscription>,
+    /// `None` for all queues.
+    pub queue_id: Option<i32>,
+    /// From 1 to 32. A pop that does not wait may ask for 0, which only stores the first offsets of a new group.
+    pub max_messages: usize,
+    /// Milliseconds until an unacknowledged message is redelivered.
+    pub invisible_time: i64,
+    /// How long the pop is held if it finds nothing.
+    pub wait: Duration,
+    /// Whether a new group starts at the first message of a queue instead of the last.
+    pub from_start: bool,
+    /// A queue delivers nothing more until its last batch is acknowledged or visible again.
+    pub orderly: bool,
+    /// An orderly pop with the id of the previous one gets the same batch again, as after a lost response.
+    pub attempt_id: Option<SmolStr>,
+    /// The client renews the invisible time of its messages by itself.
+    pub is_renewed: bool,
+    /// The uptime of the connection clock at which the client stops waiting for the response, if it says so.
+    pub gives_up_at: Option<Duration>,
+}
+
+impl PopRequest {
+    pub(crate) fn topic(&self) -> &str {
+        &self.subscription.data.topic
+    }
+}
+
+/// A topic that a pop reads, and the order of its queues.
+pub(super) struct PopTopic {
+    pub(super) topic: Arc<Topic>,
+    pub(super) retry: RetryKind,
+    pub(super) queue_ids: Vec<i32>,
+}
+
+/// A pop that has passed its checks.
+pub(super) struct CheckedPop {
+    /// In the order in which it reads them.
+    pub(super) topics: Vec<PopTopic>,
+    /// The group's current filter, if the pop has another.
+    pub(super) current_filter: Option<Arc<Subscription>>,
+    pub(super) max_retries: i32,
+    limits: Option<GroupLimits>,
+}
+
+impl CheckedPop {
+    /// What the group's limits allow now; `None` if it has none.
+    pub(super) fn allowance<'a>(&self, core: &'a Core, request: &'a PopRequest) -> Option<Allowance<'a>> {
+        let attempt_id = request.attempt_id.as_deref().filter(|_| request.orderly);
+        self.limits.map(|limits| core.groups.allowance(&request.group, limits, attempt_id))
+    }
+}
+
+pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop, Refusal> {
+    let (config, group, name) = (core.meta.config(), &*request.group, request.topic());
+    let ReadAccess { group: group_config, topic } = core.groups.check_read(group, name, request.queue_id)?;
+    if let Some(LiteGroup { parent, .. }) = LiteGroup::of(&group_config) {
+        let remark =
+            format!("group {group} consumes the lite topics of {parent}; use a lite consumer, or another group");
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    core.groups.checkpoints.check_loaded()?;
+
+    let random = mix(POPS.fetch_add(1, Ordering::Relaxed));
+    let percent = (random % 100) as u8;
+    let priority_factor =
+        || group_config.attributes.get(attributes::PRIORITY_FACTOR).and_then(|factor| factor.parse().ok());
+    let by_priority = topic.has_priorities() && !request.orderly && percent < priority_factor().unwrap_or(100);
+    let with_queues = |topic: Arc<Topic>, retry, only: Option<i32>| {
+        let count = topic.config().read_queue_nums;
+        limits::check_queues(topic.name(), count)?;
+        let first = if by_priority { 0 } else { (random >> 48) as i32 };
+        let nth = |index| (first + if config.priority_order_asc { count - 1 - index } else { index }) % count;
+        let queue_ids = only.map_or_else(|| (0..count).map(nth).collect(), |queue_id| vec![queue_id]);
+        Ok::<_, Refusal>(PopTopic { topic, retry, queue_ids })
+    };
+    let mut topics = vec![with_queues(topic, RetryKind::None, request.queue_id)?];
+    for (topic, retry) in retries::pop_topics(&core.meta, group, name) {
+        topics.push(with_queues(topic, retry, None)?);
+    }
+    let retries_first =
+        if by_priority { config.pop_from_retry_probability_for_priority } else { config.pop_from_retry_probability };
+    // An orderly group has retries only from before it became one, and they are older than its next messages.
+    topics.rotate_left(usize::from(request.orderly || percent < retries_first));
+    let current_filter = core.clients.consumers.popping(group, &request.subscription);
+    let limits = GroupLimits::of(&group_config.attributes);
+    Ok(CheckedPop { topics, current_filter, max_retries: group_config.retry_max_times, limits })
+}
+
+/// The finalizer of SplitMix64.
+fn mix(counter: u64) -> u64 {
+    let value = counter.wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    let value = (value ^ value >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+    let value = (value ^ value >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
+    value ^ value >> 31
+}

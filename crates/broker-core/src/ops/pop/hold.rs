@@ -1,0 +1,344 @@
+//! Long polling for POP: a pop or a notification that finds nothing waits in line (`PopLongPollingService.java`,
+//! `NotificationProcessor.java`, `PollingInfoProcessor.java`).
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use rocketmq_codec::message::ReceiptHandle;
+use rocketmq_codec::{Refusal, response_code};
+
+use super::check::check_pop;
+use super::{PopRequest, Popped, blocked_for, peek, pop_once};
+use crate::context::Core;
+use crate::group::{Returned, retries};
+use crate::ops::backlog::{is_old, is_topic_archived, read_in_background, recent_from};
+use crate::pipeline::store_error;
+use crate::pipeline::waiters::{Interest, LineKey, Recheck, Waiter};
+use crate::pipeline::writer::Ticket;
+
+/// Receives the result of a pop, and its records. It runs on any thread and must not block.
+pub type OnPopped = Box<dyn FnOnce(Result<Popped, Refusal>, &[u8]) + Send>;
+
+/// Receives whether there are messages to pop.
+pub type OnNotified = Box<dyn FnOnce(Result<bool, Refusal>) + Send>;
+
+/// Pops into `records`. Returns `None` if the pop is held, runs on another thread, or waits for its checkpoint to be durable; the callback
+/// that `later` creates gets the result then. Such a pop is dropped if its channel closes first.
+pub fn pop_or_hold(
+    core: &Arc<Core>,
+    request: PopRequest,
+    records: &mut Vec<u8>,
+    later: impl FnOnce() -> OnPopped,
+) -> Result<Option<Popped>, Refusal> {
+    if !pops_archive(core, &request) && !is_group_behind(core, &request.group, request.topic()) {
+        return pop_here(core, request, records, later);
+    }
+    read_in_background(core, &Arc::clone(&request.channel), || {
+        let mut respond = later();
+        move |core, records| {
+            let later = || std::mem::replace(&mut respond, Box::new(|_, _| {}));
+            if let Some(result) = pop_here(core, request, records, later).transpose() {
+                respond(result, records);
+            }
+        }
+    })?;
+    Ok(None)
+}
+
+/// As [`pop_or_hold`], with the read on this thread. It calls `later` only if it returns `None`.
+fn pop_here(
+    core: &Arc<Core>,
+    request: PopRequest,
+    records: &mut Vec<u8>,
+    later: impl FnOnce() -> OnPopped,
+) -> Result<Option<Popped>, Refusal> {
+    let (popped, ticket) = pop_once(core, &request, records)?;
+    if popped.messages.is_empty() && !request.wait.is_zero() {
+        hold(core, request, true, || Respond::Pop(later()))?;
+    } else if ticket.is_ready() {
+        return Ok(Some(popped));
+    } else {
+        deliver(core, &Arc::new(request), popped, ticket, records, later());
+    }
+    Ok(None)
+}
+
+/// Whether a pop would find a message. Returns `None` if the request is held until one would.
+pub fn notify_or_hold(
+    core: &Arc<Core>,
+    request: PopRequest,
+    later: impl FnOnce() -> OnNotified,
+) -> Result<Option<bool>, Refusal> {
+    let request = PopRequest { max_messages: 1, ..request };
+    let has_messages = has_messages(core, &request, &mut Vec::new())?;
+    if has_messages || request.wait.is_zero() {
+        return Ok(Some(has_messages));
+    }
+    hold(core, request, false, || Respond::Notification(later()))?;
+    Ok(None)
+}
+
+/// Responds without messages to the pops of the same group and topic that are held for the client of this one.
+pub fn end_held_pops(core: &Core, request: &PopRequest) {
+    core.groups.end_held_pops(&request.group, &*request.channel, |topic| topic == request.topic());
+}
+
+/// How many pops of a group are held for a queue, or for all queues of a topic.
+pub fn held_pops(core: &Core, request: &PopRequest) -> Result<usize, Refusal> {
+    check_pop(core, request)?;
+    let length = |is_orderly| core.waiters.line_length(&LineKey { is_orderly, ..line_of(request, true) });
+    Ok(length(false) + length(true))
+}
+
+/// Returns messages that no application has received to their group, at once and without using an attempt. It takes no lock of
+/// the core, so a callback may call it.
+pub fn hand_back(core: &Core, group: &str, topic: &str, handles: Vec<ReceiptHandle<'static>>) {
+    core.groups.returns.add(Returned { group: group.into(), topic: topic.into(), handles });
+}
+
+/// Whether a pop may read the archive. It reads no file itself.
+fn pops_archive(core: &Core, request: &PopRequest) -> bool {
+    let is_behind_in = |topic: &str, only: Option<i32>| {
+        let Some(selected) = core.meta.topics.select(topic).filter(|_| is_topic_archived(core, topic)) else {
+            return false;
+        };
+        only.map_or(0..selected.config().read_queue_nums, |id| id..id.saturating_add(1)).any(|queue_id| {
+            let (committed, reset, _) = core.meta.offsets.entry(&request.group, topic, queue_id);
+            core.store.is_archived(topic, queue_id, reset.or(committed).unwrap_or(0))
+        })
+    };
+    core.store.has_archive()
+        && (is_behind_in(request.topic(), request.queue_id)
+            || retries::pop_topics(&core.meta, &request.group, request.topic())
+                .any(|(of, _)| is_behind_in(of.name(), None)))
+}
+
+/// Whether a group's next message is old in the queue of a topic where it has the largest lag.
+fn is_group_behind(core: &Core, group: &str, topic: &str) -> bool {
+    let Some(selected) = core.meta.topics.select(topic).filter(|_| recent_from(core) > 0) else { return false };
+    let lag = |(queue_id, offset): (i32, i64)| {
+        let (_, max) = core.store.offsets(&*selected.queue(&core.store, queue_id).ok()?);
+        (offset < max).then_some((max - offset, queue_id, offset))
+    };
+    let offsets = core.meta.offsets.on_topic(group, topic).into_iter();
+    let readable = offsets.filter(|(queue_id, _)| *queue_id < selected.config().read_queue_nums);
+    readable.filter_map(lag).max().is_some_and(|(_, queue_id, offset)| is_old(core, topic, queue_id, offset))
+}
+
+fn has_messages(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<bool, Refusal> {
+    if check_pop(core, request)?.allowance(core, request).is_some_and(|allowance| allowance.count() == 0) {
+        return Ok(false);
+    }
+    // The pop that follows reads the archive on another thread. An orderly one may find its queue closed, and be notified again.
+    if !request.orderly && pops_archive(core, request) {
+        return Ok(true);
+    }
+    let peeked = peek(core, request, records)?;
+    // Only a pop can move past a long run of messages that the filter skips.
+    Ok(!peeked.messages.is_empty() || peeked.is_incomplete)
+}
+
+fn line_of(request: &PopRequest, takes_messages: bool) -> LineKey {
+    let PopRequest { group, queue_id, orderly, .. } = request;
+    LineKey {
+        topic: request.topic().into(),
+        group: group.clone(),
+        queue_id: *queue_id,
+        is_orderly: *orderly,
+        takes_messages,
+        filter: BuildHasherDefault::<DefaultHasher>::default().hash_one(&request.subscription.data.sub_string),
+    }
+}
+
+fn hold(
+    core: &Arc<Core>,
+    request: PopRequest,
+    takes_messages: bool,
+    respond: impl FnOnce() -> Respond,
+) -> Result<(), Refusal> {
+    let (line, limit) = (line_of(&request, takes_messages), core.meta.config().pop_polling_size);
+    if core.waiters.is_full() || core.waiters.line_length(&line) >= limit {
+        let LineKey { group, topic, .. } = line;
+        let remark =
+            format!("too many pops of group {group} wait for topic {topic} (popPollingSize is {limit}); retry later");
+        return Err(Refusal::new(response_code::POLLING_FULL, remark));
+    }
+    let interest = Interest {
+        channel: Arc::clone(&request.channel),
+        group: request.group.clone(),
+        subscription: Arc::clone(&request.subscription),
+        offset: 0,
+        deadline: core.clock.uptime().saturating_add(request.wait),
+    };
+    let held = HeldPop { core: Arc::downgrade(core), request: Arc::new(request), interest, respond: respond() };
+    Box::new(held).wait(core, false);
+    Ok(())
+}
+
+/// Responds once the checkpoints are durable. If they never are, the messages are delivered anyway: the group's offset
+/// is not durable either then, so the worst outcome is a duplicate. Not under a controller, where the next master would not know
+/// their handles. Messages that the client would not get go back to the group.
+fn deliver(
+    core: &Arc<Core>,
+    request: &Arc<PopRequest>,
+    popped: Popped,
+    ticket: Ticket,
+    records: &[u8],
+    respond: OnPopped,
+) {
+    if ticket.is_ready() {
+        return respond(Ok(popped), records);
+    }
+    let (weak, request, records, bytes) = (Arc::downgrade(core), Arc::clone(request), records.to_vec(), records.len());
+    let respond = move |durable: Result<(), Refusal>| {
+        let Some(core) = weak.upgrade() else { return };
+        let refusal = durable.err().filter(|_| core.writer.has_controller());
+        let is_awaited =
+            request.channel.is_open() && request.gives_up_at.is_none_or(|at| core.connection_clock().uptime() < at);
+        if is_awaited && refusal.is_none() {
+            return respond(Ok(popped), &records);
+        }
+        let handles = popped.messages.iter().map(|message| popped.handle(message, ""));
+        hand_back(&core, &request.group, request.topic(), handles.collect());
+        respond(refusal.map_or_else(|| Ok(Popped::default()), Err), &[]);
+    };
+    core.writer.acknowledge(ticket, bytes, Box::new(respond));
+}
+
+/// What a waiter must recheck without an arrival: messages that arrived while it was being queued, unconfirmed
+/// messages, blocked queues, and a limit that time lifts.
+fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Recheck, Refusal> {
+    let (now, mut recheck, mut is_ready) = (core.clock.uptime(), Recheck::default(), false);
+    let checked = check_pop(core, request)?;
+    if let Some(allowance) = checked.allowance(core, request).filter(|allowance| allowance.count() == 0) {
+        return Ok(Recheck { at: allowance.grows_at, unconfirmed: None });
+    }
+    for source in checked.topics {
+        let (name, confirmed) = (source.topic.name(), core.waiters.confirmed());
+        let committed = core.meta.offsets.on_topic(&request.group, name);
+        for queue_id in source.queue_ids {
+            let (min, max) = core.store.offsets(&*source.topic.queue(&core.store, queue_id).map_err(store_error)?);
+            let offset = committed.get(&queue_id).map_or(min, |offset| min.max(*offset));
+            if offset >= max {
+                continue;
+            }
+            if let Some(left_ms) = blocked_for(core, request, name, queue_id) {
+                let opens = now.saturating_add(Duration::from_millis(left_ms.unsigned_abs()));
+                recheck.at = Some(recheck.at.map_or(opens, |at| at.min(opens)));
+                continue;
+            }
+            // A notification cannot move past what its filter skips, so any message after that may be the one to wait
+            // for.
+            let hidden = |offset| {
+                if core.store.is_archived(name, queue_id, offset) {
+                    return Ok(false);
+                }
+                let entries = core.store.entries(name, queue_id, offset, 1).map_err(store_error)?;
+                Ok::<_, Refusal>(
+                    entries
+                        .iter()
+                        .any(|entry| (confirmed..core.store.max_physical_offset()).contains(&entry.physical_offset)),
+                )
+            };
+            if confirmed != i64::MAX && hidden(max - 1)? {
+                recheck.unconfirmed = Some(confirmed);
+            }
+            is_ready |= confirmed == i64::MAX || !hidden(offset)?;
+        }
+    }
+    // Nor can a pop move past a message that waits for the current filter.
+    let can_move = takes_messages && checked.current_filter.is_none();
+    if is_ready && (can_move || has_messages(core, request, &mut Vec::new())?) {
+        recheck.at = Some(Duration::ZERO);
+    }
+    Ok(recheck)
+}
+
+enum Respond {
+    Pop(OnPopped),
+    Notification(OnNotified),
+}
+
+impl Respond {
+    /// Responds that nothing was found, or with a refusal.
+    fn without_messages(self, outcome: Result<(), Refusal>) {
+        match self {
+            Self::Pop(respond) => respond(outcome.map(|()| Popped::default()), &[]),
+            Self::Notification(respond) => respond(outcome.map(|()| false)),
+        }
+    }
+}
+
+struct HeldPop {
+    core: Weak<Core>,
+    request: Arc<PopRequest>,
+    interest: Interest,
+    respond: Respond,
+}
+
+impl HeldPop {
+    fn wait(self: Box<Self>, core: &Core, had_turn: bool) {
+        let (request, takes_messages) = (Arc::clone(&self.request), matches!(self.respond, Respond::Pop(_)));
+        // After an error, or once the shutdown has begun, the waiter's next turn responds.
+        let look = || {
+            let recheck =
+                recheck(core, &request, takes_messages).ok().filter(|_| !core.stopping.load(Ordering::Acquire));
+            recheck.unwrap_or(Recheck { at: Some(Duration::ZERO), unconfirmed: None })
+        };
+        core.waiters.wait_in_line(&line_of(&request, takes_messages), self, had_turn, look);
+    }
+}
+
+impl Waiter for HeldPop {
+    fn interest(&self) -> &Interest {
+        &self.interest
+    }
+
+    fn wake(self: Box<Self>, records: &mut Vec<u8>) {
+        self.take_turn(records);
+    }
+
+    fn end(self: Box<Self>) {
+        self.respond.without_messages(Ok(()));
+    }
+
+    fn take_turn(self: Box<Self>, records: &mut Vec<u8>) -> bool {
+        let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return true };
+        // Messages sent to a client that is not reading would just sit out their invisible time.
+        if self.interest.channel.is_congested() || core.stopping.load(Ordering::Acquire) {
+            self.respond.without_messages(Ok(()));
+            return true;
+        }
+        // As after a reset. This may be an event loop, and the client's next pop is read on another thread.
+        if matches!(self.respond, Respond::Pop(_)) && pops_archive(&core, &self.request) {
+            self.respond.without_messages(Ok(()));
+            return true;
+        }
+        let found = self.interest.authorize().and_then(|()| match self.respond {
+            Respond::Pop(_) => pop_once(&core, &self.request, records)
+                .map(|popped| Some(popped).filter(|(popped, _)| !popped.messages.is_empty())),
+            Respond::Notification(_) => {
+                has_messages(&core, &self.request, records).map(|has| has.then(Default::default))
+            }
+        });
+        match found {
+            Ok(Some((popped, ticket))) => match self.respond {
+                Respond::Pop(respond) => {
+                    // After an orderly pop the next waiter has to learn when the queue opens again.
+                    let has_more = popped.rest > 0 || self.request.orderly;
+                    deliver(&core, &self.request, popped, ticket, records, respond);
+                    return has_more;
+                }
+                Respond::Notification(respond) => respond(Ok(true)),
+            },
+            Ok(None) if core.clock.uptime() < self.interest.deadline => {
+                self.wait(&core, true);
+                return false;
+            }
+            outcome => self.respond.without_messages(outcome.map(drop)),
+        }
+        true
+    }
+}

@@ -1,0 +1,396 @@
+//! Popping: the members of a group share all queues, and each message stays invisible until it is acknowledged or its time has passed
+//! (`broker/processor/PopMessageProcessor.java`, `PeekMessageProcessor.java`).
+
+mod check;
+pub mod hold;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use rocketmq_auth::Actions;
+use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::{GetResult, GetStatus};
+
+pub use self::check::PopRequest;
+use self::check::{CheckedPop, PopTopic, check_pop};
+use super::access::authorize_retries;
+use super::clients::offsets::starts_in_memory;
+use super::forbidden_retries::screen;
+use super::pull::check::refuse_unless_filtered_by;
+use crate::context::Core;
+use crate::event::BrokerEvent;
+use crate::group::checkpoints::{SourceName, Taken};
+use crate::group::{ReadFilter, attempts};
+use crate::meta::order_info::OrderInfo;
+use crate::names;
+use crate::pipeline::store_error;
+use crate::pipeline::writer::Ticket;
+use crate::subscription::Subscription;
+
+/// Messages of one pop; a checkpoint has a bit for each.
+pub const MAX_MESSAGES: usize = 32;
+/// The longest invisible time, in milliseconds: the default limit of the timers by which Apache's broker redelivers. A message in
+/// flight holds back the offset of its queue.
+const MAX_INVISIBLE_MS: i64 = 3 * 24 * 3_600_000;
+/// Bytes of one pop, unless its first message is larger.
+pub(super) const MAX_BYTES: usize = 4 * 1024 * 1024;
+/// Reads of one pop that may find nothing but messages that the filter skips. A held pop continues in the background.
+const MAX_EMPTY_READS: usize = 64;
+
+/// The result of a pop. Its records are in the caller's buffer.
+#[derive(Debug, Default)]
+pub struct Popped {
+    /// Milliseconds since the epoch.
+    pub pop_time: i64,
+    /// Milliseconds.
+    pub invisible_time: i64,
+    /// The queue of the revive topic that has the checkpoints.
+    pub revive_queue_id: i32,
+    /// Messages left in the queues, whether or not they match the filter.
+    pub rest: i64,
+    /// It stopped before the end of a long run of messages that the filter skips.
+    pub(super) is_incomplete: bool,
+    /// Messages of one queue are consecutive. Empty if nothing was found.
+    pub messages: Vec<PoppedMessage>,
+}
+
+/// One message of a pop.
+#[derive(Debug, Clone)]
+pub struct PoppedMessage {
+    /// Where its record is in the buffer. The record is as it was stored: that of a redelivered message names the retry topic.
+    pub record: Range<usize>,
+    /// How often it was delivered to this group before.
+    pub reconsume_times: i32,
+    /// Whether the group's `retryMaxTimes` allows this delivery. Remoting clients may have a limit of their own.
+    pub has_attempt: bool,
+    /// Which topic it was read from.
+    pub retry: RetryKind,
+    /// Its queue.
+    pub queue_id: i32,
+    /// The offset of the first message that this pop took from the queue.
+    pub start_offset: i64,
+    /// Its offset in the queue.
+    pub queue_offset: i64,
+    /// Its offset in the commit log.
+    pub physical_offset: i64,
+}
+
+impl Popped {
+    /// The receipt handle of one of its messages.
+    pub fn handle<'a>(&self, message: &PoppedMessage, broker_name: &'a str) -> ReceiptHandle<'a> {
+        ReceiptHandle {
+            start_offset: message.start_offset,
+            pop_time: self.pop_time,
+            invisible_time: self.invisible_time,
+            revive_queue_id: self.revive_queue_id,
+            retry: message.retry,
+            broker_name,
+            queue_id: message.queue_id,
+            queue_offset: message.queue_offset,
+            physical_offset: Some(message.physical_offset),
+        }
+    }
+}
+
+/// Parses the filter of a pop. An empty expression selects every message.
+pub fn subscription(
+    core: &Core,
+    topic: &str,
+    expression: &str,
+    expression_type: Option<&str>,
+) -> Result<Arc<Subscription>, Refusal> {
+    let invalid = |cause: &str| {
+        let remark = format!("parse the consumer's subscription failed: {cause}");
+        Refusal::new(response_code::SUBSCRIPTION_PARSE_FAILED, remark)
+    };
+    let (expression, expression_type) = if expression.is_empty() { ("*", None) } else { (expression, expression_type) };
+    let parsed = Subscription::parse(topic, expression, expression_type).map_err(|cause| invalid(&cause))?;
+    refuse_unless_filtered_by(core, &parsed.data.expression_type).map_err(|refusal| invalid(&refusal.remark))?;
+    Ok(Arc::new(parsed))
+}
+
+/// Reads what a pop would get, and changes nothing.
+pub fn peek(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<Popped, Refusal> {
+    let checked = check_pop(core, request)?;
+    let mut reading = Reading::new(core, request, &checked, false, records);
+    checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
+    Ok(reading.popped)
+}
+
+/// Pops once. The messages may be delivered when the ticket allows it.
+pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<(Popped, Ticket), Refusal> {
+    check_amounts(request)?;
+    let checked = check_pop(core, request)?;
+    core.writer.acks.check_capacity()?;
+    let _exclusive = core.groups.pop_locks.lock(&request.group, request.topic());
+    let allowance = checked.allowance(core, request);
+    let mut reading = Reading::new(core, request, &checked, true, records);
+    if let Some(allowance) = &allowance {
+        reading.max_messages = reading.max_messages.min(allowance.count());
+    }
+    checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
+    let Reading { mut popped, batches, .. } = reading;
+    if batches.is_empty() {
+        return Ok((popped, Ticket::default()));
+    }
+    let offsets: Vec<_> = popped.messages.iter().map(|message| message.queue_offset).collect();
+    let taken = |batch: &Batch<'_>| Taken {
+        source: SourceName {
+            group: request.group.clone(),
+            topic: batch.topic.topic.name().into(),
+            queue_id: batch.queue_id,
+        },
+        offsets: &offsets[batch.messages.clone()],
+        next_offset: batch.result.next_begin_offset,
+    };
+    let taken: Vec<_> = batches.iter().map(taken).collect();
+    let mut ticket = Ticket::default();
+    if request.orderly {
+        close_queues(core, request, &taken, &mut popped);
+    } else {
+        // A pop that cannot be confirmed would hide its messages, and use up an attempt.
+        core.writer.check_confirmable()?;
+        let receipt = core.groups.checkpoints.add(
+            &taken,
+            request.invisible_time,
+            request.is_renewed.then_some(&request.channel),
+        )?;
+        (popped.pop_time, popped.revive_queue_id, ticket) = (receipt.pop_time, receipt.revive_queue_id, receipt.ticket);
+    }
+    if let Some(allowance) = allowance {
+        allowance.spend(popped.messages.len(), core.clock.uptime());
+    }
+    for message in &mut popped.messages {
+        message.has_attempt = attempts::allows(message.reconsume_times, checked.max_retries);
+    }
+    for Batch { topic, queue_id, result, .. } in &batches {
+        core.stats.got(topic.topic.stats(), &request.group, *queue_id, result, popped.pop_time);
+    }
+    Ok((popped, ticket))
+}
+
+pub(super) fn check_amounts(request: &PopRequest) -> Result<(), Refusal> {
+    if request.max_messages > MAX_MESSAGES || (request.max_messages == 0 && !request.wait.is_zero()) {
+        let remark = format!("a pop takes from 1 to {MAX_MESSAGES} messages, not {}", request.max_messages);
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    check_invisible_time(request.invisible_time)
+}
+
+pub(super) fn check_invisible_time(invisible_time: i64) -> Result<(), Refusal> {
+    if !(0..=MAX_INVISIBLE_MS).contains(&invisible_time) {
+        let remark =
+            format!("the invisible time must be from 0 to {MAX_INVISIBLE_MS} ms (3 days), but is {invisible_time} ms");
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, remark));
+    }
+    Ok(())
+}
+
+/// Records the batches of an orderly pop, and counts their redeliveries.
+fn close_queues(core: &Core, request: &PopRequest, taken: &[Taken<'_>], popped: &mut Popped) {
+    let (group, now_ms) = (&*request.group, core.clock.now_ms());
+    let mut infos = core.meta.order_infos.lock();
+    // Only the pop time distinguishes the handles of two deliveries.
+    while taken.iter().any(|Taken { source, .. }| {
+        infos.batch(group, &source.topic, source.queue_id).is_some_and(|previous| previous.pop_time == popped.pop_time)
+    }) {
+        popped.pop_time += 1;
+    }
+    let mut messages = popped.messages.iter_mut();
+    for Taken { source, offsets, .. } in taken {
+        let batch =
+            OrderInfo::new(offsets, request.attempt_id.as_deref(), popped.pop_time, request.invisible_time, now_ms);
+        let batch = infos.replace(group, &source.topic, source.queue_id, batch);
+        for message in messages.by_ref().take(offsets.len()) {
+            message.reconsume_times = message.reconsume_times.saturating_add(batch.redeliveries(message.queue_offset));
+        }
+        core.meta.offsets.commit(group, &source.topic, source.queue_id, offsets[0]);
+    }
+}
+
+/// For how many more milliseconds a queue is closed to an orderly pop.
+pub(super) fn blocked_for(core: &Core, request: &PopRequest, topic: &str, queue_id: i32) -> Option<i64> {
+    let mut infos = request.orderly.then(|| core.meta.order_infos.lock())?;
+    infos.batch(&request.group, topic, queue_id)?.blocks_for(request.attempt_id.as_deref(), core.clock.now_ms())
+}
+
+/// What one queue gave.
+struct Batch<'a> {
+    topic: &'a PopTopic,
+    queue_id: i32,
+    /// Indexes into [`Popped::messages`].
+    messages: Range<usize>,
+    result: GetResult,
+}
+
+/// The state of a pop or peek as it reads the queues.
+struct Reading<'a> {
+    core: &'a Core,
+    request: &'a PopRequest,
+    checked: &'a CheckedPop,
+    /// False for a peek.
+    moves_offsets: bool,
+    max_messages: usize,
+    records: &'a mut Vec<u8>,
+    popped: Popped,
+    batches: Vec<Batch<'a>>,
+    empty_reads: usize,
+}
+
+impl<'a> Reading<'a> {
+    fn new(
+        core: &'a Core,
+        request: &'a PopRequest,
+        checked: &'a CheckedPop,
+        moves_offsets: bool,
+        records: &'a mut Vec<u8>,
+    ) -> Self {
+        records.clear();
+        let popped = Popped {
+            pop_time: core.clock.now_ms(),
+            invisible_time: request.invisible_time,
+            revive_queue_id: if request.orderly { ORDERLY_REVIVE_QUEUE } else { 0 },
+            ..Popped::default()
+        };
+        let max_messages = request.max_messages.min(MAX_MESSAGES);
+        Self {
+            core,
+            request,
+            checked,
+            moves_offsets,
+            max_messages,
+            records,
+            popped,
+            batches: Vec::new(),
+            empty_reads: 0,
+        }
+    }
+
+    fn read_topic(&mut self, topic: &'a PopTopic) -> Result<(), Refusal> {
+        let Core { store, meta, .. } = self.core;
+        let committed = meta.offsets.on_topic(&self.request.group, topic.topic.name());
+        for &queue_id in &topic.queue_ids {
+            let (min, max) = store.offsets(&*topic.topic.queue(store, queue_id).map_err(store_error)?);
+            let committed = committed.get(&queue_id).copied().filter(|offset| *offset >= 0);
+            let mut offset = self.start_offset(topic, queue_id, committed, min..max)?;
+            let has_room = self.popped.messages.len() < self.max_messages;
+            if offset < max && has_room && blocked_for(self.core, self.request, topic.topic.name(), queue_id).is_none()
+            {
+                offset = self.read_queue(topic, queue_id, offset)?;
+            }
+            self.popped.rest += (max - offset).max(0);
+        }
+        Ok(())
+    }
+
+    /// Where the group is in a queue that has these offsets, after a reset, its first pop, or retention.
+    fn start_offset(
+        &self,
+        topic: &PopTopic,
+        queue_id: i32,
+        committed: Option<i64>,
+        queue: Range<i64>,
+    ) -> Result<i64, Refusal> {
+        let (meta, group, name) = (&self.core.meta, &*self.request.group, topic.topic.name());
+        let reset = self.moves_offsets.then(|| meta.offsets.take_reset(group, name, queue_id, -1)).flatten();
+        if reset.is_some() {
+            meta.order_infos.lock().remove(group, name, queue_id);
+        }
+        let wanted = match reset.or(committed) {
+            Some(offset) => offset,
+            None if self.request.from_start || name.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) => queue.start,
+            None if queue.start == 0 && starts_in_memory(self.core, name, queue_id)? => 0,
+            // Apache's broker includes the last message, so that one sent just before the first pop is not missed.
+            None => queue.start.max(queue.end - 1),
+        };
+        let offset = wanted.clamp(queue.start, queue.end.max(queue.start));
+        if self.moves_offsets && (reset.is_some() || committed != Some(offset)) {
+            meta.offsets.commit(group, name, queue_id, offset);
+            if offset > wanted {
+                self.report_expired(name, offset - wanted);
+            }
+        }
+        Ok(offset)
+    }
+
+    fn report_expired(&self, topic: &str, count: i64) {
+        let (topic, group) = (topic.to_owned(), self.request.group.to_string());
+        self.core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
+    }
+
+    /// Reads one batch, and returns the offset after it.
+    fn read_queue(&mut self, topic: &'a PopTopic, queue_id: i32, mut offset: i64) -> Result<i64, Refusal> {
+        let Core { store, meta, waiters, .. } = self.core;
+        let (name, PopRequest { channel, group, subscription, .. }) = (topic.topic.name(), self.request);
+        let read_filter = ReadFilter::of(group, name, subscription, self.checked.current_filter.as_ref());
+        let (first, mut at) = (self.popped.messages.len(), self.records.len());
+        let (count, bytes) = (self.max_messages - first, MAX_BYTES.saturating_sub(at));
+        let filter = read_filter.as_ref().map(|filter| filter as _);
+        let mut result = loop {
+            let result = store
+                .get_before(waiters.confirmed(), name, queue_id, offset, count, bytes, filter, self.records)
+                .map_err(store_error)?;
+            if result.status == GetStatus::Found {
+                break result;
+            }
+            if result.next_begin_offset <= offset {
+                return Ok(offset);
+            }
+            let passed = result.next_begin_offset.min(result.max_offset) - offset;
+            offset += passed;
+            if self.moves_offsets {
+                meta.offsets.commit(&self.request.group, name, queue_id, offset);
+                if result.is_expired() {
+                    self.report_expired(name, passed);
+                }
+            }
+            self.empty_reads += 1;
+            if self.empty_reads >= MAX_EMPTY_READS {
+                self.popped.is_incomplete |= offset < result.max_offset;
+                return Ok(offset);
+            }
+        };
+        // A get returns its first message whatever its size.
+        if first > 0 && self.records.len() > MAX_BYTES {
+            self.records.truncate(at);
+            return Ok(offset);
+        }
+        if topic.retry == RetryKind::None && !self.moves_offsets {
+            authorize_retries(self.core, &**channel, name, &self.records[at..], Actions::SUB)?;
+        } else if topic.retry == RetryKind::None {
+            screen(self.core, &**channel, (group, name), (self.records, at), &mut result)?;
+            if result.count == 0 {
+                meta.offsets.commit(group, name, queue_id, result.next_begin_offset);
+                return Ok(result.next_begin_offset);
+            }
+        }
+        while at < self.records.len() {
+            let (record, size) = decode_record(&self.records[at..], false).map_err(Refusal::system_error)?;
+            let messages = &mut self.popped.messages;
+            if read_filter.as_ref().is_some_and(|filter| filter.is_for_current_only(&self.records[at..at + size])) {
+                (result.next_begin_offset, result.count) = (record.queue_offset, messages.len() - first);
+                result.bytes -= self.records.len() - at;
+                self.records.truncate(at);
+                if messages.len() == first {
+                    return Ok(offset);
+                }
+                break;
+            }
+            messages.push(PoppedMessage {
+                record: at..at + size,
+                reconsume_times: attempts::retries_used(name, record.reconsume_times),
+                has_attempt: true,
+                retry: topic.retry,
+                queue_id,
+                start_offset: messages.get(first).map_or(record.queue_offset, |first| first.queue_offset),
+                queue_offset: record.queue_offset,
+                physical_offset: record.physical_offset,
+            });
+            at += size;
+        }
+        let next_offset = result.next_begin_offset;
+        self.batches.push(Batch { topic, queue_id, messages: first..self.popped.messages.len(), result });
+        Ok(next_offset)
+    }
+}

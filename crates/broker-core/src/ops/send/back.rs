@@ -1,0 +1,145 @@
+//! Sending a message back for a retry (`AbstractSendMessageProcessor#consumerSendMsgBack`).
+
+use std::sync::Arc;
+
+use rocketmq_codec::body::perm;
+use rocketmq_codec::header::ConsumerSendMsgBackRequestHeader;
+use rocketmq_codec::message::properties;
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::{Refusal, response_code};
+
+use super::check::no_such_group;
+use crate::context::Core;
+use crate::group::{attempts, retries};
+use crate::meta::lite::LiteGroup;
+use crate::meta::topic::topic_sys_flag;
+use crate::names;
+use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::delivery::{Delivery, NotAdded, read_record};
+use crate::pipeline::failure;
+use crate::pipeline::writer::Ticket;
+
+/// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).
+const FIRST_RETRY_LEVEL: i32 = 3;
+
+/// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left.
+pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<Ticket, Refusal> {
+    store_copy(core, back).inspect(|_| core.waiters.wake_arrived(&mut Vec::new()))
+}
+
+fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<Ticket, Refusal> {
+    let meta = &core.meta;
+    let group = meta.groups.find(&back.group).ok_or_else(|| no_such_group(&back.group))?;
+    if meta.config().broker_permission & perm::WRITE == 0 {
+        let remark = format!("the broker[{}] sending message is forbidden", meta.advertised().host);
+        return Err(Refusal::new(response_code::NO_PERMISSION, remark));
+    }
+    core.writer.acks.check_capacity()?;
+    let flags = if back.unit_mode { topic_sys_flag::UNIT_SUB } else { 0 };
+    let retry_topic =
+        meta.topics.ensure(&names::retry_topic(&back.group), group.retry_queue_nums.max(0), false, flags)?;
+    if retry_topic.config().perm & perm::WRITE == 0 {
+        let remark = format!("the topic[{}] sending message is forbidden", retry_topic.name());
+        return Err(Refusal::new(response_code::NO_PERMISSION, remark));
+    }
+    let mut buffer = Vec::new();
+    let Some(message) = read_record(&core.store, back.offset, &mut buffer)? else {
+        return Err(Refusal::system_error(format_args!("look message by offset failed, {}", back.offset)));
+    };
+    let (dlq, read_from) = (names::dlq_topic(&back.group), names::pop_origin(&message.topic, &back.group).0);
+    // To a group that reads them, dead letters are messages of the dead letter topic. A replay sends a group's own letter
+    // back, and keeps its origin and its count.
+    let is_read_letter = read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX)
+        && (read_from != dlq || back.delay_level < 0 || core.clients.consumers.subscribes(&back.group, &dlq));
+    // Other brokers and earlier releases let a producer name an origin.
+    let has_origin = names::holds_failed_messages(read_from) && !is_read_letter;
+    let origin = properties::get(&message.properties, name::RETRY_TOPIC).filter(|_| has_origin).unwrap_or(read_from);
+    let used = match is_read_letter {
+        true => attempts::retries_used(&message.topic, message.reconsume_times),
+        false => message.reconsume_times,
+    };
+    let retry = used.saturating_add(1);
+    let copy = |topic, queue_id, delay_level: i32| {
+        let mut text = message.properties.to_string();
+        properties::set(&mut text, name::RETRY_TOPIC, origin);
+        if delay_level > 0 {
+            retries::mark_as_sent(&mut text, &retry_topic);
+        }
+        properties::set(&mut text, name::WAIT, "false");
+        properties::set(&mut text, name::DELAY, &delay_level.to_string());
+        if properties::get(&text, name::ORIGIN_MESSAGE_ID).is_none() {
+            properties::append(&mut text, name::ORIGIN_MESSAGE_ID, &message.offset_message_id());
+        }
+        if let Some(reason) = &back.failure {
+            failure::record(&mut text, reason);
+        }
+        InnerMessage {
+            is_counted: false,
+            store_host: meta.advertised().store_host,
+            reconsume_times: retry,
+            ..InnerMessage::of(&message, topic, queue_id, text)
+        }
+    };
+
+    // Apache's broker discards the message of a group without retry queues; here it becomes a dead letter.
+    let queues = group.retry_queue_nums.min(retry_topic.config().read_queue_nums);
+    let has_attempts = attempts::allows(retry, back.max_reconsume_times.unwrap_or(group.retry_max_times));
+    let level = if back.delay_level == 0 { used.saturating_add(FIRST_RETRY_LEVEL) } else { back.delay_level };
+    let mut delivery = Delivery::new(&core.writer);
+    // A lite group reads no retry topic.
+    let is_retried = has_attempts
+        && LiteGroup::of(&group).is_none()
+        && queues > 0
+        && level > 0
+        && match delivery.schedule(copy(retry_topic.name(), (message.queue_offset % i64::from(queues)) as i32, level)) {
+            Err(NotAdded::Transient(refusal)) => return Err(refusal),
+            added => added.is_ok(),
+        };
+    // It is there already, and the group would read each copy again.
+    if !is_retried && origin == dlq {
+        return Ok(Ticket::default());
+    }
+    let topic =
+        if is_retried { Arc::clone(&retry_topic) } else { meta.topics.ensure(&dlq, names::DLQ_QUEUES, false, 0)? };
+    if !is_retried && delivery.add(copy(&dlq, 0, 0)).is_err() {
+        // Its properties may leave no room for more.
+        delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
+    }
+    let ticket = delivery.store()?.and(meta.topics.wait_of(&topic).into());
+    count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, delivery.batch.records.byte_len());
+    Ok(ticket)
+}
+
+/// Makes the message at a commit log offset a dead letter of a group. It wakes no waiter, because a pop calls it under its locks.
+pub(crate) fn to_dead_letters(core: &Core, group: &str, offset: i64, failure: Option<&str>) -> Result<Ticket, Refusal> {
+    let back = ConsumerSendMsgBackRequestHeader {
+        offset,
+        group: group.into(),
+        delay_level: -1,
+        origin_msg_id: None,
+        origin_topic: None,
+        unit_mode: false,
+        max_reconsume_times: None,
+        failure: failure.map(Into::into),
+    };
+    store_copy(core, &back)
+}
+
+/// Counts a message that a group sent back to a delay level or as a dead letter. The delay queue's counter is updated
+/// too. A dead letter does not count toward its topic, and neither kind toward the broker's incoming messages
+/// (`AbstractSendMessageProcessor#consumerSendMsgBack`).
+fn count_send_back(core: &Core, group: &str, topic: &str, delay_level: i32, bytes: usize) {
+    if let Some(topic) = core.meta.topics.select(topic) {
+        topic.stats().count_group(group, |group| {
+            group.send_backs.add(1, 1, 0);
+            if delay_level <= 0 {
+                group.dead_letters.add(1, 1, 0);
+            }
+        });
+    }
+    if let Some(waits_in) = core.meta.topics.select(names::RMQ_SYS_SCHEDULE_TOPIC).filter(|_| delay_level > 0) {
+        let levels = i32::try_from(core.store.config().message_delay_levels.len()).unwrap_or(i32::MAX);
+        waits_in.stats().puts.add(1, 1, bytes as u64);
+        waits_in.stats().add_level_puts(delay_level.min(levels) - 1, 1, 1, bytes as u64);
+    }
+}

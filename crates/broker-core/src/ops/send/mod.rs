@@ -1,0 +1,451 @@
+//! Sending (`broker/processor/SendMessageProcessor.java`). A front end adds the sends of one socket read to a [`SendBatch`] and stores them
+//! with one append.
+
+pub mod back;
+pub(super) mod check;
+pub mod recall;
+mod request;
+pub mod transaction;
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+
+use rocketmq_codec::body::TopicFilterType;
+use rocketmq_codec::message::{batch, properties, sys_flag};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
+
+use self::check::{check_lite, check_send, concerns_lite, dead_letter_topic, queue_of_sent};
+use self::recall::RecallHandle;
+pub use self::request::{SendOptions, SendRequest};
+use crate::context::Core;
+use crate::group::retries;
+use crate::meta::topic::{Topic, TopicWait};
+use crate::names;
+use crate::pipeline::batch::{Batch, make_fit};
+use crate::pipeline::deduplication::marks::{Marker, may_be_marked};
+use crate::pipeline::duplicates::Checks;
+pub use crate::pipeline::duplicates::{Duplicate, FirstCopy};
+use crate::pipeline::firing_log::Firing;
+use crate::pipeline::parsed_properties::{PRIORITY, push};
+use crate::pipeline::sender_properties::Setter;
+use crate::pipeline::store_error;
+use crate::pipeline::writer::Ticket;
+
+/// A batch that has grown to this size should be stored before more is added.
+const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
+
+/// Sends that are stored together. A connection keeps one and reuses its memory.
+#[derive(Debug, Default)]
+pub struct SendBatch {
+    batch: Batch,
+    requests: usize,
+    /// Unique ids of the added sends.
+    uniq_keys: String,
+    /// The topic of the last send, with the topic table's generation before it was looked up.
+    topic: Option<(u64, Arc<Topic>)>,
+    /// Properties of the current message, as they are stored.
+    properties: String,
+    /// Round robin for sends that name no queue.
+    next_queue: u32,
+}
+
+/// A send in a [`SendBatch`].
+#[derive(Debug)]
+pub struct AddedSend {
+    queue_id: i32,
+    recall_handle: Option<String>,
+    no_wait: bool,
+    awaits_topic: TopicWait,
+    messages: Range<usize>,
+    uniq_key: Range<usize>,
+}
+
+/// What the response to a stored send says about it, or about its first copy.
+#[derive(Debug)]
+pub struct Receipt<'a> {
+    /// The queue of its first message.
+    pub queue_id: i32,
+    /// Its unique id.
+    pub uniq_key: Option<&'a str>,
+    /// Its recall handle, if it is a timer message.
+    pub recall_handle: Option<Cow<'a, str>>,
+}
+
+impl AddedSend {
+    /// Its own ticket, from that of the batch.
+    pub fn ticket(&self, batch: Ticket) -> Ticket {
+        batch.of_request(self.no_wait, self.awaits_topic)
+    }
+}
+
+impl SendBatch {
+    /// A batch for the message of a firing, which begins with that record. `turn` chooses the message's queue.
+    pub(super) fn after_firing(core: &Core, firing: &Firing, turn: u32) -> Result<Self, Refusal> {
+        let mut batch = Batch::default();
+        firing.add_to(&mut batch, &core.writer)?;
+        Ok(Self { batch, next_queue: turn, ..Self::default() })
+    }
+
+    /// Checks and encodes a send.
+    pub fn add(&mut self, core: &Core, request: &SendRequest<'_>) -> Result<AddedSend, Refusal> {
+        let generation = core.meta.topics.generation();
+        let (topic, queue_id) = self.target(core, request, generation)?;
+        if request.body.is_empty() {
+            return Err(core.writer.message_illegal());
+        }
+        let added = if request.options.is_batch {
+            self.add_batch(core, request, &topic, queue_id)?
+        } else {
+            self.add_single(core, request, &topic, queue_id)?
+        };
+        self.topic = Some((generation, topic));
+        self.requests += 1;
+        Ok(added)
+    }
+
+    /// Whether it should be stored before more is added.
+    pub fn is_full(&self) -> bool {
+        self.batch.records.byte_len() > MAX_BATCH_BYTES
+    }
+
+    /// Stores all sends or none, and wakes the consumers that wait for them. After responding, the caller clears the batch.
+    pub fn store(&mut self, core: &Core) -> Result<Ticket, Refusal> {
+        self.store_without_waking(core).inspect(|_| wake_consumers(core, &mut Vec::new()))
+    }
+
+    /// As [`store`](Self::store), for a caller that responds first and then calls [`wake_consumers`] once for all its batches.
+    pub fn store_without_waking(&mut self, core: &Core) -> Result<Ticket, Refusal> {
+        core.writer.append(&mut self.batch).inspect_err(|_| core.stats.refused(self.requests))
+    }
+
+    /// Where the messages of a stored send went.
+    pub fn outcomes(&self, send: &AddedSend) -> impl Iterator<Item = PutOutcome> {
+        send.messages.clone().filter_map(|index| self.batch.outcome(index))
+    }
+
+    /// For each message of a stored send: its queue, and what stands for it if it is a duplicate.
+    pub fn fates(&self, send: &AddedSend) -> impl Iterator<Item = (i32, Option<&Duplicate>)> {
+        let duplicates = send.messages.clone().map(|index| self.batch.fate(index).ok());
+        duplicates.map(|duplicate| (duplicate.map_or(send.queue_id, |it| it.first.queue_id), duplicate))
+    }
+
+    /// Whether any message of any send was a duplicate.
+    pub fn has_duplicates(&self) -> bool {
+        !self.batch.duplicates.is_empty()
+    }
+
+    /// The receipt of a stored send.
+    #[inline]
+    pub fn receipt<'a>(&'a self, core: &Core, send: &'a AddedSend) -> Receipt<'a> {
+        let uniq_key = self.uniq_keys.get(send.uniq_key.clone()).filter(|key| !key.is_empty());
+        let Ok(Duplicate { first, .. }) = self.batch.fate(send.messages.start) else {
+            let recall_handle = send.recall_handle.as_deref().map(Cow::Borrowed);
+            return Receipt { queue_id: send.queue_id, uniq_key, recall_handle };
+        };
+        Receipt {
+            queue_id: first.queue_id,
+            uniq_key: if send.messages.len() == 1 { first.unique_id() } else { uniq_key },
+            recall_handle: RecallHandle::text_for(&core.meta.config().broker_name, &first.properties).map(Cow::Owned),
+        }
+    }
+
+    /// The topic that a send is stored in.
+    pub fn topic(&self, send: &AddedSend) -> String {
+        let fate = self.batch.fate(send.messages.start);
+        fate.map_or_else(|index| self.batch.records.topic(index), |duplicate| duplicate.first.topic.clone())
+    }
+
+    /// Forgets the sends.
+    pub fn clear(&mut self) {
+        self.batch.clear();
+        self.uniq_keys.clear();
+        self.requests = 0;
+    }
+
+    /// Checks the reply to a request and stores it at once, if replies are stored (`ReplyMessageProcessor.java`).
+    /// Returns its queue and its offsets. A reply that cannot be stored must still reach its client, so that is not an
+    /// error.
+    pub fn store_reply(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+    ) -> Result<(i32, Option<(PutOutcome, Ticket)>), Refusal> {
+        let (topic, queue_id) = self.target(core, request, core.meta.topics.generation())?;
+        if properties::get(request.properties, properties::name::DEDUPLICATION_ID).is_some() {
+            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a reply cannot have a deduplication id"));
+        }
+        if !core.meta.config().store_reply_message_enable {
+            return Ok((queue_id, None));
+        }
+        let stored = topic.queue(&core.store, queue_id).map_err(store_error).and_then(|queue| {
+            let properties = &*Setter::Producer.permitted(request.properties);
+            let mut batch = Batch::default();
+            let message = PutMessage { properties, ..message_to(core, &queue, request, &topic) };
+            batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+            batch.puts.add(topic.stats(), &queue, 1, batch.records.byte_len());
+            let ticket = core.writer.append(&mut batch)?;
+            Ok(batch.records.outcome(0).zip(Some(ticket)))
+        });
+        let stored =
+            stored.inspect_err(|cause| tracing::debug!(topic = topic.name(), %cause, "a reply was not stored"));
+        Ok((queue_id, stored.unwrap_or_default()))
+    }
+
+    fn target(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        generation: u64,
+    ) -> Result<(Arc<Topic>, i32), Refusal> {
+        core.writer.acks.check_capacity()?;
+        let cached = self.topic.take().and_then(|(cached, topic)| (cached == generation).then_some(topic));
+        let topic = check_send(core, cached, request)?;
+        if request.queue_id >= 0 {
+            return Ok((topic, request.queue_id));
+        }
+        self.next_queue = self.next_queue.wrapping_add(1);
+        let queue_id = self.next_queue.checked_rem(topic.config().write_queue_nums.max(0).cast_unsigned());
+        Ok((topic, queue_id.ok_or_else(|| Refusal::system_error("the topic has no queue to write to"))?.cast_signed()))
+    }
+
+    /// `SendMessageProcessor#sendMessage`.
+    fn add_single(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        topic: &Arc<Topic>,
+        mut queue_id: i32,
+    ) -> Result<AddedSend, Refusal> {
+        let dead_letters;
+        let mut topic = topic;
+        let source = request.properties;
+        let mut parsed =
+            core.broker_properties.load().edit(source, Setter::of_topic(request.topic), &mut self.properties);
+        let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
+        // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
+        parsed.no_wait &= !is_retry;
+        if let Some(origin) = is_retry.then(|| properties::get(source, properties::name::RETRY_TOPIC)).flatten()
+            && let Some(meant) = retries::origin_in_namespace(&core.meta, request.topic, origin)
+        {
+            properties::set(&mut self.properties, properties::name::RETRY_TOPIC, &meant);
+            parsed.uniq_key = None;
+        }
+        if is_retry && let Some(found) = dead_letter_topic(core, topic, request)? {
+            let group = request.topic.trim_start_matches(names::RETRY_GROUP_TOPIC_PREFIX);
+            if let Some(origin) = properties::get(&self.properties, properties::name::RETRY_TOPIC)
+                .and_then(|origin| core.meta.topics.select(origin))
+            {
+                origin.stats().count_group(group, |group| group.dead_letters.add(1, 1, 0));
+            }
+            dead_letters = found;
+            topic = &dead_letters;
+            queue_id = 0;
+            parsed.delay_level = 0;
+            properties::set(&mut self.properties, properties::name::DELAY, "-1");
+            parsed.uniq_key = None;
+        } else if is_retry && retries::mark_as_sent(&mut self.properties, topic) {
+            parsed.uniq_key = None;
+        }
+        if parsed.is_lite || topic.is_lite() {
+            check_lite(core, topic, &mut self.properties)?;
+            parsed.uniq_key = None;
+            self.batch.has_lite |= topic.is_lite();
+        }
+        if let Some(priority) = parsed.priority {
+            if parsed.is_ordered {
+                properties::remove(&mut self.properties, PRIORITY);
+                parsed.uniq_key = None;
+            } else {
+                queue_id = priority.min(topic.config().write_queue_nums - 1);
+            }
+        }
+        let uniq_key = self.keep_uniq_key(core, parsed.uniq_key.take());
+        if let Some(marker) = marker(core, topic, request, parsed.is_half, source) {
+            let has_stamp = marker.mark(source, request.options.flag, request.body, &mut self.properties)?;
+            self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+        }
+        let waits_in = queue_of_sent(core, &parsed, request, topic.name(), queue_id, &mut self.properties)?;
+        if request.options.retry_age_ms.is_some() {
+            // Its original had no mark, and may be stored.
+            make_fit(&mut self.properties);
+        }
+        let queue = match waits_in {
+            Some((topic, queue_id)) => core.store.queue(topic, queue_id).map(Cow::Owned),
+            None => topic.queue(&core.store, queue_id),
+        };
+        let (queue, properties) = (queue.map_err(store_error)?, self.properties.as_str());
+        let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
+        let stored_before = self.batch.records.byte_len();
+        let index = self.batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+        let bytes = self.batch.records.byte_len() - stored_before;
+        let counted_in = waits_in.and_then(|(topic, _)| core.meta.topics.select(topic));
+        self.batch.puts.add(counted_in.as_ref().unwrap_or(topic).stats(), &queue, 1, bytes);
+        self.batch.puts.sent_to(topic.name(), queue_id, matches!(waits_in, Some((names::TRANS_HALF_TOPIC, _))));
+        let recall_handle =
+            parsed.is_timer.then(|| RecallHandle::text_for(&core.meta.config().broker_name, properties));
+        let (no_wait, awaits_topic) = (parsed.no_wait, core.meta.topics.wait_of(topic));
+        Ok(AddedSend {
+            queue_id,
+            recall_handle: recall_handle.flatten(),
+            no_wait,
+            awaits_topic,
+            messages: index..index + 1,
+            uniq_key,
+        })
+    }
+
+    /// Copies the message's unique id for its response, generating one if it is missing.
+    fn keep_uniq_key(&mut self, core: &Core, known: Option<Range<usize>>) -> Range<usize> {
+        let start = self.uniq_keys.len();
+        let known = known.and_then(|range| self.properties.get(range)).map(Cow::Borrowed).or_else(|| {
+            properties::get(&self.properties, properties::name::UNIQ_KEY).map(|value| Cow::Owned(value.to_owned()))
+        });
+        match known {
+            Some(value) => self.uniq_keys.push_str(&value),
+            None => {
+                let id = core.unique_ids.next(core.clock.now_ms());
+                push(&mut self.properties, properties::name::UNIQ_KEY, &id);
+                self.uniq_keys.push_str(&id);
+            }
+        }
+        start..self.uniq_keys.len()
+    }
+
+    /// `SendMessageProcessor#sendBatchMessage`: the broker adds no properties to its messages.
+    fn add_batch(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        topic: &Arc<Topic>,
+        queue_id: i32,
+    ) -> Result<AddedSend, Refusal> {
+        if topic.name().len() > 127 {
+            let remark = format!("message topic length too long {}", topic.name().len());
+            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+        }
+        if topic.name().starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
+            let remark = format!("batch request does not support retry group {}", topic.name());
+            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+        }
+        if request.body.len() > core.store.limits().max_message_bytes() {
+            return Err(core.writer.message_illegal());
+        }
+        let (outer, sender) = (request.properties, Setter::of_topic(request.topic));
+        let parsed = core.broker_properties.load().edit(outer, sender, &mut self.properties);
+        let uniq_key_start = self.uniq_keys.len();
+        if let Some(value) = parsed.uniq_key.clone().and_then(|range| self.properties.get(range)) {
+            self.uniq_keys.push_str(value);
+        }
+        let uniq_key = uniq_key_start..self.uniq_keys.len();
+        let is_illegal = parsed.delay_level > 0 || parsed.is_timer || parsed.has_inner_num || parsed.is_half;
+        if is_illegal || request.options.sys_flag & sys_flag::TRANSACTION_ROLLBACK != 0 {
+            return Err(core.writer.message_illegal());
+        }
+        self.batch.has_lite |= topic.is_lite();
+        let queue = topic.queue(&core.store, queue_id).map_err(store_error)?;
+        let (first, stored_before) = (self.batch.records.len(), self.batch.records.byte_len());
+        let common = message_to(core, &queue, request, topic);
+        for element in batch::iter(request.body) {
+            let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
+                let mut properties = sender.permitted(&element.properties);
+                if concerns_lite(topic, &properties) {
+                    check_lite(core, topic, properties.to_mut())?;
+                }
+                if let Some(marker) = marker(core, topic, request, false, &properties) {
+                    let has_stamp =
+                        marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;
+                    self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+                }
+                let properties = &*properties;
+                let message = PutMessage { flag: element.flag, body: element.body, properties, ..common };
+                let pushed = if self.batch.records.len() == first {
+                    self.batch.records.push(&core.store, &message)
+                } else {
+                    self.batch.records.push_joined(&core.store, &message)
+                };
+                pushed.map_err(|error| core.writer.put_refused(error))
+            });
+            if let Err(refusal) = pushed {
+                self.batch.records.truncate(first);
+                return Err(refusal);
+            }
+        }
+        let (messages, bytes) = (self.batch.records.len() - first, self.batch.records.byte_len() - stored_before);
+        self.batch.puts.add(topic.stats(), &queue, messages, bytes);
+        self.batch.puts.sent_to(topic.name(), queue_id, false);
+        let (no_wait, awaits_topic) = (parsed.no_wait, core.meta.topics.wait_of(topic));
+        Ok(AddedSend {
+            queue_id,
+            recall_handle: None,
+            no_wait,
+            awaits_topic,
+            messages: first..first + messages,
+            uniq_key,
+        })
+    }
+}
+
+/// Serves the held pulls and pops for which messages have arrived. `buffer` is reused for their records.
+pub fn wake_consumers(core: &Core, buffer: &mut Vec<u8>) {
+    core.waiters.wake_arrived(buffer);
+}
+
+/// Reads a part of the log that a retry has to be compared with. The retry is to be added once this returns true; until then, others
+/// should get their turn between the calls.
+pub fn prepare_retry(core: &Core, age_ms: u64) -> Result<bool, Refusal> {
+    core.writer.deduplication.prepare_retry(age_ms)
+}
+
+/// `None` for a message that deduplication leaves alone. Failed messages are sent again on purpose.
+#[inline]
+fn marker(core: &Core, topic: &Topic, request: &SendRequest<'_>, is_half: bool, properties: &str) -> Option<Marker> {
+    let (policy, is_retry) = (topic.deduplication(), request.options.retry_age_ms.is_some());
+    let is_concerned = is_retry || policy.covers_retries || may_be_marked(properties);
+    (is_concerned && !names::holds_failed_messages(request.topic)).then(|| Marker {
+        policy,
+        now_ms: core.clock.now_ms(),
+        is_half,
+        is_retry,
+    })
+}
+
+fn checks_with(core: &Core, checks: Checks, request: &SendRequest<'_>, has_stamp: bool) -> Result<Checks, Refusal> {
+    if has_stamp {
+        // Here, so that the other sends of the batch do not fail with it.
+        core.writer.deduplication.check_ready()?;
+    }
+    let SendOptions { retry_age_ms, skips_committed, .. } = request.options;
+    let (has_stamps, retry_age_ms) = (checks.has_stamps || has_stamp, checks.retry_age_ms.max(retry_age_ms));
+    Ok(Checks { has_stamps, retry_age_ms, skips_committed, ..checks })
+}
+
+/// Builds a message, without properties, from a send.
+fn message_to<'q>(
+    core: &Core,
+    queue: &'q QueueHandle,
+    SendRequest { options, body, born_timestamp, peer, .. }: &SendRequest<'q>,
+    topic: &Topic,
+) -> PutMessage<'q> {
+    PutMessage {
+        queue,
+        flag: options.flag,
+        // Half messages are identified by their topic (`TransactionalMessageBridge#parseHalfMessageInner`).
+        sys_flag: with_multi_tags(sys_flag::with_transaction_type(options.sys_flag, 0), topic),
+        born_timestamp: *born_timestamp,
+        born_host: (*peer).into(),
+        store_host: core.meta.advertised().store_host,
+        reconsume_times: options.reconsume_times,
+        prepared_transaction_offset: 0,
+        body,
+        properties: "",
+    }
+}
+
+fn with_multi_tags(flags: i32, topic: &Topic) -> i32 {
+    match topic.config().topic_filter_type {
+        Some(TopicFilterType::MultiTag) => flags | sys_flag::MULTI_TAGS,
+        _ => flags,
+    }
+}
