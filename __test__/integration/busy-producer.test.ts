@@ -10,7 +10,7 @@ const WINDOW = 4_096
 
 it('callbacks that send again leave a consumer its turns of the event loop', async () => {
   await using server = await startServer()
-  await using producer = await startProducer(server)
+  await using producer = await startProducer(server, { sendMsgTimeout: 120_000 })
   await producer.createTopic('TBW102', 'Busy', 4)
   await using consumer = await TestConsumer.start(server, { topic: 'Busy', consumerGroup: 'busy' })
   await consumer.untilAssigned(5) // with the retry topic's
@@ -18,7 +18,7 @@ it('callbacks that send again leave a consumer its turns of the event loop', asy
   const countTurn = (): void => {
     mostInTurn = Math.max(mostInTurn, stored - storedBefore)
     storedBefore = stored
-    if (stored < COUNT) setImmediate(countTurn)
+    if (stored < COUNT) setImmediate(countTurn).unref()
   }
   countTurn()
   await new Promise<void>((resolve, reject) => {

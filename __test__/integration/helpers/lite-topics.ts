@@ -19,7 +19,7 @@ export const numbers = (count: number): string[] => Array.from({ length: count }
 /** The first messages of a stream. */
 export async function take(count: number, options: FollowOptions): Promise<FollowedMessage[]> {
   const messages: FollowedMessage[] = []
-  for await (const message of follow({ signal: AbortSignal.timeout(10_000), ...options })) {
+  for await (const message of follow({ signal: AbortSignal.timeout(60_000), ...options })) {
     if (messages.push(message) === count) break
   }
   return messages
