@@ -35,6 +35,25 @@ pub struct FaultFs {
     world: Arc<Mutex<World>>,
     /// The machine boot in which this view is valid; `None` for any.
     epoch: Option<u64>,
+    before: BeforeCall,
+}
+
+type Hook = dyn Fn(Operation, &Path) + Send + Sync;
+
+/// See [`FaultFs::process_with`].
+#[derive(Clone, Default)]
+struct BeforeCall(Option<Arc<Hook>>);
+
+impl BeforeCall {
+    fn run(&self, operation: Operation, path: &Path) {
+        self.0.iter().for_each(|hook| hook(operation, path));
+    }
+}
+
+impl std::fmt::Debug for BeforeCall {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("BeforeCall")
+    }
 }
 
 /// The kinds of calls that can be made to fail.
@@ -91,13 +110,19 @@ impl FaultFs {
 
     /// The view of a process started now: dead after the next power cut or kill.
     pub fn process(&self) -> Arc<dyn Fs> {
+        self.process_with(|_, _| ())
+    }
+
+    /// The same, with a function that runs before a file is opened, read, written, resized, synced, renamed or removed. It may block,
+    /// as a slow disk does.
+    pub fn process_with(&self, before: impl Fn(Operation, &Path) + Send + Sync + 'static) -> Arc<dyn Fs> {
         let epoch = Some(self.world.lock().epoch());
-        Arc::new(Self { world: Arc::clone(&self.world), epoch })
+        Arc::new(Self { world: Arc::clone(&self.world), epoch, before: BeforeCall(Some(Arc::new(before))) })
     }
 
     /// An independent copy of the current state.
     pub fn fork(&self) -> Self {
-        Self { world: Arc::new(Mutex::new(self.world.lock().clone())), epoch: self.epoch }
+        Self { world: Arc::new(Mutex::new(self.world.lock().clone())), ..self.clone() }
     }
 
     fn world(&self) -> io::Result<MutexGuard<'_, World>> {
@@ -110,7 +135,8 @@ impl FaultFs {
 
     fn handle(&self, path: &Path, (inode, epoch): (u64, u64), is_lock: bool) -> Handle {
         let failures_told = self.world.lock().failed_write_backs(inode).into();
-        Handle { world: Arc::clone(&self.world), path: path.to_owned(), inode, epoch, is_lock, failures_told }
+        let Self { world, before, .. } = self.clone();
+        Handle { world, before, path: path.to_owned(), inode, epoch, is_lock, failures_told }
     }
 
     /// Plans a failure.
@@ -212,6 +238,7 @@ impl FaultFs {
 
 impl Fs for FaultFs {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        self.before.run(Operation::Open, path);
         let opened = self.world()?.open(path, mode)?;
         Ok(Arc::new(self.handle(path, opened, false)))
     }
@@ -225,6 +252,7 @@ impl Fs for FaultFs {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.before.run(Operation::Remove, path);
         self.world()?.remove(path, false)
     }
 
@@ -233,10 +261,12 @@ impl Fs for FaultFs {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.before.run(Operation::Rename, to);
         self.world()?.rename(from, to)
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.before.run(Operation::SyncDir, path);
         self.world()?.sync_dir(path)
     }
 

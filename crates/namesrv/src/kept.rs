@@ -9,7 +9,6 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::body::KVTable;
 use rocketmq_codec::json;
-use rocketmq_env::OsFs;
 use rocketmq_remoting::reply::Handled;
 use rocketmq_store::config_file::ConfigFile;
 use serde::{Deserialize, Serialize};
@@ -107,7 +106,7 @@ pub(crate) struct Kept {
 impl Kept {
     /// Loads `kvConfig.json` from the directory.
     pub(crate) fn load(config: &NameServerConfig) -> io::Result<Self> {
-        let file = |directory: &Path| ConfigFile::new(Arc::new(OsFs), directory.join("kvConfig.json"));
+        let file = |directory: &Path| ConfigFile::new(Arc::clone(&config.fs), directory.join("kvConfig.json"));
         let file = config.directory.as_deref().map(file);
         let loaded = file.as_ref().map(|file| file.load(json::from_slice::<Table>)).transpose()?.flatten();
         let table = loaded.map_or_else(

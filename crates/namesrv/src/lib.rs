@@ -47,6 +47,8 @@ pub struct NameServerConfig {
     pub enable_topic_list: bool,
     /// Where KV configuration and changed settings are kept, in `kvConfig.json`; by default in memory alone.
     pub directory: Option<PathBuf>,
+    /// Where all its files are. Default: the operating system's.
+    pub fs: Arc<dyn Fs>,
     /// How connections are treated. `max_idle` is also the timeout of a broker that registers without one.
     pub server: ServerOptions,
     /// TLS, credentials and limits before authentication. Default: TLS is optional, and no request needs credentials.
@@ -85,6 +87,7 @@ impl Default for NameServerConfig {
             enable_all_topic_list: true,
             enable_topic_list: true,
             directory: None,
+            fs: Arc::new(OsFs),
             server: ServerOptions::default(),
             security: SecurityConfig::default(),
             controller: None,
@@ -145,7 +148,7 @@ impl NameServer {
             let path = config.directory.clone().unwrap_or_default().join("kvConfig.json");
             NameServerError::Kept { path, source }
         })?;
-        let fs: Arc<dyn Fs> = Arc::new(OsFs);
+        let fs = Arc::clone(&config.fs);
         let mut warnings = Vec::new();
         let security = config.security.clone().resolve(&*fs, &mut warnings)?;
         let EventListener(on_event) = config.on_event.clone();

@@ -10,10 +10,12 @@ use std::sync::atomic::AtomicU64;
 use parking_lot::Mutex;
 
 use super::world::World;
+use super::{BeforeCall, Operation};
 use crate::fs::{DriveId, File, Map, WriteMap};
 
 pub(super) struct Handle {
     pub(super) world: Arc<Mutex<World>>,
+    pub(super) before: BeforeCall,
     pub(super) path: PathBuf,
     pub(super) inode: u64,
     /// Handles from an earlier boot are dead.
@@ -39,10 +41,12 @@ impl Drop for Handle {
 
 impl File for Handle {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.before.run(Operation::Read, &self.path);
         self.world.lock().read_at(self, buffer, offset)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
+        self.before.run(Operation::Write, &self.path);
         self.world.lock().write_at(self, bytes, offset)
     }
 
@@ -51,10 +55,12 @@ impl File for Handle {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        self.before.run(Operation::SetLen, &self.path);
         self.world.lock().set_len(self, len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.before.run(Operation::Sync, &self.path);
         self.world.lock().sync(self)
     }
 
@@ -82,6 +88,7 @@ impl File for Handle {
         let Some(len) = self.world.lock().map_for_writing(self)? else { return Ok(None) };
         let handle = Self {
             world: Arc::clone(&self.world),
+            before: self.before.clone(),
             path: self.path.clone(),
             is_lock: false,
             failures_told: AtomicU64::default(),
@@ -95,10 +102,12 @@ impl File for Handle {
     }
 
     fn sync_file_system(&self) -> io::Result<bool> {
+        self.before.run(Operation::Sync, &self.path);
         self.world.lock().sync_everything(self).map(|()| true)
     }
 
     fn zero_range(&self, offset: u64, len: u64) -> io::Result<()> {
+        self.before.run(Operation::ZeroRange, &self.path);
         self.world.lock().zero_range(self, offset, len)
     }
 }

@@ -1,0 +1,183 @@
+//! A small blocking client of the remoting protocol. It repeats nothing by itself, so that a workload knows what may have arrived.
+
+use std::fmt::Display;
+use std::net::SocketAddrV4;
+use std::time::Duration;
+
+use rocketmq_codec::message::{MessageRecord, decode_record};
+use rocketmq_codec::{
+    Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, frame_length, json, request_code,
+};
+use rocketmq_remoting::OwnedCommand;
+use serde_json::Value;
+
+use crate::kernel::network::{Fd, address};
+use crate::kernel::{self, random};
+use crate::plan::Plan;
+
+pub(crate) const BROKER_NAME: &str = "broker-a";
+pub(crate) const BROKER_PORT: u16 = 10_911;
+pub(crate) const NAME_SERVER_PORT: u16 = 9_876;
+/// How long a healthy cluster may take for anything.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// An error is something that may pass. A broken promise is a panic.
+pub(crate) type Attempt<T = ()> = Result<T, String>;
+pub(crate) type Fields<'a> = [(&'a str, &'a dyn Display)];
+
+/// Repeats `attempt` until it succeeds, and fails the run if that takes too long.
+pub(crate) fn until<T>(mut attempt: impl FnMut() -> Attempt<T>) -> T {
+    let began = kernel::now();
+    loop {
+        match (attempt(), kernel::now() - began) {
+            (Ok(value), _) => return value,
+            (Err(cause), waited) if waited > PATIENCE => panic!("no progress in {PATIENCE:?}: {cause}"),
+            (_, waited) => kernel::sleep(Duration::from_millis(30) + waited / 10),
+        }
+    }
+}
+
+/// A response, or a request of the broker.
+pub(crate) struct Frame(pub(crate) OwnedCommand);
+
+impl Frame {
+    pub(crate) fn text(&self, field: &str) -> &str {
+        self.0.ext_field(field).unwrap_or_else(|| panic!("{field} is missing in {:?}", self.0))
+    }
+
+    pub(crate) fn number(&self, field: &str) -> i64 {
+        self.text(field).parse().unwrap()
+    }
+
+    pub(crate) fn json(&self) -> Value {
+        json::from_slice(&self.0.body).unwrap()
+    }
+
+    pub(crate) fn records(&self) -> Vec<MessageRecord<'_>> {
+        let (mut rest, mut records) = (&self.0.body[..], Vec::new());
+        while !rest.is_empty() {
+            let (record, size) = decode_record(rest, true).expect("a served record is intact");
+            records.push(record);
+            rest = &rest[size..];
+        }
+        records
+    }
+}
+
+pub(crate) struct Connection {
+    pub(crate) to: SocketAddrV4,
+    /// What the broker has asked meanwhile.
+    pub(crate) requests: Vec<Frame>,
+    socket: Fd,
+    input: Vec<u8>,
+    opaque: i32,
+}
+
+impl Connection {
+    pub(crate) fn open(to: SocketAddrV4) -> Self {
+        let socket = kernel::with(|kernel| kernel.open());
+        kernel::with(|kernel| kernel.connect(socket, to));
+        Self { to, requests: Vec::new(), socket, input: Vec::new(), opaque: 0 }
+    }
+
+    pub(crate) fn oneway(&mut self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt {
+        self.write(code, FLAG_ONEWAY, fields, body)
+    }
+
+    /// Fails unless the response is a success, or has one of the `accepted` codes.
+    pub(crate) fn call(&mut self, code: i32, fields: &Fields<'_>, body: &[u8], accepted: &[i32]) -> Attempt<Frame> {
+        self.write(code, 0, fields, body)?;
+        let deadline = kernel::now() + random::millis(700..3_000);
+        let response = self.read(deadline).and_then(|response| match response.code {
+            code if code == 0 || accepted.contains(&code) => Ok(Frame(response)),
+            code => Err(format!("code {code}: {}", response.remark.unwrap_or_default())),
+        });
+        response.map_err(|cause| format!("request {code} to {}: {cause}", self.to))
+    }
+
+    fn write(&mut self, code: i32, flag: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt {
+        self.opaque += 1;
+        let (mut bytes, head) = (Vec::new(), Head { flag, ..Head::request(code, self.opaque) });
+        let mut frame = FrameWriter::begin(&mut bytes, SerializeType::Json, head);
+        fields.iter().for_each(|(name, value)| frame.ext_str(name, &value.to_string()));
+        frame.begin_body().extend_from_slice(body);
+        frame.finish().unwrap();
+        kernel::with(|kernel| kernel.send(self.socket, &bytes)).map_err(|_errno| "the connection is broken".to_owned())
+    }
+
+    fn read(&mut self, deadline: Duration) -> Attempt<OwnedCommand> {
+        loop {
+            let length = frame_length(&self.input, MAX_FRAME_BYTES).unwrap();
+            if let Some(length) = length.filter(|length| *length <= self.input.len()) {
+                let rest = self.input.split_off(length);
+                let bytes = std::mem::replace(&mut self.input, rest);
+                let command = Command::decode(&bytes).unwrap();
+                if command.is_response() {
+                    assert_eq!(command.opaque, self.opaque, "a request got a second response");
+                    return Ok(OwnedCommand::from_command(&command));
+                }
+                self.requests.push(Frame(OwnedCommand::from_command(&command)));
+                continue;
+            }
+            match kernel::with(|kernel| kernel.receive(self.socket, usize::MAX, false)) {
+                Ok(bytes) if !bytes.is_empty() => self.input.extend(bytes),
+                Err(libc::EAGAIN) if kernel::wait_for(self.socket, deadline) => {}
+                Err(libc::EAGAIN) => return Err("timed out".to_owned()),
+                _ => return Err("the connection is closed".to_owned()),
+            }
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        kernel::with(|kernel| kernel.close(self.socket));
+    }
+}
+
+/// Stays with one broker until a request fails.
+pub(crate) struct Client {
+    pub(crate) plan: Plan,
+    /// Set if it must talk to this broker. Otherwise it takes a name server's word, or has an old route.
+    only: Option<SocketAddrV4>,
+    connection: Option<Connection>,
+}
+
+impl Client {
+    pub(crate) fn new(plan: Plan, only: Option<SocketAddrV4>) -> Self {
+        Self { plan, only, connection: None }
+    }
+
+    pub(crate) fn connection(&mut self) -> Attempt<&mut Connection> {
+        if self.connection.is_none() {
+            let broker = self.only.map_or_else(|| self.find_broker(), Ok)?;
+            trace!("connects to {broker}");
+            self.connection = Some(Connection::open(broker));
+        }
+        Ok(self.connection.as_mut().unwrap())
+    }
+
+    fn find_broker(&self) -> Attempt<SocketAddrV4> {
+        let host = random::pick(&self.plan.hosts());
+        if !self.plan.is_cluster() || random::one_in(5) {
+            return Ok(address(host, BROKER_PORT));
+        }
+        let mut name_server = Connection::open(address(host, NAME_SERVER_PORT));
+        let brokers = name_server.call(request_code::GET_BROKER_CLUSTER_INFO, &[], &[], &[])?.json();
+        let master = brokers["brokerAddrTable"][BROKER_NAME]["brokerAddrs"]["0"].as_str();
+        master.map(|master| master.parse().unwrap()).ok_or_else(|| format!("name server {host} knows no master"))
+    }
+
+    pub(crate) fn disconnect(&mut self) {
+        self.connection = None;
+    }
+
+    pub(crate) fn call(&mut self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt<Frame> {
+        self.connection()?.call(code, fields, body, &[]).inspect_err(|_| self.disconnect())
+    }
+
+    /// For a request whose other codes are answers too.
+    pub(crate) fn ask(&mut self, code: i32, fields: &Fields<'_>, accepted: &[i32]) -> Attempt<Frame> {
+        self.connection()?.call(code, fields, &[], accepted).inspect_err(|_| self.disconnect())
+    }
+}

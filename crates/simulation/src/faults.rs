@@ -1,0 +1,273 @@
+//! What goes wrong in a run. Faults overlap, but never beyond what the manual promises to survive.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rocketmq_codec::request_code::DELETE_EXPIRED_COMMITLOG;
+use rocketmq_env::{Fault, Operation};
+
+use crate::client::{BROKER_PORT, Connection};
+use crate::cluster::Cluster;
+use crate::disk::Disk;
+use crate::kernel::network::address;
+use crate::kernel::random::{millis, number, one_in, pick};
+use crate::kernel::{self, Host};
+use crate::node::Node;
+use crate::plan::Plan;
+
+/// Where the workloads run.
+pub(crate) const CLIENT_HOST: Host = 100;
+
+/// Parts of paths, to aim a fault at one kind of file.
+const PLACES: [&str; 11] = [
+    "",
+    "commitlog",
+    "consumequeue",
+    "config",
+    "checkpoint",
+    "index",
+    "archive",
+    "lite",
+    "timer",
+    "deduplication",
+    "controller",
+];
+
+/// What a broker can do without, because it has a backup or follows from the log.
+const REPLACEABLE: [&str; 9] = [
+    "checkpoint",
+    "index",
+    "deduplication",
+    "lite",
+    "timerlog",
+    "config/timercheck",
+    "config/delayOffset.json",
+    "config/scheduleProgress.json",
+    "config/liteTopics.jsonl",
+];
+
+/// Its name, the runs that it suits, and what it does to a node.
+type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
+
+const KINDS: [Kind; 15] = [
+    ("broken connections", |_| true, break_connections),
+    ("a kill", is_rough, |faults, host| faults.cluster.node(host).kill()),
+    ("a stop", is_rough, |faults, host| faults.cluster.node(host).stop()),
+    ("a crash in a file call", is_rough, crash_in_call),
+    ("a power cut", is_rough, cut_power),
+    ("a crash of all nodes", Plan::is_cluster, crash_all),
+    ("a pause", is_rough, pause),
+    ("a slow disk", is_rough, slow_down_disk),
+    ("a failing disk", is_rough, fail_disk),
+    ("a full disk", |plan| is_rough(plan) && !plan.expires, fill_disk),
+    ("a damaged file", is_rough, damage_file),
+    ("an empty disk", Plan::is_cluster, replace_disk),
+    ("an isolation", Plan::is_cluster, isolate),
+    ("a cut link", Plan::is_cluster, cut_link),
+    ("a hand-over", Plan::is_cluster, hand_over),
+];
+
+fn is_rough(plan: Plan) -> bool {
+    !plan.is_calm
+}
+
+struct Faults<'a> {
+    cluster: &'a mut Cluster,
+    /// The one node that may lose confirmed data, until all are in sync again.
+    victim: Option<Host>,
+    /// The nodes whose disks have failed, which the manual says to restart.
+    to_restart: BTreeSet<Host>,
+    has_failed_sync: BTreeSet<Host>,
+}
+
+/// Disturbs the cluster several times, and leaves it healed.
+pub(crate) fn disturb(cluster: &mut Cluster) {
+    let plan = cluster.plan;
+    let suitable: Vec<_> = KINDS.into_iter().filter(|(_, suits, _)| suits(plan)).collect();
+    let kinds: Vec<_> = (0..number(2..7)).map(|_| pick(&suitable)).collect();
+    let mut faults = Faults { cluster, victim: None, to_restart: BTreeSet::new(), has_failed_sync: BTreeSet::new() };
+    for _ in 0..number(2..5) {
+        kernel::sleep(millis(100..2_000));
+        if plan.expires {
+            faults.expire();
+        }
+        let master = faults.cluster.master().ok();
+        for _ in 0..number(1..4) {
+            let host = master.filter(|_| one_in(2)).unwrap_or_else(|| pick(&plan.hosts()));
+            let (name, _, strike) = pick(&kinds);
+            trace!("FAULT {name}: node {host}");
+            strike(&mut faults, host);
+            kernel::sleep(millis(0..pick(&[20, 500, 3_000])));
+        }
+        faults.heal();
+        if !one_in(3) {
+            faults.cluster.settle();
+            faults.victim = None;
+            faults.has_failed_sync.clear();
+        }
+    }
+}
+
+impl Faults<'_> {
+    fn heal(&mut self) {
+        trace!("HEAL");
+        kernel::with(|kernel| kernel.heal());
+        for node in &mut self.cluster.nodes {
+            node.disk.heal();
+            if self.to_restart.remove(&node.host) {
+                node.stop();
+            }
+            node.start();
+        }
+    }
+
+    /// A broker deletes nothing by itself in its first minute.
+    fn expire(&mut self) {
+        if one_in(3) {
+            trace!("FAULT a minute passes: all nodes");
+            kernel::leap(Duration::from_secs(61));
+            kernel::sleep(millis(0..3_000));
+        }
+        for host in self.cluster.plan.hosts().into_iter().filter(|_| !one_in(4)) {
+            let outcome = Connection::open(address(host, BROKER_PORT)).call(DELETE_EXPIRED_COMMITLOG, &[], &[], &[]);
+            trace!("FAULT retention: node {host} {}", outcome.err().unwrap_or_default());
+        }
+    }
+
+    fn may_lose_data(&mut self, host: Host) -> bool {
+        self.cluster.plan.is_cluster() && *self.victim.get_or_insert(host) == host
+    }
+
+    fn another(&self, host: Host) -> Host {
+        (host + number(0..2) as Host) % self.cluster.plan.nodes + 1
+    }
+}
+
+fn break_connections(faults: &mut Faults<'_>, host: Host) {
+    let from = if faults.cluster.plan.is_cluster() && one_in(2) { faults.another(host) } else { CLIENT_HOST };
+    for _ in 0..number(1..20) {
+        kernel::with(|kernel| kernel.reset(from, host));
+        kernel::sleep(millis(0..100));
+    }
+}
+
+fn crash_in_call(faults: &mut Faults<'_>, host: Host) {
+    let node = faults.cluster.node(host);
+    node.disk.behavior.lock().crash = Some((pick(&PLACES), number(1..12)));
+    // Starting and stopping have calls of their own.
+    if one_in(3) {
+        node.stop();
+    }
+    node.start();
+    let deadline = kernel::now() + Duration::from_secs(2);
+    while node.pid().is_some() && kernel::now() < deadline {
+        kernel::sleep(Duration::from_millis(20));
+    }
+    if one_in(2) {
+        cut_power(faults, host);
+    }
+}
+
+fn cut_power(faults: &mut Faults<'_>, host: Host) {
+    let keeps_log = !faults.cluster.plan.sync_flush && !faults.may_lose_data(host);
+    // A log whose sync has failed cannot be kept, until a start has written it again.
+    let is_safe = !keeps_log || !faults.has_failed_sync.contains(&host);
+    let node = faults.cluster.node(host);
+    kernel::with(|kernel| kernel.power_off(host));
+    node.kill();
+    node.disk.heal();
+    if keeps_log {
+        node.disk.list("commitlog").iter().for_each(|path| node.disk.sync(path));
+    }
+    if is_safe {
+        trace!("node {host} loses what it has not synced{}", if keeps_log { ", except in its log" } else { "" });
+        node.disk.files.power_cut(number(0..u64::MAX));
+    }
+}
+
+fn crash_all(faults: &mut Faults<'_>, _: Host) {
+    if one_in(2) {
+        faults.cluster.plan.hosts().into_iter().for_each(|host| cut_power(faults, host));
+    }
+    faults.cluster.nodes.iter().for_each(Node::kill);
+}
+
+fn pause(faults: &mut Faults<'_>, host: Host) {
+    faults.cluster.node(host).pid().into_iter().for_each(|pid| kernel::freeze(pid, millis(500..4_000)));
+}
+
+fn slow_down_disk(faults: &mut Faults<'_>, host: Host) {
+    let (place, most_ms) = (pick(&PLACES), pick(&[50, 300, 1_000]));
+    trace!("syncs of '{place}' take up to {most_ms} ms");
+    faults.cluster.node(host).disk.behavior.lock().slow = Some((place, most_ms));
+}
+
+fn fail_disk(faults: &mut Faults<'_>, host: Host) {
+    use Operation::{Allocate, Create, Open, Read, Remove, Rename, Sync, SyncDir, Write};
+    let fault = Fault {
+        operation: pick(&[Open, Create, Read, Write, Write, Allocate, Sync, Sync, SyncDir, Rename, Remove]),
+        path_contains: if one_in(3) { "" } else { pick(&PLACES) }.to_owned(),
+        after: number(0..4),
+        times: pick(&[1, 3, u64::MAX]),
+        os_error: Some(libc::EIO),
+    };
+    trace!("{fault:?}");
+    faults.to_restart.insert(host);
+    faults.has_failed_sync.extend((fault.operation == Sync).then_some(host));
+    faults.cluster.node(host).disk.files.inject(fault);
+}
+
+fn fill_disk(faults: &mut Faults<'_>, host: Host) {
+    faults.cluster.node(host).disk.files.set_free_bytes(Some(number(0..4_096)));
+}
+
+fn damage_file(faults: &mut Faults<'_>, host: Host) {
+    let node = faults.cluster.node(host);
+    if one_in(2) {
+        node.stop()
+    } else {
+        node.kill()
+    }
+    let disk = &node.disk;
+    disk.heal();
+    let (files, cuts) = match number(0..6) {
+        0 => (
+            disk.list("archive").into_iter().filter(|path| path.extension() == Some("manifest".as_ref())).collect(),
+            false,
+        ),
+        _ => (disk.list(pick(&REPLACEABLE)), one_in(2)),
+    };
+    if !files.is_empty() {
+        let path = pick(&files);
+        trace!("{} is {}", path.display(), if cuts { "cut" } else { "removed" });
+        if cuts { disk.cut(&path) } else { disk.remove(&path) }
+    }
+}
+
+fn replace_disk(faults: &mut Faults<'_>, host: Host) {
+    let may_lose_data = faults.may_lose_data(host);
+    let node = faults.cluster.node(host);
+    node.kill();
+    if may_lose_data {
+        trace!("node {host} is empty");
+        node.disk = Disk::new();
+    }
+}
+
+fn isolate(faults: &mut Faults<'_>, host: Host) {
+    for other in faults.cluster.plan.hosts().into_iter().filter(|other| *other != host) {
+        kernel::with(|kernel| [(host, other), (other, host)].map(|(from, to)| kernel.cut(from, to)));
+    }
+}
+
+fn cut_link(faults: &mut Faults<'_>, host: Host) {
+    let other = faults.another(host);
+    let (from, to) = pick(&[(host, other), (other, host), (CLIENT_HOST, host)]);
+    trace!("host {from} cannot reach host {to}");
+    kernel::with(|kernel| kernel.cut(from, to));
+}
+
+fn hand_over(faults: &mut Faults<'_>, host: Host) {
+    let to = faults.another(host);
+    trace!("hand-over to node {to}: {:?}", faults.cluster.hand_over(to));
+}

@@ -1,0 +1,26 @@
+//! The deterministic simulation. It replaces functions of the C library, so no other program may link it.
+//!
+//! `kernel` stands in for the operating system. `scenario` starts a `cluster`, lets `faults` disturb it, and has the `workloads` check
+//! what their clients were promised. `runner` gives each seed a process.
+
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a panic is how a run fails")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line program")]
+
+/// Prints a line of the trace.
+macro_rules! trace {
+    ($($argument:tt)*) => { $crate::kernel::trace(&format!($($argument)*)) };
+}
+
+mod client;
+mod cluster;
+mod disk;
+mod faults;
+mod kernel;
+mod node;
+mod plan;
+mod runner;
+mod scenario;
+mod workloads;
+
+pub use runner::main;

@@ -1,0 +1,52 @@
+//! What a seed chooses for a whole run. Each run leaves things out, because a fault often needs another to be absent.
+
+use std::time::Duration;
+
+use crate::kernel::Host;
+use crate::kernel::random::{one_in, pick};
+
+/// How far a node's wall clock may be ahead.
+pub(crate) const MAX_CLOCK_ERROR: Duration = Duration::from_millis(200);
+pub(crate) const DELAY_LEVELS_MS: [i64; 3] = [1_000, 2_000, 4_000];
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Plan {
+    pub(crate) nodes: Host,
+    pub(crate) sync_flush: bool,
+    /// Log files expire after two seconds, so messages move to the archive. No disk gets full then, because that may drop them.
+    pub(crate) expires: bool,
+    /// Only the clients' connections fail, so nothing may be delivered twice.
+    pub(crate) is_calm: bool,
+    pub(crate) log_file_bytes: u64,
+    /// How often offsets and queues are saved.
+    pub(crate) save_ms: u64,
+    pub(crate) timer_precision_ms: i64,
+}
+
+impl Plan {
+    pub(crate) fn choose() -> Self {
+        let nodes = pick(&[1, 3, 3]);
+        Self {
+            nodes,
+            sync_flush: one_in(2),
+            expires: one_in(2),
+            is_calm: nodes == 1 && one_in(5),
+            log_file_bytes: pick(&[8, 16, 64]) << 10,
+            save_ms: pick(&[300, 1_000, 5_000]),
+            timer_precision_ms: pick(&[200, 1_000]),
+        }
+    }
+
+    pub(crate) fn is_cluster(self) -> bool {
+        self.nodes > 1
+    }
+
+    pub(crate) fn hosts(self) -> Vec<Host> {
+        (1..=self.nodes).collect()
+    }
+
+    /// A single broker serves a message before it is flushed. Without `sync_flush`, its power cuts spare the log.
+    pub(crate) fn may_lose_what_was_read(self) -> bool {
+        !self.is_cluster() && self.sync_flush && !self.is_calm
+    }
+}

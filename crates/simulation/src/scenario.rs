@@ -1,0 +1,73 @@
+//! One run: clients work while faults strike, and then every replica has to show that it kept the promises.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc;
+
+use crate::client::{BROKER_PORT, Client, until};
+use crate::cluster::Cluster;
+use crate::faults::{CLIENT_HOST, disturb};
+use crate::kernel::network::address;
+use crate::kernel::{self, Host, random};
+use crate::node::Node;
+use crate::plan::Plan;
+use crate::workloads::{WORKLOADS, Workload};
+
+static IS_OVER: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn run() {
+    let plan = Plan::choose();
+    trace!("{plan:?}");
+    let mut cluster = Cluster::new(plan);
+    let client_of = |master: Host| Client::new(plan, Some(address(master, BROKER_PORT)));
+    let mut client = client_of(cluster.settle());
+
+    let (sure, (finished, results)) = (random::pick(&WORKLOADS).0, mpsc::channel());
+    for (name, set_up) in WORKLOADS.into_iter().filter(|(name, _)| *name == sure || random::one_in(3)) {
+        trace!("WORKLOAD {name}");
+        let (workload, finished) = (until(|| set_up(&mut client)), finished.clone());
+        kernel::spawn(CLIENT_HOST, name, move || finished.send(work(plan, workload)).unwrap());
+    }
+    drop(finished);
+    disturb(&mut cluster);
+    IS_OVER.store(true, Ordering::Relaxed);
+    let mut workloads: Vec<_> = results.into_iter().collect();
+
+    let mut check = |cluster: &mut Cluster| {
+        let mut client = client_of(cluster.settle());
+        for workload in &mut workloads {
+            until(|| {
+                // A fault that has ended can still cause an election.
+                let master = cluster.master()?;
+                if client.connection()?.to != address(master, BROKER_PORT) {
+                    client = client_of(master);
+                }
+                workload.check(&mut client)
+            });
+        }
+    };
+    check(&mut cluster);
+    if plan.is_cluster() {
+        let first = until(|| cluster.master());
+        for host in plan.hosts().into_iter().filter(|host| *host != first) {
+            until(|| cluster.hand_over(host));
+            check(&mut cluster);
+        }
+    } else {
+        cluster.node(1).stop();
+        check(&mut cluster);
+    }
+    cluster.nodes.iter().for_each(Node::stop);
+    cluster.nodes.iter().for_each(Node::verify);
+}
+
+fn work(plan: Plan, mut workload: Box<dyn Workload>) -> Box<dyn Workload> {
+    let (mut client, pause_ms) = (Client::new(plan, None), random::pick(&[60, 200, 400]));
+    while !IS_OVER.load(Ordering::Relaxed) {
+        if let Err(cause) = workload.step(&mut client) {
+            trace!("fails: {cause}");
+            client.disconnect();
+        }
+        kernel::sleep(random::millis(0..random::pick(&[1, pause_ms, pause_ms])));
+    }
+    workload
+}

@@ -1,0 +1,54 @@
+//! The clients of a run. Each uses one feature on topics of its own, and knows what it was promised.
+
+mod administration;
+mod ledger;
+mod lite;
+mod message;
+mod pop;
+mod schedules;
+mod sends;
+mod transactions;
+mod waiting;
+
+use rocketmq_codec::request_code::{UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, UPDATE_AND_CREATE_TOPIC};
+use serde_json::Value;
+
+use crate::client::{Attempt, Client, Fields};
+
+pub(crate) trait Workload: Send {
+    /// Does one thing, while faults strike.
+    fn step(&mut self, client: &mut Client) -> Attempt;
+
+    /// Demands all that was promised, from the master of a healthy cluster. It is repeated until it succeeds.
+    fn check(&mut self, client: &mut Client) -> Attempt;
+}
+
+type SetUp = fn(&mut Client) -> Attempt<Box<dyn Workload>>;
+
+pub(crate) const WORKLOADS: [(&str, SetUp); 7] = [
+    ("sends", sends::set_up),
+    ("waiting", waiting::set_up),
+    ("transactions", transactions::set_up),
+    ("pop", pop::set_up),
+    ("lite", lite::set_up),
+    ("schedules", schedules::set_up),
+    ("admin", administration::set_up),
+];
+
+/// Its messages outlive the run, in the archive if need be. Each of `attributes` begins with a comma.
+fn create_topic(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
+    let window = if client.plan.expires { "" } else { ",+deduplication.window.ms=3600000" };
+    let fields: &Fields<'_> = &[
+        ("topic", &topic),
+        ("readQueueNums", &queues),
+        ("writeQueueNums", &queues),
+        ("perm", &6),
+        ("topicFilterType", &"SINGLE_TAG"),
+        ("attributes", &format!("+retention.ms=86400000{window}{attributes}")),
+    ];
+    client.call(UPDATE_AND_CREATE_TOPIC, fields, &[]).map(drop)
+}
+
+fn set_group(client: &mut Client, config: &Value) -> Attempt {
+    client.call(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], config.to_string().as_bytes()).map(drop)
+}

@@ -1,0 +1,132 @@
+//! POP: a message returns until it is acknowledged, and not afterwards. An orderly consumer gets no message before its predecessors.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rocketmq_codec::message::MessageRecord;
+use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::request_code::{ACK_MESSAGE, CHANGE_MESSAGE_INVISIBLETIME, POP_MESSAGE};
+use rocketmq_codec::response_code::{POLLING_TIMEOUT, PULL_NOT_FOUND};
+use serde_json::json;
+
+use super::ledger::Ledger;
+use super::message::name_of;
+use super::{Workload, create_topic, set_group};
+use crate::client::{Attempt, BROKER_NAME, Client, Fields, Frame};
+use crate::kernel::{self, random};
+use crate::plan::MAX_CLOCK_ERROR;
+
+const TOPIC: &str = "Jobs";
+const GROUP: &str = "workers";
+
+struct Pop {
+    ledger: Ledger,
+    is_orderly: bool,
+    /// An ack was sent for these.
+    done: BTreeSet<String>,
+    /// When a message may return at the earliest. Only its first delivery promises that, because a crash can repeat a redelivery.
+    invisible_until_ms: BTreeMap<String, i64>,
+    /// For each queue, the offset after the last one that was delivered.
+    next_offsets: [i64; 2],
+}
+
+pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
+    create_topic(client, TOPIC, 2, "")?;
+    set_group(client, &json!({"groupName": GROUP, "retryMaxTimes": 999}))?;
+    let (ledger, (done, invisible_until_ms, next_offsets)) = (Ledger::new(TOPIC, 2), Default::default());
+    Ok(Box::new(Pop { ledger, is_orderly: random::one_in(4), done, invisible_until_ms, next_offsets }))
+}
+
+impl Pop {
+    fn pop(&mut self, client: &mut Client, is_diligent: bool) -> Attempt {
+        let (began_ms, invisible_ms) = (kernel::now_ms(), random::pick(&[1_000, 3_000]));
+        let fields: &Fields<'_> = &[
+            ("consumerGroup", &GROUP),
+            ("topic", &TOPIC),
+            ("queueId", &-1),
+            ("maxMsgNums", &if is_diligent { 32 } else { random::pick(&[1, 4]) }),
+            ("invisibleTime", &invisible_ms),
+            ("pollTime", &random::pick(&[0, 300])),
+            ("bornTime", &began_ms),
+            ("order", &self.is_orderly),
+        ];
+        let response = client.ask(POP_MESSAGE, fields, &[POLLING_TIMEOUT, PULL_NOT_FOUND])?;
+        let (records, until_ms) = (response.records(), began_ms + invisible_ms - MAX_CLOCK_ERROR.as_millis() as i64);
+        records.iter().for_each(|record| self.note_delivery(record, until_ms));
+        for record in &records {
+            let (name, handle) = (name_of(record), handle_of(&response, record));
+            let fields: &Fields<'_> = &[
+                ("consumerGroup", &GROUP),
+                (
+                    "topic",
+                    &if handle.split(' ').nth(4) == Some("0") {
+                        TOPIC.into()
+                    } else {
+                        format!("%RETRY%{GROUP}_{TOPIC}")
+                    },
+                ),
+                ("queueId", &record.queue_id),
+                ("offset", &record.queue_offset),
+                ("extraInfo", &handle),
+                ("invisibleTime", &500),
+            ];
+            if is_diligent || !random::one_in(3) {
+                self.done.insert(name.clone());
+                client.call(ACK_MESSAGE, fields, &[])?;
+                trace!("has acknowledged {name}");
+                if kernel::now_ms() < until_ms {
+                    self.invisible_until_ms.entry(name).and_modify(|until_ms| *until_ms = i64::MAX);
+                }
+            } else if random::one_in(2) {
+                trace!("returns {name}");
+                self.invisible_until_ms.remove(&name);
+                client.call(CHANGE_MESSAGE_INVISIBLETIME, fields, &[])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn note_delivery(&mut self, record: &MessageRecord<'_>, until_ms: i64) {
+        let (name, offset) = (name_of(record), record.queue_offset);
+        trace!("gets {name} at {}/{offset}, after {} attempts", record.queue_id, record.reconsume_times);
+        self.ledger.promise(&name);
+        let promised_ms = self.invisible_until_ms.remove(&name).unwrap_or(0);
+        assert!(promised_ms < i64::MAX, "{name} returns after its ack");
+        assert!(promised_ms <= kernel::now_ms(), "{name} returns while it is invisible");
+        if self.is_orderly {
+            let next = &mut self.next_offsets[record.queue_id as usize];
+            assert!(offset <= *next, "{name} overtakes offset {next}");
+            *next = (offset + 1).max(*next);
+        } else if record.reconsume_times == 0 {
+            self.invisible_until_ms.insert(name, until_ms);
+        }
+    }
+}
+
+fn handle_of(response: &Frame, record: &MessageRecord<'_>) -> String {
+    if let Some(handle) = properties::get(&record.properties, name::POP_CK) {
+        return handle.to_owned();
+    }
+    let (queue, offset) = (record.queue_id, record.queue_offset);
+    let start =
+        response.text("startOffsetInfo").split(';').find_map(|it| it.strip_prefix(&format!("0 {queue} "))).unwrap();
+    let [time, invisible, revive_queue] = ["popTime", "invisibleTime", "reviveQid"].map(|field| response.text(field));
+    format!("{start} {time} {invisible} {revive_queue} 0 {BROKER_NAME} {queue} {offset}")
+}
+
+impl Workload for Pop {
+    fn step(&mut self, client: &mut Client) -> Attempt {
+        if random::one_in(2) {
+            return self.pop(client, false);
+        }
+        let message = self.ledger.message();
+        self.ledger.send(client, message)
+    }
+
+    fn check(&mut self, client: &mut Client) -> Attempt {
+        self.pop(client, true)?;
+        if let Some(name) = self.ledger.required().find(|name| !self.done.contains(*name)) {
+            return Err(format!("{name} is not delivered"));
+        }
+        self.ledger.check(client)
+    }
+}

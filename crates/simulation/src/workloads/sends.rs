@@ -1,0 +1,59 @@
+//! Single messages, batches, one-way sends, retries and ids: each is stored once, keeps its offset, and is found by its key.
+
+use rocketmq_codec::request_code::QUERY_MESSAGE;
+
+use super::ledger::Ledger;
+use super::message::{Message, name_of};
+use super::{Workload, create_topic};
+use crate::client::{Attempt, Client, Fields};
+use crate::kernel::random;
+
+const TOPIC: &str = "Orders";
+
+struct Sends {
+    ledger: Ledger,
+    ids: Vec<String>,
+}
+
+pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
+    create_topic(client, TOPIC, 2, "")?;
+    Ok(Box::new(Sends { ledger: Ledger::new(TOPIC, 2), ids: Vec::new() }))
+}
+
+impl Workload for Sends {
+    fn step(&mut self, client: &mut Client) -> Attempt {
+        let Self { ledger, ids } = self;
+        let message = match random::number(0..8) {
+            0 | 1 => return ledger.follow(client).map(drop),
+            2 => return ledger.message().send_oneway(client),
+            3 => Message::batch(&[ledger.message(), ledger.message(), ledger.message()]),
+            4 => {
+                let message = ledger.message().with_id();
+                ids.push(message.name.clone());
+                message
+            }
+            5 if !ids.is_empty() => Message::new(TOPIC, &random::pick(ids), 0).with_id(),
+            _ => ledger.message(),
+        };
+        ledger.send(client, message)
+    }
+
+    fn check(&mut self, client: &mut Client) -> Attempt {
+        for id in self.ids.iter().step_by(3) {
+            self.ledger.send(client, Message::new(TOPIC, id, 0).with_id())?;
+        }
+        self.ledger.check(client)?;
+        for key in self.ledger.required().step_by(7) {
+            let fields: &Fields<'_> = &[
+                ("topic", &TOPIC),
+                ("key", key),
+                ("maxNum", &32),
+                ("beginTimestamp", &0),
+                ("endTimestamp", &i64::MAX),
+            ];
+            let found = client.call(QUERY_MESSAGE, fields, &[]).map_err(|cause| format!("the key {key}: {cause}"))?;
+            assert!(found.records().iter().any(|record| name_of(record) == *key), "the key {key} finds other messages");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,78 @@
+//! Delay levels, timers, recalls, retries and dead letters: what waits is delivered, and not early.
+
+use rocketmq_codec::message::properties::name;
+use rocketmq_codec::request_code::{CONSUMER_SEND_MSG_BACK, RECALL_MESSAGE};
+use serde_json::json;
+
+use super::ledger::{Fate, Ledger, Promise};
+use super::message::name_of;
+use super::{Workload, create_topic, set_group};
+use crate::client::{Attempt, Client, Fields};
+use crate::kernel::{self, random};
+use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR};
+
+const GROUP: &str = "failing";
+const TOPICS: [&str; 3] = ["Later", "%RETRY%failing", "%DLQ%failing"];
+
+/// In the order of [`TOPICS`].
+struct Waiting([Ledger; 3]);
+
+pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
+    set_group(client, &json!({"groupName": GROUP}))?;
+    TOPICS.iter().try_for_each(|topic| create_topic(client, topic, 1, ""))?;
+    Ok(Box::new(Waiting(TOPICS.map(|topic| Ledger::new(topic, 1)))))
+}
+
+impl Waiting {
+    fn send(&mut self, client: &mut Client) -> Attempt {
+        let (ledger, level, is_timer) = (&mut self.0[0], random::index(DELAY_LEVELS_MS.len()), random::one_in(2));
+        let due_ms = kernel::now_ms() + DELAY_LEVELS_MS[level];
+        let (mut message, not_before_ms) = match is_timer {
+            true => (ledger.message().with(name::TIMER_DELIVER_MS, due_ms), due_ms - client.plan.timer_precision_ms),
+            false => (ledger.message().with("DELAY", level + 1), due_ms),
+        };
+        trace!(
+            "{} waits {} ms for a {}",
+            message.name,
+            DELAY_LEVELS_MS[level],
+            if is_timer { "timer" } else { "level" }
+        );
+        let promise = ledger.promise(&message.name);
+        *promise = Promise { fate: Fate::Possible, may_repeat: !client.plan.is_calm, not_before_ms };
+        let response = message.send_with_retries(client)?;
+        let Some(handle) = response.0.ext_field("recallHandle").filter(|_| random::one_in(4)) else {
+            promise.fate = Fate::Required;
+            return Ok(());
+        };
+        client.call(RECALL_MESSAGE, &[("topic", &TOPICS[0]), ("recallHandle", &handle)], &[])?;
+        if kernel::now_ms() + (MAX_CLOCK_ERROR.as_millis() as i64) < not_before_ms {
+            trace!("has recalled {}", message.name);
+            promise.fate = Fate::Forbidden;
+        }
+        Ok(())
+    }
+
+    fn consume(&mut self, client: &mut Client) -> Attempt {
+        let response = self.0[0].follow(client)?;
+        for record in response.records().iter().filter(|_| random::one_in(2)) {
+            let (ledger, level) = if random::one_in(3) { (&mut self.0[2], -1) } else { (&mut self.0[1], 1) };
+            trace!("sends {} back, to {}", name_of(record), ledger.topic);
+            let promise = ledger.promises.entry(name_of(record)).or_default();
+            promise.may_repeat = true;
+            let fields: &Fields<'_> = &[("offset", &record.physical_offset), ("group", &GROUP), ("delayLevel", &level)];
+            client.call(CONSUMER_SEND_MSG_BACK, fields, &[])?;
+            promise.fate = Fate::Required;
+        }
+        Ok(())
+    }
+}
+
+impl Workload for Waiting {
+    fn step(&mut self, client: &mut Client) -> Attempt {
+        if random::one_in(3) { self.consume(client) } else { self.send(client) }
+    }
+
+    fn check(&mut self, client: &mut Client) -> Attempt {
+        self.0.iter_mut().try_for_each(|ledger| ledger.check(client))
+    }
+}
