@@ -60,25 +60,6 @@ pub fn read_in_background<R: FnOnce(&Arc<Core>, &mut Vec<u8>) + Send + 'static>(
     if is_queued { Ok(()) } else { Err(overload("too many requests wait for the disk")) }
 }
 
-/// Gives a held request its next `turn` on another thread, and then wakes the requests that this has called. If too many wait for that,
-/// the request comes back with the refusal.
-pub(super) fn turn_in_background<H: Send + 'static>(
-    core: &Arc<Core>,
-    channel: &Arc<dyn ClientChannel>,
-    held: H,
-    turn: fn(H, &Arc<Core>, &mut Vec<u8>),
-) -> Option<(H, Refusal)> {
-    let mut held = Some(held);
-    let queued = read_in_background(core, channel, || {
-        let held = held.take();
-        move |core, records| {
-            held.into_iter().for_each(|held| turn(held, core, records));
-            core.waiters.wake_called(records);
-        }
-    });
-    held.zip(queued.err())
-}
-
 pub(super) fn overload(cause: &str) -> Refusal {
     Refusal::new(response_code::SYSTEM_BUSY, format!("[OVERLOAD]system busy, {cause}"))
 }

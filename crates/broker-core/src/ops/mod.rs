@@ -7,6 +7,7 @@ pub mod admin;
 pub mod backlog;
 pub mod clients;
 mod forbidden_retries;
+mod held;
 pub mod lite;
 pub mod pop;
 pub mod pull;

@@ -129,6 +129,24 @@ fn held_pulls_are_answered_when_the_broker_stops() {
 }
 
 #[test]
+fn held_pulls_of_a_client_that_does_not_read_end_without_messages_and_skip_none() {
+    let server = TestBroker::start();
+    let (mut producer, mut slow) = (server.connect(), server.connect());
+    producer.send("T", 0, b"first", "");
+    (0..100).for_each(|_| pull_and_wait(&mut slow, "0", "1", "*", "600000"));
+    // It is woken last, so the slow client reads nothing until all its pulls have had their turn.
+    let mut last = server.connect();
+    pull_and_wait(&mut last, "0", "1", "*", "600000");
+    producer.send("T", 0, &vec![0; 1 << 20], "");
+    assert_eq!(last.receive().records().len(), 1);
+    let mut outcomes: Vec<_> =
+        (0..100).map(|_| slow.receive()).map(|pulled| (pulled.code, pulled.number("nextBeginOffset"))).collect();
+    outcomes.sort_unstable();
+    outcomes.dedup();
+    assert_eq!(outcomes, [(response_code::SUCCESS, 2), (response_code::PULL_NOT_FOUND, 1)]);
+}
+
+#[test]
 fn more_pulls_than_may_be_held_are_answered_busy() {
     let server = TestBroker::start_with(Arc::new(rocketmq_env::SystemClock::new()), |config| {
         config.max_held_pulls = 1;

@@ -1,8 +1,7 @@
 //! Popping lite topics (`PopLiteMessageProcessor.java`): a member gets the next messages of its names, and each name is closed to its
 //! whole group until those are acknowledged or visible again.
 
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::Arc;
 
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, RetryKind};
 use rocketmq_codec::{Refusal, response_code};
@@ -10,19 +9,20 @@ use rocketmq_store::{GetResult, GetStatus};
 use smol_str::SmolStr;
 
 use super::members::{check_read, touch};
+use super::wait_for_call;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::{ReadAccess, attempts};
 use crate::meta::lite::LiteGroup;
 use crate::meta::order_info::OrderInfo;
-use crate::ops::backlog::{recent_from, turn_in_background};
+use crate::ops::backlog::recent_from;
+use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
 use crate::ops::pop::{MAX_BYTES, PopRequest, Popped, PoppedMessage, check_amounts};
 use crate::pipeline::lite::group::{Batch, Wildcard};
 use crate::pipeline::lite::reading::{Limits, Read, Stop};
 use crate::pipeline::lite::state::{Parent, State};
 use crate::pipeline::lite::topic::Span;
-use crate::pipeline::waiters::{Interest, Waiter};
 
 /// Names that a pass of a wildcard group offers at a time.
 const PASS_NAMES: usize = 64;
@@ -32,14 +32,6 @@ struct LitePop {
     request: PopRequest,
     client: SmolStr,
     has_names: bool,
-    deadline: Duration,
-}
-
-enum Outcome {
-    /// With or without messages.
-    Popped(Popped),
-    /// Its next message may have to come from the disk.
-    Old,
 }
 
 /// Pops into `records` for the member `client`. Returns `None` if the pop is held or runs on another thread; the callback that `later`
@@ -52,30 +44,20 @@ pub fn pop_or_hold(
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
     check_amounts(&request)?;
-    let deadline = core.clock.uptime().saturating_add(request.wait);
-    let pop = LitePop { request, client: client.into(), has_names, deadline };
+    let pop = LitePop { request, client: client.into(), has_names };
     let outcome = pop.once(core, false, records);
     core.waiters.wake_called(&mut Vec::new());
     let is_old = match outcome? {
-        Outcome::Popped(popped) if !popped.messages.is_empty() || pop.request.wait.is_zero() => {
-            return Ok(Some(popped));
-        }
-        Outcome::Popped(_) if core.waiters.is_full() => {
+        Outcome::Found(popped) => return Ok(Some(popped)),
+        Outcome::Nothing if core.waiters.is_full() => {
             return Err(Refusal::new(response_code::POLLING_FULL, "the broker holds too many requests; retry later"));
         }
         outcome => matches!(outcome, Outcome::Old),
     };
-    let interest = Interest {
-        channel: Arc::clone(&pop.request.channel),
-        group: pop.request.group.clone(),
-        subscription: Arc::clone(&pop.request.subscription),
-        offset: 0,
-        deadline,
-    };
-    let number = core.waiters.next_number();
-    let held = Box::new(HeldPop { core: Arc::downgrade(core), pop, interest, number, respond: later() });
+    let (interest, number) = (pop.request.interest(core), core.waiters.next_number());
+    let held = Held::new(core, interest, HeldPop { pop, number, respond: later() });
     if is_old {
-        held.continue_in_background(core)
+        held.read_in_background(core)
     } else {
         held.wait(core)
     }
@@ -85,7 +67,7 @@ pub fn pop_or_hold(
 
 impl LitePop {
     /// The caller wakes the waiters that were called.
-    fn once(&self, core: &Core, may_block: bool, records: &mut Vec<u8>) -> Result<Outcome, Refusal> {
+    fn once(&self, core: &Core, may_block: bool, records: &mut Vec<u8>) -> Result<Outcome<Popped>, Refusal> {
         let (PopRequest { group, max_messages, invisible_time, .. }, parent) = (&self.request, self.request.topic());
         let (lite, reader) = (&core.writer.lite, check_read(core, group, parent)?);
         let _exclusive = core.groups.pop_locks.lock(group, parent);
@@ -118,7 +100,11 @@ impl LitePop {
             core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count: missing });
         }
         if popped.messages.is_empty() {
-            return Ok(if outcome? == Stop::Old { Outcome::Old } else { Outcome::Popped(popped) });
+            return Ok(match outcome? {
+                Stop::Old => Outcome::Old,
+                _ if self.request.wait.is_zero() => Outcome::Found(popped),
+                _ => Outcome::Nothing,
+            });
         }
         for message in &mut popped.messages {
             message.has_attempt = attempts::allows(message.reconsume_times, reader.group.retry_max_times);
@@ -126,7 +112,7 @@ impl LitePop {
         let (status, count, bytes) = (GetStatus::Found, popped.messages.len(), records.len());
         let result = GetResult { status, next_begin_offset: 0, min_offset: 0, max_offset: 1, count, bytes };
         core.stats.got(reader.topic.stats(), group, 0, &result, pop_time);
-        Ok(Outcome::Popped(popped))
+        Ok(Outcome::Found(popped))
     }
 
     /// Returns the pop time.
@@ -241,53 +227,34 @@ impl LitePop {
 }
 
 struct HeldPop {
-    core: Weak<Core>,
     pop: LitePop,
-    interest: Interest,
     number: u64,
     respond: OnPopped,
 }
 
-impl HeldPop {
+impl Request for HeldPop {
+    type Found = Popped;
+
+    fn read(&mut self, core: &Core, turn: Turn, records: &mut Vec<u8>) -> Result<Outcome<Popped>, Refusal> {
+        self.pop.once(core, turn.may_block, records)
+    }
+
+    fn respond(self, _: &Arc<Core>, result: Result<Option<Popped>, Refusal>, records: &[u8]) {
+        (self.respond)(result.map(Option::unwrap_or_default), records);
+    }
+
     /// Waits for a name. If there is one already, it is called at once.
-    fn wait(self: Box<Self>, core: &Core) {
-        let (number, mut held) = (self.number, Some(self));
-        let waits = core.writer.lite.serve(|state| {
-            let Some(held) = held.take() else { return };
-            let (parent, called) = state.parent(held.pop.request.topic());
-            let group = parent.group(&held.pop.request.group);
-            let must_turn = core.is_stopping() || group.has_names(&held.pop.client);
-            match group.inbox(&held.pop.client).filter(|_| !must_turn) {
-                Some(inbox) => inbox.waiting.push_back(number),
-                None => called.push(number),
+    fn enter(held: Box<Held<Self>>, core: &Arc<Core>) {
+        wait_for_call(core, held, |Self { pop, number, .. }, state| {
+            let (parent, called) = state.parent(pop.request.topic());
+            let group = parent.group(&pop.request.group);
+            let has_names = group.has_names(&pop.client);
+            match group.inbox(&pop.client).filter(|_| !has_names) {
+                Some(inbox) => inbox.waiting.push_back(*number),
+                None => called.push(*number),
             }
-            core.waiters.wait_for_call(number, held);
+            *number
         });
-        if let Some((held, refusal)) = held.zip(waits.err()) {
-            (held.respond)(Err(refusal), &[]);
-        }
-    }
-
-    fn continue_in_background(self: Box<Self>, core: &Arc<Core>) {
-        let channel = Arc::clone(&self.interest.channel);
-        let refused = turn_in_background(core, &channel, self, |held, core, records| held.turn(core, true, records));
-        if let Some((held, refusal)) = refused {
-            (held.respond)(Err(refusal), &[]);
-        }
-    }
-
-    fn turn(self: Box<Self>, core: &Arc<Core>, may_block: bool, records: &mut Vec<u8>) {
-        match self.interest.authorize().and_then(|()| self.pop.once(core, may_block, records)) {
-            Ok(Outcome::Old) => self.continue_in_background(core),
-            Ok(Outcome::Popped(popped)) if popped.messages.is_empty() && core.clock.uptime() < self.pop.deadline => {
-                self.wait(core);
-            }
-            Ok(Outcome::Popped(popped)) => (self.respond)(Ok(popped), records),
-            Err(refusal) => {
-                self.leave(core, true);
-                (self.respond)(Err(refusal), &[]);
-            }
-        }
     }
 
     /// Leaves the line. If it may have been called for a name that it does not take, the next one is.
@@ -304,26 +271,5 @@ impl HeldPop {
                 group.pass_turn(&self.pop.client, called);
             }
         });
-    }
-}
-
-impl Waiter for HeldPop {
-    fn interest(&self) -> &Interest {
-        &self.interest
-    }
-
-    fn wake(self: Box<Self>, records: &mut Vec<u8>) {
-        let (Some(core), channel) = (self.core.upgrade(), &self.interest.channel) else { return };
-        // Messages sent to a client that is not reading would just sit out their invisible time.
-        if !channel.is_open() || channel.is_congested() || core.is_stopping() {
-            return self.end();
-        }
-        self.leave(&core, false);
-        self.turn(&core, false, records);
-    }
-
-    fn end(self: Box<Self>) {
-        self.core.upgrade().inspect(|core| self.leave(core, true));
-        (self.respond)(Ok(Popped::default()), &[]);
     }
 }

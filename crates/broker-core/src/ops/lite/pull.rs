@@ -1,8 +1,7 @@
 //! Pulling a lite topic, by its parent and its name or by the name of its light queue. It changes nothing, and unlike on Apache's broker
 //! an arrival wakes it.
 
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::Arc;
 
 use rocketmq_codec::body::MASTER_ID;
 use rocketmq_codec::header::{PullMessageResponseHeader, pull_sys_flag};
@@ -11,21 +10,22 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus, MessageFilter};
 use smol_str::SmolStr;
 
+use super::wait_for_call;
 use crate::context::Core;
 use crate::names;
-use crate::ops::backlog::{overload, recent_from, turn_in_background};
+use crate::ops::backlog::{overload, recent_from};
+use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pull::check::{Permitted, check_pull};
 use crate::ops::pull::{OnPulled, PullRequest, Pulled, outcome};
 use crate::pipeline::lite::reading::{Limits, Stop};
 use crate::pipeline::lite::topic::Span;
-use crate::pipeline::waiters::{Interest, Waiter};
 
 /// Whether a pull is for this module.
 pub fn is_of_lite_topic(PullRequest { header, .. }: &PullRequest<'_>) -> bool {
     header.lite_topic.as_deref().is_some_and(|name| !name.is_empty()) || header.topic.starts_with(lite::QUEUE_PREFIX)
 }
 
-/// What one look at the lite topic has found.
+/// What one read of the lite topic has found.
 struct ReadResult {
     pulled: Pulled,
     span: Option<Span>,
@@ -51,7 +51,7 @@ pub fn pull_or_hold(
         return Err(invalid("a pull of a lite topic names queue 0, and commits no offset".to_owned()));
     }
     let permitted = check(core, &request)?;
-    let found = look(core, (&request, &name, &permitted), Some(max_bytes), records)?;
+    let found = read(core, (&request, &name, &permitted), Some(max_bytes), records)?;
     let waits = found.pulled.code == response_code::PULL_NOT_FOUND && request.has_flag(pull_sys_flag::SUSPEND);
     if !waits && found.stop != Stop::Old {
         return Ok(Some(found.pulled));
@@ -59,21 +59,15 @@ pub fn pull_or_hold(
     if core.waiters.is_full() {
         return Err(overload("too many pulls are held"));
     }
-    let hold_ms =
-        request.header.suspend_timeout_millis.try_into().ok().filter(|_| request.has_flag(pull_sys_flag::SUSPEND));
-    let interest = Interest {
-        channel: Arc::clone(&request.channel),
-        group: request.authorized_group(),
-        subscription: permitted.subscription,
-        offset: 0,
-        deadline: core.clock.uptime().saturating_add(Duration::from_millis(hold_ms.unwrap_or_default())),
-    };
-    let number = core.waiters.next_number();
-    Box::new(HeldPull { core: Arc::downgrade(core), request, name, interest, number, respond: later() }).resume(
-        core,
-        found,
-        &[],
-    );
+    let hold_ms = if request.has_flag(pull_sys_flag::SUSPEND) { request.header.suspend_timeout_millis } else { 0 };
+    let interest = request.interest(permitted.subscription, core.clock.uptime(), hold_ms);
+    let (is_old, number) = (found.stop == Stop::Old, core.waiters.next_number());
+    let held = Held::new(core, interest, HeldPull { request, name, number, last: found, respond: later() });
+    if is_old {
+        held.read_in_background(core)
+    } else {
+        held.wait(core)
+    }
     core.waiters.wake_called(records);
     Ok(None)
 }
@@ -89,7 +83,7 @@ fn check(core: &Core, request: &PullRequest<'_>) -> Result<Permitted, Refusal> {
 }
 
 /// Only an event loop has a limit in bytes of its own, and it reads nothing old.
-fn look(
+fn read(
     core: &Core,
     (request, name, permitted): (&PullRequest<'_>, &str, &Permitted),
     of_event_loop: Option<usize>,
@@ -170,65 +164,46 @@ fn wants(filter: &dyn MessageFilter, record: &[u8]) -> bool {
 }
 
 struct HeldPull {
-    core: Weak<Core>,
     request: PullRequest<'static>,
     name: SmolStr,
-    interest: Interest,
     number: u64,
+    last: ReadResult,
     respond: OnPulled,
 }
 
-impl HeldPull {
-    fn resume(mut self: Box<Self>, core: &Arc<Core>, found: ReadResult, records: &[u8]) {
-        let may_wait = core.clock.uptime() < self.interest.deadline && !core.is_stopping();
-        if found.stop == Stop::Old {
-            self.continue_in_background(core);
-        } else if found.pulled.code == response_code::PULL_NOT_FOUND && may_wait {
-            self.wait(core, &found);
-        } else {
-            (self.respond)(Ok(found.pulled), records);
+impl Request for HeldPull {
+    type Found = Pulled;
+
+    fn read(&mut self, core: &Core, turn: Turn, records: &mut Vec<u8>) -> Result<Outcome<Pulled>, Refusal> {
+        let (permitted, of_event_loop) = (check(core, &self.request)?, (!turn.may_block).then_some(usize::MAX));
+        let found = read(core, (&self.request, &self.name, &permitted), of_event_loop, records)?;
+        if found.pulled.code != response_code::PULL_NOT_FOUND {
+            return Ok(Outcome::Found(found.pulled));
         }
+        self.last = found;
+        Ok(if self.last.stop == Stop::Old { Outcome::Old } else { Outcome::Nothing })
     }
 
-    fn wait(self: Box<Self>, core: &Core, found: &ReadResult) {
-        let (number, mut held) = (self.number, Some(self));
-        let waits = core.writer.lite.serve(|state| {
-            let Some(held) = held.take() else { return };
-            let (parent, name) = (&*held.request.header.topic, &held.name);
-            if state.span(parent, name) != found.span || core.is_stopping() {
-                state.called.push(number);
+    fn respond(mut self, _: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {
+        (self.respond)(result.map(|found| found.unwrap_or(self.last.pulled)), records);
+    }
+
+    fn enter(held: Box<Held<Self>>, core: &Arc<Core>) {
+        wait_for_call(core, held, |Self { request, name, number, last, .. }, state| {
+            let parent = &*request.header.topic;
+            if state.span(parent, name) == last.span {
+                state.parent(parent).0.readers.entry(name.clone()).or_default().push(*number);
             } else {
-                state.parent(parent).0.readers.entry(name.clone()).or_default().push(number);
+                state.called.push(*number);
             }
-            if let Stop::Unconfirmed(position) = found.stop {
+            if let Stop::Unconfirmed(position) = last.stop {
                 state.arrivals.insert(position, (parent.into(), name.clone()));
             }
-            core.waiters.wait_for_call(number, held);
+            *number
         });
-        if let Some((mut held, refusal)) = held.zip(waits.err()) {
-            (held.respond)(Err(refusal), &[]);
-        }
     }
 
-    fn continue_in_background(self: Box<Self>, core: &Arc<Core>) {
-        let channel = Arc::clone(&self.interest.channel);
-        let refused = turn_in_background(core, &channel, self, |held, core, records| held.turn(core, None, records));
-        if let Some((mut held, refusal)) = refused {
-            (held.respond)(Err(refusal), &[]);
-        }
-    }
-
-    fn turn(mut self: Box<Self>, core: &Arc<Core>, of_event_loop: Option<usize>, records: &mut Vec<u8>) {
-        let permitted = self.interest.authorize().and_then(|()| check(core, &self.request));
-        match permitted
-            .and_then(|permitted| look(core, (&self.request, &self.name, &permitted), of_event_loop, records))
-        {
-            Ok(found) => self.resume(core, found, records),
-            Err(refusal) => (self.respond)(Err(refusal), &[]),
-        }
-    }
-
-    fn leave(&self, core: &Core) {
+    fn leave(&self, core: &Core, _passes_turn: bool) {
         // A broker that no longer serves has called all.
         let _ = core.writer.lite.serve(|state| {
             let readers = &mut state.parent(&self.request.header.topic).0.readers;
@@ -239,26 +214,5 @@ impl HeldPull {
                 }
             }
         });
-    }
-}
-
-impl Waiter for HeldPull {
-    fn interest(&self) -> &Interest {
-        &self.interest
-    }
-
-    fn wake(self: Box<Self>, records: &mut Vec<u8>) {
-        let Some(core) = self.core.upgrade() else { return };
-        self.leave(&core);
-        if self.interest.channel.is_congested() {
-            // That waits until the client reads again.
-            self.continue_in_background(&core);
-        } else if self.interest.channel.is_open() {
-            self.turn(&core, Some(usize::MAX), records);
-        }
-    }
-
-    fn end(self: Box<Self>) {
-        self.wake(&mut Vec::new());
     }
 }

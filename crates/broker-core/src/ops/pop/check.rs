@@ -17,6 +17,7 @@ use crate::meta::attributes;
 use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
 use crate::meta::topic::Topic;
+use crate::pipeline::waiters::Interest;
 use crate::subscription::Subscription;
 
 /// Counts pops. Its hash stands in for a random number, and makes a simulation repeatable.
@@ -54,6 +55,13 @@ pub struct PopRequest {
 impl PopRequest {
     pub(crate) fn topic(&self) -> &str {
         &self.subscription.data.topic
+    }
+
+    /// What it waits for if it is held from now on.
+    pub(crate) fn interest(&self, core: &Core) -> Interest {
+        let (channel, subscription) = (Arc::clone(&self.channel), Arc::clone(&self.subscription));
+        let deadline = core.clock.uptime().saturating_add(self.wait);
+        Interest { channel, group: self.group.clone(), subscription, offset: 0, deadline }
     }
 }
 

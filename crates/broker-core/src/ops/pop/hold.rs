@@ -2,8 +2,7 @@
 //! `NotificationProcessor.java`, `PollingInfoProcessor.java`).
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::message::ReceiptHandle;
@@ -13,9 +12,10 @@ use super::check::check_pop;
 use super::{PopRequest, Popped, blocked_for, peek, pop_once};
 use crate::context::Core;
 use crate::group::{Returned, retries};
-use crate::ops::backlog::{is_old, is_topic_archived, read_in_background, recent_from};
+use crate::ops::backlog::{is_old, is_topic_archived, recent_from};
+use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::pipeline::store_error;
-use crate::pipeline::waiters::{Interest, LineKey, Recheck, Waiter};
+use crate::pipeline::waiters::{LineKey, Recheck};
 use crate::pipeline::writer::Ticket;
 
 /// Receives the result of a pop, and its records. It runs on any thread and must not block.
@@ -32,31 +32,14 @@ pub fn pop_or_hold(
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
-    if !pops_archive(core, &request) && !is_group_behind(core, &request.group, request.topic()) {
-        return pop_here(core, request, records, later);
+    if pops_archive(core, &request) || is_group_behind(core, &request.group, request.topic()) {
+        hold(core, request, Respond::Pop(later())).read_in_background(core);
+        return Ok(None);
     }
-    read_in_background(core, &Arc::clone(&request.channel), || {
-        let mut respond = later();
-        move |core, records| {
-            let later = || std::mem::replace(&mut respond, Box::new(|_, _| {}));
-            if let Some(result) = pop_here(core, request, records, later).transpose() {
-                respond(result, records);
-            }
-        }
-    })?;
-    Ok(None)
-}
-
-/// As [`pop_or_hold`], with the read on this thread. It calls `later` only if it returns `None`.
-fn pop_here(
-    core: &Arc<Core>,
-    request: PopRequest,
-    records: &mut Vec<u8>,
-    later: impl FnOnce() -> OnPopped,
-) -> Result<Option<Popped>, Refusal> {
     let (popped, ticket) = pop_once(core, &request, records)?;
     if popped.messages.is_empty() && !request.wait.is_zero() {
-        hold(core, request, true, || Respond::Pop(later()))?;
+        check_room(core, &request, true)?;
+        hold(core, request, Respond::Pop(later())).wait(core);
     } else if ticket.is_ready() {
         return Ok(Some(popped));
     } else {
@@ -76,7 +59,8 @@ pub fn notify_or_hold(
     if has_messages || request.wait.is_zero() {
         return Ok(Some(has_messages));
     }
-    hold(core, request, false, || Respond::Notification(later()))?;
+    check_room(core, &request, false)?;
+    hold(core, request, Respond::Notification(later())).wait(core);
     Ok(None)
 }
 
@@ -152,29 +136,19 @@ fn line_of(request: &PopRequest, takes_messages: bool) -> LineKey {
     }
 }
 
-fn hold(
-    core: &Arc<Core>,
-    request: PopRequest,
-    takes_messages: bool,
-    respond: impl FnOnce() -> Respond,
-) -> Result<(), Refusal> {
-    let (line, limit) = (line_of(&request, takes_messages), core.meta.config().pop_polling_size);
+fn check_room(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<(), Refusal> {
+    let (line, limit) = (line_of(request, takes_messages), core.meta.config().pop_polling_size);
     if core.waiters.is_full() || core.waiters.line_length(&line) >= limit {
         let LineKey { group, topic, .. } = line;
         let remark =
             format!("too many pops of group {group} wait for topic {topic} (popPollingSize is {limit}); retry later");
         return Err(Refusal::new(response_code::POLLING_FULL, remark));
     }
-    let interest = Interest {
-        channel: Arc::clone(&request.channel),
-        group: request.group.clone(),
-        subscription: Arc::clone(&request.subscription),
-        offset: 0,
-        deadline: core.clock.uptime().saturating_add(request.wait),
-    };
-    let held = HeldPop { core: Arc::downgrade(core), request: Arc::new(request), interest, respond: respond() };
-    Box::new(held).wait(core, false);
     Ok(())
+}
+
+fn hold(core: &Arc<Core>, request: PopRequest, respond: Respond) -> Box<Held<HeldPop>> {
+    Held::new(core, request.interest(core), HeldPop { pop: Arc::new(request), has_waited: false, respond })
 }
 
 /// Responds once the checkpoints are durable. If they never are, the messages are delivered anyway: the group's offset
@@ -261,84 +235,53 @@ enum Respond {
     Notification(OnNotified),
 }
 
-impl Respond {
-    /// Responds that nothing was found, or with a refusal.
-    fn without_messages(self, outcome: Result<(), Refusal>) {
-        match self {
-            Self::Pop(respond) => respond(outcome.map(|()| Popped::default()), &[]),
-            Self::Notification(respond) => respond(outcome.map(|()| false)),
-        }
-    }
-}
-
 struct HeldPop {
-    core: Weak<Core>,
-    request: Arc<PopRequest>,
-    interest: Interest,
+    pop: Arc<PopRequest>,
+    has_waited: bool,
     respond: Respond,
 }
 
-impl HeldPop {
-    fn wait(self: Box<Self>, core: &Core, had_turn: bool) {
-        let (request, takes_messages) = (Arc::clone(&self.request), matches!(self.respond, Respond::Pop(_)));
-        // After an error, or once the shutdown has begun, the waiter's next turn responds.
-        let look = || {
-            let recheck =
-                recheck(core, &request, takes_messages).ok().filter(|_| !core.stopping.load(Ordering::Acquire));
-            recheck.unwrap_or(Recheck { at: Some(Duration::ZERO), unconfirmed: None })
-        };
-        core.waiters.wait_in_line(&line_of(&request, takes_messages), self, had_turn, look);
-    }
-}
+impl Request for HeldPop {
+    type Found = (Popped, Ticket);
 
-impl Waiter for HeldPop {
-    fn interest(&self) -> &Interest {
-        &self.interest
-    }
-
-    fn wake(self: Box<Self>, records: &mut Vec<u8>) {
-        self.take_turn(records);
-    }
-
-    fn end(self: Box<Self>) {
-        self.respond.without_messages(Ok(()));
-    }
-
-    fn take_turn(self: Box<Self>, records: &mut Vec<u8>) -> bool {
-        let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return true };
-        // Messages sent to a client that is not reading would just sit out their invisible time.
-        if self.interest.channel.is_congested() || core.stopping.load(Ordering::Acquire) {
-            self.respond.without_messages(Ok(()));
-            return true;
+    fn read(&mut self, core: &Core, turn: Turn, records: &mut Vec<u8>) -> Result<Outcome<Self::Found>, Refusal> {
+        if let Respond::Notification(_) = self.respond {
+            let has_messages = has_messages(core, &self.pop, records)?;
+            return Ok(if has_messages { Outcome::Found(Default::default()) } else { Outcome::Nothing });
         }
-        // As after a reset. This may be an event loop, and the client's next pop is read on another thread.
-        if matches!(self.respond, Respond::Pop(_)) && pops_archive(&core, &self.request) {
-            self.respond.without_messages(Ok(()));
-            return true;
+        // As after a reset.
+        if !turn.may_block && pops_archive(core, &self.pop) {
+            return Ok(Outcome::Old);
         }
-        let found = self.interest.authorize().and_then(|()| match self.respond {
-            Respond::Pop(_) => pop_once(&core, &self.request, records)
-                .map(|popped| Some(popped).filter(|(popped, _)| !popped.messages.is_empty())),
-            Respond::Notification(_) => {
-                has_messages(&core, &self.request, records).map(|has| has.then(Default::default))
-            }
-        });
-        match found {
-            Ok(Some((popped, ticket))) => match self.respond {
-                Respond::Pop(respond) => {
-                    // After an orderly pop the next waiter has to learn when the queue opens again.
-                    let has_more = popped.rest > 0 || self.request.orderly;
-                    deliver(&core, &self.request, popped, ticket, records, respond);
-                    return has_more;
-                }
-                Respond::Notification(respond) => respond(Ok(true)),
-            },
-            Ok(None) if core.clock.uptime() < self.interest.deadline => {
-                self.wait(&core, true);
-                return false;
-            }
-            outcome => self.respond.without_messages(outcome.map(drop)),
+        let (popped, ticket) = pop_once(core, &self.pop, records)?;
+        if !popped.messages.is_empty() || self.pop.wait.is_zero() {
+            return Ok(Outcome::Found((popped, ticket)));
         }
-        true
+        if !self.has_waited {
+            check_room(core, &self.pop, true)?;
+        }
+        Ok(Outcome::Nothing)
+    }
+
+    fn respond(self, core: &Arc<Core>, result: Result<Option<Self::Found>, Refusal>, records: &[u8]) {
+        match (self.respond, result) {
+            (Respond::Pop(then), Ok(Some((popped, ticket)))) => deliver(core, &self.pop, popped, ticket, records, then),
+            (Respond::Pop(then), result) => then(result.map(|_| Popped::default()), &[]),
+            (Respond::Notification(then), result) => then(result.map(|found| found.is_some())),
+        }
+    }
+
+    fn enter(mut held: Box<Held<Self>>, core: &Arc<Core>) {
+        let (pop, takes_messages) = (Arc::clone(&held.request.pop), matches!(held.request.respond, Respond::Pop(_)));
+        let had_turn = std::mem::replace(&mut held.request.has_waited, true);
+        // After an error, the waiter's next turn responds.
+        let at_once = Recheck { at: Some(Duration::ZERO), unconfirmed: None };
+        let look = || recheck(core, &pop, takes_messages).unwrap_or(at_once);
+        core.waiters.wait_in_line(&line_of(&pop, takes_messages), held, had_turn, look);
+    }
+
+    fn leaves_more(&self, (popped, _): &Self::Found) -> bool {
+        // After an orderly pop the next waiter has to learn when the queue opens again.
+        popped.rest > 0 || self.pop.orderly || matches!(self.respond, Respond::Notification(_))
     }
 }

@@ -1,7 +1,6 @@
 //! Long polling: a pull that finds nothing waits for its queue (`PullMessageProcessor#executeRequestWhenWakeup`).
 
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::header::pull_sys_flag;
@@ -11,8 +10,9 @@ use super::check::Permitted;
 use super::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use crate::context::Core;
 use crate::ops::backlog::{is_old, overload, read_in_background};
+use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::pipeline::store_error;
-use crate::pipeline::waiters::{Interest, NotWaiting, Waiter};
+use crate::pipeline::waiters::NotWaiting;
 
 /// How long after its arrival a pull may stream. The next pull commits the group's offset, which should not lag by much more.
 const STREAM_TIME: Duration = Duration::from_millis(500);
@@ -43,34 +43,25 @@ pub fn pull_or_hold(
     let hold_ms =
         if config.long_polling_enable { fields.suspend_timeout_millis } else { config.short_polling_time_mills };
     let now = core.clock.uptime();
-    let deadline = now.saturating_add(Duration::from_millis(hold_ms.try_into().unwrap_or_default()));
     let queue = topic.queue(&core.store, fields.queue_id).map_err(store_error)?;
-    let interest = Interest {
-        channel: Arc::clone(channel),
-        group: request.authorized_group(),
-        subscription,
-        offset: fields.queue_offset,
-        deadline,
-    };
+    let interest = request.interest(subscription, now, hold_ms);
     // A proxy forwards the flag but only one response. It is not a member of the group.
     let streams = request.has_flag(pull_sys_flag::STREAM)
         && core.meta.is_master()
         && core.clients.consumers.is_member(&fields.consumer_group, &**channel);
     let credit = streams.then(|| Credit { until: now + STREAM_TIME, bytes: core.store.limits().max_transfer_bytes() });
-    let request = request.into_owned();
-    let held = HeldPull { core: Arc::downgrade(core), request, interest, deadline, credit, respond: later() };
-    match core.waiters.wait(&core.store, &queue, Box::new(held)) {
+    let held = HeldPull { pull: request.into_owned(), empty: pulled, credit, respond: later() };
+    match core.waiters.wait(&core.store, &queue, Held::new(core, interest, held)) {
         Ok(()) => Ok(None),
-        Err((held, NotWaiting::Arrived)) => read_again(core, &held.request, max_bytes, records).map(Some),
+        Err((held, NotWaiting::Arrived)) => read_again(core, &held.request.pull, max_bytes, records).map(Some),
         Err((_, NotWaiting::Full)) => Err(overload("too many pulls are held")),
     }
 }
 
 struct HeldPull {
-    core: Weak<Core>,
-    request: PullRequest<'static>,
-    interest: Interest,
-    deadline: Duration,
+    pull: PullRequest<'static>,
+    /// Its response if it finds nothing more.
+    empty: Pulled,
     /// `None` unless it streams.
     credit: Option<Credit>,
     respond: OnPulled,
@@ -83,9 +74,9 @@ struct Credit {
 }
 
 impl HeldPull {
-    /// Whether the pull stays held after it has delivered these messages. If so, it advances past them.
+    /// Whether the pull stays held after it has delivered these messages.
     fn spend_credit(&mut self, Pulled { code, header, count, .. }: &Pulled, bytes: usize, now: Duration) -> bool {
-        let (fields, count) = (&mut self.request.header, i32::try_from(*count).unwrap_or(i32::MAX));
+        let (fields, count) = (&mut self.pull.header, i32::try_from(*count).unwrap_or(i32::MAX));
         let Some(credit) = &mut self.credit else { return false };
         let is_at_end = *code == response_code::SUCCESS && header.next_begin_offset == header.max_offset;
         if !is_at_end || count >= fields.max_msg_nums || bytes >= credit.bytes || now >= credit.until {
@@ -93,69 +84,43 @@ impl HeldPull {
         }
         credit.bytes -= bytes;
         fields.max_msg_nums -= count;
-        self.wait_from(header.next_begin_offset);
         true
-    }
-
-    fn wait_from(&mut self, offset: i64) {
-        self.request.header.queue_offset = offset;
-        (self.interest.offset, self.interest.deadline) = (offset, self.deadline);
     }
 }
 
-impl Waiter for HeldPull {
-    fn interest(&self) -> &Interest {
-        &self.interest
+impl Request for HeldPull {
+    type Found = Pulled;
+
+    fn read(&mut self, core: &Core, turn: Turn, records: &mut Vec<u8>) -> Result<Outcome<Pulled>, Refusal> {
+        let pulled = read_again(core, &self.pull, usize::MAX, records)?;
+        self.empty = match pulled.code {
+            // None of the new messages matches the subscription.
+            response_code::PULL_RETRY_IMMEDIATELY => pulled,
+            // The new messages are not confirmed yet.
+            response_code::PULL_NOT_FOUND if pulled.header.max_offset > self.pull.header.queue_offset => pulled,
+            _ if self.spend_credit(&pulled, records.len(), turn.now) => {
+                (self.respond)(Ok(Pulled { is_partial: true, ..pulled.clone() }), records);
+                Pulled { code: response_code::PULL_NOT_FOUND, status: "OFFSET_OVERFLOW_ONE", count: 0, ..pulled }
+            }
+            _ => return Ok(Outcome::Found(pulled)),
+        };
+        self.pull.header.queue_offset = self.empty.header.next_begin_offset;
+        Ok(Outcome::Nothing)
     }
 
-    fn wake(mut self: Box<Self>, records: &mut Vec<u8>) {
-        let Some(core) = self.core.upgrade().filter(|_| self.interest.channel.is_open()) else { return };
-        if let Err(refusal) = self.interest.authorize() {
-            return (self.respond)(Err(refusal), &[]);
-        }
-        let now = core.clock.uptime();
-        let result = if self.interest.channel.is_congested() {
-            // Tried again by the next scan for expired waiters, not by each arrival.
-            (self.interest.offset, self.interest.deadline) = (i64::MAX, now);
-            Err(overload("the connection's send buffer is full"))
-        } else {
-            match read_again(&core, &self.request, usize::MAX, records) {
-                // None of the new messages matches the subscription.
-                Ok(pulled) if pulled.code == response_code::PULL_RETRY_IMMEDIATELY => {
-                    self.wait_from(pulled.header.next_begin_offset);
-                    Ok(pulled)
-                }
-                Ok(pulled) if self.spend_credit(&pulled, records.len(), now) => {
-                    (self.respond)(Ok(Pulled { is_partial: true, ..pulled.clone() }), records);
-                    Ok(Pulled {
-                        code: response_code::PULL_NOT_FOUND,
-                        status: "OFFSET_OVERFLOW_ONE",
-                        count: 0,
-                        ..pulled
-                    })
-                }
-                // The new messages are not confirmed yet.
-                Ok(pulled)
-                    if pulled.code == response_code::PULL_NOT_FOUND
-                        && pulled.header.max_offset > self.interest.offset =>
-                {
-                    Ok(pulled)
-                }
-                result => return (self.respond)(result, records),
-            }
+    fn respond(mut self, _: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {
+        (self.respond)(result.map(|found| found.unwrap_or(self.empty)), records);
+    }
+
+    fn enter(mut held: Box<Held<Self>>, core: &Arc<Core>) {
+        let header = &held.request.pull.header;
+        held.interest.offset = header.queue_offset;
+        // The client's next pull meets whatever keeps this one from waiting.
+        let Ok(Some(queue)) = core.store.find_queue(&header.topic, header.queue_id) else {
+            return held.finish(core, Ok(()));
         };
-        let deadline = self.deadline;
-        if now < deadline
-            && !core.stopping.load(Ordering::Acquire)
-            && let Ok(Some(queue)) = core.store.find_queue(&self.request.header.topic, self.request.header.queue_id)
-        {
-            match core.waiters.wait(&core.store, &queue, self) {
-                // A virtual clock may have passed the deadline and stopped while no scan could find this pull.
-                Ok(()) if core.clock.uptime() >= deadline => return core.waiters.request_scan(),
-                Ok(()) => return,
-                Err((held, _)) => self = held,
-            }
+        if let Err((held, _)) = core.waiters.wait(&core.store, &queue, held) {
+            held.finish(core, Ok(()));
         }
-        (self.respond)(result, &[]);
     }
 }

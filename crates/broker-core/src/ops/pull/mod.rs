@@ -5,6 +5,7 @@ pub mod hold;
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_codec::body::MASTER_ID;
 use rocketmq_codec::header::{PullMessageRequestHeader, PullMessageResponseHeader, pull_sys_flag};
@@ -19,6 +20,8 @@ use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::{Moved, QueueOf, ReadFilter};
 use crate::pipeline::store_error;
+use crate::pipeline::waiters::Interest;
+use crate::subscription::Subscription;
 
 /// A pull.
 #[derive(Debug)]
@@ -38,9 +41,11 @@ impl PullRequest<'_> {
         self.header.sys_flag & flag != 0
     }
 
-    /// The group whose permission it needs; empty if none.
-    pub(super) fn authorized_group(&self) -> SmolStr {
-        if self.has_group { (&*self.header.consumer_group).into() } else { SmolStr::default() }
+    /// What it waits for if it is held for `hold_ms` from `now`.
+    pub(super) fn interest(&self, subscription: Arc<Subscription>, now: Duration, hold_ms: i64) -> Interest {
+        let group = if self.has_group { (&*self.header.consumer_group).into() } else { SmolStr::default() };
+        let deadline = now.saturating_add(Duration::from_millis(hold_ms.try_into().unwrap_or_default()));
+        Interest { channel: Arc::clone(&self.channel), group, subscription, offset: self.header.queue_offset, deadline }
     }
 
     /// The count that it may get.

@@ -191,7 +191,7 @@ impl QueueWaiters {
                 });
                 let Some(first) = first else { break };
                 self.count.fetch_sub(1, Ordering::SeqCst);
-                if !first.take_turn(buffer) {
+                if !first.wake(buffer) {
                     break;
                 }
             }

@@ -47,17 +47,10 @@ impl Interest {
 /// A request that waits for a queue.
 pub(crate) trait Waiter: Send {
     fn interest(&self) -> &Interest;
-    /// Called once, outside all locks. `buffer` is memory to reuse.
-    fn wake(self: Box<Self>, buffer: &mut Vec<u8>);
-
-    /// As [`wake`](Self::wake), for the first of a line. Returns whether the next one may find something too.
-    fn take_turn(self: Box<Self>, buffer: &mut Vec<u8>) -> bool {
-        self.wake(buffer);
-        true
-    }
-
+    /// Called once, outside all locks. `buffer` is memory to reuse. Returns whether the next in its line may find something too.
+    fn wake(self: Box<Self>, buffer: &mut Vec<u8>) -> bool;
     /// Instead of [`wake`](Self::wake), for one in a line whose client wants nothing more.
-    fn end(self: Box<Self>) {}
+    fn end(self: Box<Self>);
 }
 
 /// Why a waiter was not added.
@@ -245,7 +238,7 @@ impl QueueWaiters {
     fn wake(&self, woken: Vec<Box<dyn Waiter>>, buffer: &mut Vec<u8>) -> usize {
         let count = woken.len();
         self.count.fetch_sub(count, Ordering::SeqCst);
-        woken.into_iter().for_each(|waiter| waiter.wake(buffer));
+        woken.into_iter().for_each(|waiter| _ = waiter.wake(buffer));
         count
     }
 }
