@@ -1,5 +1,6 @@
 /** What a replica group does with a change that it learns of late. Two brokers run apart, and then in one node. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Admin, Broker, NameServer, VirtualClock } from '../../ts/index.js'
@@ -35,9 +36,9 @@ test('a late change discards only the messages that were there when it was made'
   await admin.start()
   const sendToB = (topic: string, queueId = 0): Promise<void> => send(apart.address, topic, queueId)
   const deleteOnA = (topic: string): Promise<void> => deleteTopic(a.address, topic)
-  for (const topic of ['Forgotten', 'Idle', 'InFlight', 'Used', 'Recreated', 'Shrunk']) await admin.topics.create(topic)
-  await sendToB('Forgotten')
-  await deleteOnA('Forgotten')
+  for (const topic of ['LongAgo', 'Idle', 'InFlight', 'Used', 'Recreated', 'Shrunk']) await admin.topics.create(topic)
+  await sendToB('LongAgo')
+  await deleteOnA('LongAgo')
   await clock.advance('8d')
 
   await sendToB('Idle')
@@ -52,7 +53,7 @@ test('a late change discards only the messages that were there when it was made'
 
   await apart.shutdown()
   await using _ = await start('b', a)
-  const expected = { Forgotten: 'a,b', Idle: '', InFlight: '', Used: 'a,b', Recreated: 'a,b' }
+  const expected = { LongAgo: '', Idle: '', InFlight: '', Used: 'a,b', Recreated: 'a,b' }
   await until(
     'both have the same topics',
     async () => {
@@ -67,4 +68,12 @@ test('a late change discards only the messages that were there when it was made'
   const { readQueueNums, writeQueueNums } = await admin.topics.config('Shrunk', 'b')
   assert.deepEqual([readQueueNums, writeQueueNums], [8, 1])
   assert.equal(events.filter(line => /topic (Used|Recreated) was deleted on another broker/.test(line)).length, 2)
+
+  await clock.advance('8d')
+  await admin.topics.create('Next')
+  await until('both forget the deletions that both have', async () => {
+    await clock.advance(100)
+    const files = ['a', 'b'].map(name => readFileSync(join(directory.path, name, 'config', 'versions.json'), 'utf8'))
+    return files.every(text => text.includes('Next') && !/LongAgo|Idle|InFlight/.test(text))
+  })
 })

@@ -38,6 +38,8 @@ pub struct Version {
     pub(crate) deleted_ms: i64,
     /// The last deletion of a group took its offsets with it.
     pub(crate) cleans_offsets: bool,
+    /// Some replica group may not have recorded the last deletion yet.
+    pub(crate) is_spreading: bool,
 }
 
 impl Version {

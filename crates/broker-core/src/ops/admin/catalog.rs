@@ -15,7 +15,7 @@ use crate::meta::journal::Key;
 use crate::meta::versions::{Item, Version};
 use crate::pipeline::store_error;
 
-/// How long a deletion is remembered. A replica group that has no master for longer brings the item back.
+/// A deletion is remembered until every replica group has recorded it, and at least this long, because a failover may undo that record.
 const DELETION_KEPT_MS: i64 = 7 * 24 * 3_600_000;
 /// Messages that were stored this soon after the deletion of their topic count as sent before it.
 const DELETION_GRACE_MS: i64 = 3_000;
@@ -46,7 +46,11 @@ impl<'a> Catalog<'a> {
     }
 
     fn is_forgotten(&self, version: &Version) -> bool {
-        version.deleted_ms < self.now_ms - DELETION_KEPT_MS
+        !version.is_spreading && version.deleted_ms < self.now_ms - DELETION_KEPT_MS
+    }
+
+    fn sees_all_groups(&self) -> bool {
+        self.sources.len() + 1 >= self.core.meta.config().placement.groups.len()
     }
 
     /// The version of an item in the tables of `core`. An item that exists after its deletion was created automatically.
@@ -74,8 +78,12 @@ impl<'a> Catalog<'a> {
         versions.max_by_key(|(core, version)| (version.rank(), !core.meta.config().is_further_group()))
     }
 
-    fn set(&self, item: &Item, version: Option<Version>) {
+    fn set(&self, item: &Item, mut version: Option<Version>) {
         let meta = &self.core.meta;
+        if let Some(version) = version.as_mut().filter(|_| self.sees_all_groups()) {
+            version.is_spreading &=
+                self.sources.iter().any(|other| recorded_deletions(other, item) < version.deletions);
+        }
         let version = version.filter(|version| *version != Version::default());
         if meta.versions.get(item) != version {
             meta.versions.set(item.clone(), version);
@@ -86,14 +94,20 @@ impl<'a> Catalog<'a> {
     /// Brings an item up to date. Returns false if that has to be repeated shortly. The caller holds [`Core::catalog_lock`].
     pub(super) fn copy(&self, item: &Item) -> Result<bool, Refusal> {
         let own = self.version_in(self.core, item);
+        if own.is_some_and(|own| own.is_spreading) {
+            self.set(item, own);
+        }
         let Some((source, newest)) = self.newest(item) else {
-            self.set(item, None);
+            // A group that is away may still spread the deletion. Only the count keeps it from a new item of this name.
+            if self.sees_all_groups() {
+                self.set(item, None);
+            }
             return Ok(true);
         };
         if Arc::ptr_eq(source, self.core) || !self.is_shared(item) {
             return Ok(true);
         }
-        if newest.deletions > own.unwrap_or_default().deletions && !self.is_forgotten(&newest) {
+        if newest.deletions > recorded_deletions(self.core, item) && !self.is_forgotten(&newest) {
             self.copy_deletion(item, newest, own.is_some_and(|own| !own.is_deleted))?;
         }
         if newest.is_deleted {
@@ -204,7 +218,8 @@ impl<'a> Edit<'a> {
             core.writer.check_confirmable()?;
             for item in items.into_iter().filter(|item| catalog.is_shared(item)) {
                 parents(&item).iter().chain([&item]).try_for_each(|each| catalog.copy(each).map(drop))?;
-                let newest = catalog.newest(&item).map(|(_, version)| version);
+                let newest =
+                    catalog.newest(&item).map(|(_, version)| version).or_else(|| core.meta.versions.get(&item));
                 shared.push((item, newest));
             }
         }
@@ -231,11 +246,22 @@ impl<'a> Edit<'a> {
             let before = before.unwrap_or_default();
             if !before.is_deleted || (cleans_offsets && !before.cleans_offsets) {
                 let (deletions, deleted_ms) = (before.deletions.saturating_add(1), self.catalog.now_ms);
-                let version = Version { deletions, is_deleted: true, changed_ms: 0, deleted_ms, cleans_offsets };
+                let version = Version {
+                    deletions,
+                    is_deleted: true,
+                    changed_ms: 0,
+                    deleted_ms,
+                    cleans_offsets,
+                    is_spreading: true,
+                };
                 self.catalog.set(item, Some(version));
             }
         }
     }
+}
+
+fn recorded_deletions(core: &Core, item: &Item) -> u32 {
+    core.meta.versions.get(item).unwrap_or_default().deletions
 }
 
 /// What a setting belongs to, and is deleted with.
