@@ -89,6 +89,8 @@ pub(crate) fn sample_counters(
         stats.history.sample(&*clock, stats.totals());
         if now >= minute_ends {
             stats.put_times.next_minute();
+            stats.timers.forget_deleted(|topic| meta.topics.contains(topic));
+            stats.half_messages.lock().forget_deleted(|topic| meta.topics.contains(topic));
             minute_ends = now + MINUTE;
         }
         if let Some(sample) = stats.sample() {

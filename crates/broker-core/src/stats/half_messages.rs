@@ -26,6 +26,11 @@ impl HalfMessages {
         self.data_version.next(0, now_ms);
     }
 
+    /// Drops the counts of deleted topics for which nothing waits.
+    pub(crate) fn forget_deleted(&mut self, exists: impl Fn(&str) -> bool) {
+        self.transaction_count.retain(|topic, metric| metric.count > 0 || exists(topic));
+    }
+
     /// How many there are for each topic.
     pub(crate) fn counts(&self) -> Vec<(String, i64)> {
         self.transaction_count.iter().map(|(topic, metric)| (topic.clone(), metric.count.max(0))).collect()

@@ -78,6 +78,13 @@ impl TimerStats {
         Self { metrics: Snapshot::new(file.load_or_reset(), file, None), progress }
     }
 
+    /// Drops the counters of deleted topics for which nothing waits.
+    pub(crate) fn forget_deleted(&self, exists: impl Fn(&str) -> bool) {
+        let (mut progress, mut metrics) = (self.progress.lock(), self.metrics.lock());
+        metrics.timing_count.retain(|topic, metric| metric.count > 0 || exists(topic));
+        progress.moved.retain(|topic, _| metrics.timing_count.contains_key(topic) || exists(topic));
+    }
+
     pub(crate) fn add(&self, counts: Counts, now_ms: i64) {
         let (mut progress, mut metrics) = (self.progress.lock(), self.metrics.lock());
         for (topic, count) in counts.0 {

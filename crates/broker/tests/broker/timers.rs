@@ -329,3 +329,19 @@ fn whatever_was_written_when_the_process_died_each_message_is_delivered_once() {
         assert_eq!(delivered, (0..30).map(|body| body.to_string()).collect::<Vec<_>>());
     }
 }
+
+#[test]
+fn the_counters_of_a_deleted_topic_are_dropped() {
+    let (clock, server) = start();
+    let mut peer = server.connect();
+    for topic in ["Deleted", "Kept"] {
+        peer.send(topic, 0, b"later", "TIMER_DELAY_SEC\u{1}3");
+        until_delivered(&clock, &mut peer, topic, Duration::from_millis(100), 1);
+    }
+    peer.call(request_code::DELETE_TOPIC_IN_BROKER, &[("topic", "Deleted")], &[]);
+    until("only the other topic is counted", || {
+        clock.advance(Duration::from_secs(10));
+        let metrics = String::from_utf8(peer.call(request_code::GET_TIMER_METRICS, &[], &[]).body).unwrap();
+        metrics.contains("Kept") && !metrics.contains("Deleted")
+    });
+}

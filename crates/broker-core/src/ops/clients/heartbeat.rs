@@ -23,8 +23,11 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
     let fingerprint = heartbeat.heartbeat_fingerprint;
     let mut sub_changed = false;
     for consumer in &heartbeat.consumer_data_set {
-        let known = core.clients.fingerprints.lock().insert(consumer.group_name.clone(), fingerprint);
-        sub_changed |= known.is_some_and(|known| known != fingerprint);
+        // Only the deletion of its group removes a fingerprint.
+        if core.meta.groups.find(&consumer.group_name).is_some() {
+            let known = core.clients.fingerprints.lock().insert(consumer.group_name.clone(), fingerprint);
+            sub_changed |= known.is_some_and(|known| known != fingerprint);
+        }
         let without_sub = fingerprint != 0 && heartbeat.without_sub;
         let began_ms = core.clock.now_ms();
         core.groups.join(consumer, client, without_sub)?;

@@ -81,6 +81,7 @@ fn drop_silent_members(core: &Core, state: &mut State) {
         tracing::debug!(%parent, %group, %client, "a silent member of a lite group loses its subscriptions");
         state.remove_member(MemberId { parent: &parent, group: &group, client: &client });
     }
+    state.drop_unused_parents();
 }
 
 /// The position before which the last message of a lite topic makes it expire by the attribute of its parent.

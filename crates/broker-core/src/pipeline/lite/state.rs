@@ -282,6 +282,14 @@ impl State {
                 self.called.extend(parent.readers.drain().flat_map(|(_, numbers)| numbers));
             }
         }
+        self.drop_unused_parents();
+    }
+
+    /// A parent without lite topics, readers and members is the same as none, whether or not its topic exists.
+    pub(crate) fn drop_unused_parents(&mut self) {
+        self.parents.retain(|_, Parent { topics, readers, groups, .. }| {
+            !(topics.is_empty() && readers.is_empty() && groups.values().all(|group| group.members.is_empty()))
+        });
     }
 
     /// Takes back a record that is about to be truncated with the log from `log_end` on.
@@ -308,5 +316,22 @@ impl State {
                 group.resign();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_parent_stays_only_while_it_has_a_lite_topic_a_reader_or_a_member() {
+        let (mut state, member) = (State::default(), |parent| MemberId { parent, group: "G", client: "c" });
+        state.parent("Filled").0.insert("a", Span::of(0, 0));
+        state.parent("Read").0.readers.insert("a".into(), vec![1]);
+        state.subscribe(member("Left"), &["a".into()]);
+        state.subscribe(member("Followed"), &["a".into()]);
+        state.remove_member(member("Left"));
+        state.drop_unused_parents();
+        assert_eq!(state.parents.keys().collect::<Vec<_>>(), ["Filled", "Read", "Followed"]);
     }
 }
