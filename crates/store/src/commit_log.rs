@@ -109,6 +109,7 @@ impl CommitLog {
         }
         state.log.publish();
         self.last_store_timestamp.store(store_timestamp, Ordering::Release);
+        debug_assert_eq!(self.log.end(), end, "records are written where they were placed");
         // Under the lock, so that units come in the order of records.
         let claim = dispatcher.enqueue(batch.arrivals(), batch.len());
         Ok((PutTicket { end: end as i64, store_timestamp }, claim))

@@ -39,6 +39,7 @@ impl RateWindow {
             self.deliveries.pop_front();
             self.used -= count;
         }
+        debug_assert!(self.used == 0 || !self.deliveries.is_empty(), "only deliveries in the window count");
         quota.count.saturating_sub(self.used)
     }
 

@@ -205,7 +205,8 @@ impl PendingAcks {
         for (_, ack) in expired {
             // Before the response, which the retry follows.
             if ack.waits_for_slaves.load(Ordering::Relaxed) && !ack.is_complete() {
-                ack.is_overdue.store(true, Ordering::Relaxed);
+                let was_overdue = ack.is_overdue.swap(true, Ordering::Relaxed);
+                debug_assert!(!was_overdue, "an acknowledgement times out once");
                 self.total.overdue.fetch_add(1, Ordering::Relaxed);
             }
             ack.complete(Err(Refusal::new(self.timed_out.0, self.timed_out.1)));

@@ -134,7 +134,8 @@ impl PopCheckpoint {
 
     /// Changes the counts of its source.
     fn count(&self, messages: i64) {
-        self.source.count.fetch_add(messages, Ordering::Relaxed);
+        let before = self.source.count.fetch_add(messages, Ordering::Relaxed);
+        debug_assert!(before + messages >= 0, "a message leaves flight once: {self:?}");
         if self.is_held() {
             self.source.held_by_group.fetch_add(messages, Ordering::Relaxed);
         }
@@ -282,6 +283,8 @@ impl InFlight {
 
     /// Adds a checkpoint whose key is not in use. Its place is not before that of the lane's previous one.
     pub(super) fn insert(&mut self, place: Place, mut checkpoint: PopCheckpoint) {
+        debug_assert!(self.locate(&checkpoint.source.name, checkpoint.start_offset, checkpoint.pop_time).is_none());
+        debug_assert_ne!(checkpoint.pending, 0, "an open checkpoint has a message");
         let key = (place.lane, place.is_replayed);
         let id = match self.filling.get(&key) {
             Some(id) if self.blocks[*id as usize].added < BLOCK_CHECKPOINTS => *id,
@@ -409,6 +412,8 @@ impl InFlight {
     /// Frees what no checkpoint uses.
     pub(super) fn shrink(&mut self) {
         if self.len == 0 {
+            debug_assert!(self.index.is_empty() && self.failures_bytes == 0 && self.free.len() == self.blocks.len());
+            debug_assert!(self.held_by_group.values().all(|held| held.load(Ordering::Relaxed) == 0));
             self.awaited_copies.shrink_to_fit();
             *self = Self { awaited_copies: std::mem::take(&mut self.awaited_copies), ..Self::default() };
         }

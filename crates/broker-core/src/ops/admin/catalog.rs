@@ -93,6 +93,7 @@ impl<'a> Catalog<'a> {
 
     /// Brings an item up to date. Returns false if that has to be repeated shortly. The caller holds [`Core::catalog_lock`].
     pub(super) fn copy(&self, item: &Item) -> Result<bool, Refusal> {
+        debug_assert!(self.core.catalog_lock.is_locked());
         let own = self.version_in(self.core, item);
         if own.is_some_and(|own| own.is_spreading) {
             self.set(item, own);

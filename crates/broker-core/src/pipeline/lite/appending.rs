@@ -109,6 +109,7 @@ fn give_back(state: &mut State, taken: &[Taken]) {
         let topics = &mut state.parents[*parent].topics;
         topics[*topic].span.next -= 1;
         if *is_new {
+            debug_assert_eq!(*topic + 1, topics.len(), "new lite topics are the last ones");
             topics.pop();
         }
     }

@@ -225,6 +225,7 @@ impl Group {
     }
 
     pub(crate) fn close(&mut self, name: &SmolStr, batch: Batch) {
+        debug_assert!(!self.batches.contains_key(name), "{name} has one batch in flight");
         self.names_by_start.insert(batch.start, name.clone());
         self.batches.insert(name.clone(), batch);
     }

@@ -71,6 +71,7 @@ impl InSyncSet {
             if wanted == *members {
                 wanted.extend(self.joining.iter().filter(|id| is_complete(**id)));
             }
+            debug_assert!(wanted.is_subset(members) || wanted.is_superset(members), "removals are proposed separately");
             let counts_on_others = !self.agreed.eligible.is_empty() || !self.agreed.unverified.is_empty();
             self.proposed = (wanted != *members || is_enough && counts_on_others).then_some(wanted);
         }

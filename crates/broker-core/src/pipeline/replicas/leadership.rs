@@ -93,6 +93,7 @@ impl Leadership {
 
     /// Adds a link, which replaces those of the same broker id.
     pub fn open_link(&mut self, key: u64, mut link: Link, at: Moment) {
+        debug_assert!(!self.links.contains_key(&key), "the key of a link is not reused");
         link.lag(at.end, at.now);
         self.links.retain(|_, old| old.broker_id.is_none() || old.broker_id != link.broker_id);
         if let Some((set, id)) = self.set.as_mut().zip(link.broker_id) {

@@ -237,7 +237,8 @@ impl QueueWaiters {
 
     fn wake(&self, woken: Vec<Box<dyn Waiter>>, buffer: &mut Vec<u8>) -> usize {
         let count = woken.len();
-        self.count.fetch_sub(count, Ordering::SeqCst);
+        let counted = self.count.fetch_sub(count, Ordering::SeqCst);
+        debug_assert!(counted >= count, "every waiter is counted, or arrivals would not be noted");
         woken.into_iter().for_each(|waiter| _ = waiter.wake(buffer));
         count
     }

@@ -48,7 +48,8 @@ impl QueueWaiters {
     pub(crate) fn wait_for_call(&self, number: u64, waiter: Box<dyn Waiter>) {
         let deadline = waiter.interest().deadline;
         self.count.fetch_add(1, Ordering::SeqCst);
-        self.numbered.waiters.lock().insert(number, waiter);
+        let replaced = self.numbered.waiters.lock().insert(number, waiter);
+        debug_assert!(replaced.is_none(), "a number has one waiter");
         self.lines.lock().wake_by(deadline);
     }
 
