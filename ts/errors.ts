@@ -123,10 +123,13 @@ export class TimeoutError extends RocketMQError {
   override readonly retryable = true
   /** How long the call waited, in milliseconds. */
   readonly timeoutMs: number
+  /** The `host:port` that did not respond, if a single request timed out. */
+  readonly address: string | undefined
 
-  constructor(message: string, timeoutMs: number, details: ErrorDetails = {}) {
+  constructor(message: string, timeoutMs: number, details: ErrorDetails & { address?: string | undefined } = {}) {
     super(message, { clientErrorCode: ClientErrorCode.ACCESS_BROKER_TIMEOUT, ...details })
     this.timeoutMs = timeoutMs
+    this.address = details.address
   }
 }
 

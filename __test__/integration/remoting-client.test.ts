@@ -93,7 +93,8 @@ test('a request without an answer times out, and its late answer hurts nobody', 
   await assert.rejects(client.invoke(server.address, { code: 1 }, { timeoutMs: 50 }), {
     name: 'TimeoutError',
     code: 'RMQ_TIMEOUT',
-    timeoutMs: 50
+    timeoutMs: 50,
+    address: server.address
   })
   assert.equal((await client.invoke(server.address, { code: 2 }, LONG)).code, 0)
 })

@@ -67,10 +67,11 @@ export class Outages {
     if (error instanceof SendError) return this.#outageOf(error.cause, doing)
     const failure = error instanceof RouteError ? (error.cause ?? error) : error
     if (failure instanceof RouteError) return failure.outage ? begin(this.#unrouted, failure.message, false) : undefined
-    const address = addressOf(failure)
+    if (!(failure instanceof ConnectionError || failure instanceof TimeoutError)) return undefined
+    const { address } = failure
     if (address === undefined) return undefined
     // A single late response is not an outage.
-    const isGone = failure instanceof ConnectionError || (failure as TimeoutError).outage
+    const isGone = failure instanceof ConnectionError || failure.outage
     const isOurs = failure !== error || doing.endsWith(address)
     return this.#outages.get(address) ?? (isGone && isOurs ? begin(this.#outages, address, false) : undefined)
   }
@@ -83,10 +84,4 @@ function begin(outages: Map<string, Outage>, peer: string, known: boolean): Outa
   outage = { sinceMs: Date.now(), known, failures: 0 }
   outages.set(peer, outage)
   return outage
-}
-
-/** The peer that did not accept or respond to a request. */
-function addressOf(error: unknown): string | undefined {
-  if (error instanceof ConnectionError) return error.address
-  return error instanceof TimeoutError ? /(\S+:\d+) within/.exec(error.message)?.[1] : undefined
 }

@@ -33,8 +33,8 @@ export async function listDelayed(admin: Admin, query: Query, options: AdminCall
         return readLevels(admin, brokerName, own, options)
       }),
       ...timers.map(timer => readTimers(admin, timer, options))
-    ].map(asked =>
-      asked.catch((error: unknown): Found => {
+    ].map(request =>
+      request.catch((error: unknown): Found => {
         errors.push(toError(error).message)
         return { rows: [], counts: [] }
       })

@@ -11,8 +11,8 @@ import type { LiteTopicList, MessageRow, TailStep } from './types.js'
 export async function listLiteTopics(admin: Admin, query: Query, options: AdminCallOptions): Promise<LiteTopicList> {
   const [topic, prefix] = [query.text('topic'), query.optional('search')]
   if (!query.flag('byLag')) {
-    const asked = { ...options, prefix, after: query.optional('after'), max: PAGE_ROWS }
-    const { total, liteTopics, next } = await admin.liteTopics.list(topic, asked)
+    const request = { ...options, prefix, after: query.optional('after'), max: PAGE_ROWS }
+    const { total, liteTopics, next } = await admin.liteTopics.list(topic, request)
     return { total, rows: liteTopics, ...(next !== undefined && { next: { after: next } }) }
   }
   const from = query.whole('from', 0)

@@ -20,9 +20,9 @@ export async function pageOf<Item, Row>(
 }
 
 /** The result, or the error as a value, so that one failing broker does not hide other rows. */
-export async function orFailed<T>(asked: Promise<T>): Promise<T | Failed> {
+export async function orFailed<T>(request: Promise<T>): Promise<T | Failed> {
   try {
-    return await asked
+    return await request
   } catch (error) {
     return { error: toError(error).message }
   }

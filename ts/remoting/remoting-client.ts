@@ -466,8 +466,8 @@ export class RemotingClient {
 function failure(kind: FailureKind, message: string): RocketMQError {
   switch (kind) {
     case FailureKind.TimedOut: {
-      const outage = message.startsWith('no connection')
-      return new TimeoutError(message, Number(/within (\d+) ms/.exec(message)?.[1] ?? 0), { outage })
+      const [, address, waitedMs = 0] = /(\S+) within (\d+) ms/.exec(message) ?? []
+      return new TimeoutError(message, Number(waitedMs), { outage: message.startsWith('no connection'), address })
     }
     case FailureKind.TooManyRequests:
       return new BusyError(message)

@@ -99,7 +99,7 @@ describe('a failure', () => {
     ],
     [
       'of an answer that is late is told each time',
-      new TimeoutError(`no response from ${BROKER} within 9 ms`, 9),
+      new TimeoutError(`no response from ${BROKER} within 9 ms`, 9, { address: BROKER }),
       `heartbeat to ${BROKER}`,
       3
     ],

@@ -9,7 +9,7 @@ import { subscriptionTo } from '../subscription/subscription.js'
 import { Cursor } from './cursor.js'
 import type { FollowOptions } from './options.js'
 import type { FollowedMessage, Following } from './reader.js'
-import { Reader } from './reader.js'
+import { FollowReader } from './reader.js'
 
 /** Checked below. They are in the table so that a misspelling gets its suggestion. */
 const OWN = custom<unknown>(undefined, (_key, given) => given)
@@ -36,10 +36,10 @@ const OPTIONS = { ...CLIENT_OPTIONS, topic: OWN, liteTopic: OWN, filter: OWN, fr
  */
 export function follow(options: FollowOptions): AsyncIterableIterator<FollowedMessage> {
   const following = readFollowing(options)
-  let reader: Reader | undefined
+  let reader: FollowReader | undefined
   async function* read(): AsyncGenerator<FollowedMessage, undefined> {
     if (following.signal?.aborted === true) return
-    reader = new Reader(following)
+    reader = new FollowReader(following)
     try {
       for (let message; (message = await reader.next()) !== undefined;) yield message
     } finally {

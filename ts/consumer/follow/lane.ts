@@ -38,7 +38,7 @@ interface Mark extends Position {
 }
 
 /** Reads one queue, or a lite topic on one broker, a batch at a time. Its position moves only as its messages are taken. */
-export class Lane {
+export class FollowLane {
   readonly mq: MessageQueue
   /** Whether the last response reached the end. */
   isAtEnd = false

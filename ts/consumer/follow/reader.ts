@@ -10,7 +10,7 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { timers } from '../../timers.js'
 import { Connections } from './connections.js'
 import type { Stream } from './lane.js'
-import { Lane } from './lane.js'
+import { FollowLane } from './lane.js'
 import type { RouteListener, RouteWatch } from './route-watch.js'
 
 /** A message from `follow()`. */
@@ -32,7 +32,7 @@ const MIN_PAUSE_MS = 10
 const MAX_PAUSE_MS = 500
 
 interface Turn {
-  readonly lane: Lane
+  readonly lane: FollowLane
   readonly pause: Backoff
   /** `catchingUp`: a request is in flight that may bring older messages than those of other lanes. */
   state: 'idle' | 'catchingUp' | 'waiting'
@@ -45,7 +45,7 @@ interface Turn {
 }
 
 /** One loop over `follow()`. It merges its lanes by store time, and fetches only while the application waits for a message. */
-export class Reader implements RouteListener, AbortListener {
+export class FollowReader implements RouteListener, AbortListener {
   readonly #following: Following
   readonly #connections: Connections
   readonly #status: ClientStatus
@@ -115,7 +115,7 @@ export class Reader implements RouteListener, AbortListener {
 
   #turnOf(mq: MessageQueue): Turn {
     const turn = this.#turns.get(mq.key) ?? {
-      lane: new Lane(this.#stream, mq, this.#startsAtEnd),
+      lane: new FollowLane(this.#stream, mq, this.#startsAtEnd),
       pause: new Backoff(MIN_PAUSE_MS, MAX_PAUSE_MS),
       state: 'idle',
       hasFailed: false,
@@ -129,7 +129,7 @@ export class Reader implements RouteListener, AbortListener {
   }
 
   /** Starts the requests of empty lanes, and returns the lane whose message is next. */
-  #advance(): Lane | undefined {
+  #advance(): FollowLane | undefined {
     let oldest: Turn | undefined
     for (const turn of this.#turns.values()) {
       if ((turn.lane.head?.storeTimestamp ?? Infinity) < (oldest?.lane.head!.storeTimestamp ?? Infinity)) oldest = turn

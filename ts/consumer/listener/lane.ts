@@ -5,14 +5,14 @@ import type { ProcessQueue } from '../queues/process-queue.js'
 const COMPACT_AFTER = 256
 
 /** Messages of a queue that are consumed in order, one listener call at a time. */
-export class Lane {
+export class OrderlyLane {
   readonly processQueue: ProcessQueue
   /** Unique among lanes; undefined for unordered messages. */
   readonly id: string | undefined
   /** Whether a call is in flight or scheduled, possibly after a delay. No other call may start meanwhile. */
   busy = false
   /** Replaces this lane, once it is free, after its queue's reader has restarted. */
-  successor: Lane | undefined
+  successor: OrderlyLane | undefined
   #messages: MessageExt[] = []
   /** Messages from here up to `#next` were delivered and are not committed. */
   #first = 0

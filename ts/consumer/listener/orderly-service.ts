@@ -6,7 +6,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { hasAttempt } from '../config/attempts.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
-import { Lane } from './lane.js'
+import { OrderlyLane } from './lane.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
 import type { ListenerWorker } from './worker.js'
@@ -30,7 +30,7 @@ const DIRECTLY = {
   ROLLBACK: 'CR_ROLLBACK'
 } as const
 
-type Worker = ListenerWorker<Lane, ConsumeOrderlyContext>
+type Worker = ListenerWorker<OrderlyLane, ConsumeOrderlyContext>
 
 /** What an orderly service needs of its consumer. */
 export interface OrderlyServiceOptions extends ListenerServiceOptions<ConsumeOrderlyContext> {
@@ -53,12 +53,12 @@ export interface OrderlyServiceOptions extends ListenerServiceOptions<ConsumeOrd
  * retried locally, and block later ones (`impl/consumer/ConsumeMessageOrderlyService.java`, which orders by queue
  * only). The offset of a queue never passes an unfinished message.
  */
-export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyContext> implements Arrivals {
+export class ConsumeOrderlyService extends ListenerService<OrderlyLane, ConsumeOrderlyContext> implements Arrivals {
   readonly #options: OrderlyServiceOptions
-  /** The non-empty lanes, by {@link Lane.id}. */
-  readonly #lanes = new Map<string, Lane>()
+  /** The non-empty lanes, by {@link OrderlyLane.id}. */
+  readonly #lanes = new Map<string, OrderlyLane>()
   /** Lanes that wait for a worker. */
-  readonly #ready: Lane[] = []
+  readonly #ready: OrderlyLane[] = []
 
   constructor(options: OrderlyServiceOptions) {
     super(options)
@@ -151,11 +151,11 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
   }
 
   /** A restarted reader gets new lanes, which wait for the old lanes' calls in flight. */
-  #laneOf(queue: ProcessQueue, id: string | undefined): Lane {
-    if (id === undefined) return new Lane(queue, undefined)
+  #laneOf(queue: ProcessQueue, id: string | undefined): OrderlyLane {
+    if (id === undefined) return new OrderlyLane(queue, undefined)
     const known = this.#lanes.get(id)
     if (known?.processQueue === queue) return known
-    const lane = new Lane(queue, id)
+    const lane = new OrderlyLane(queue, id)
     this.#lanes.set(id, lane)
     if (known?.busy === true) {
       lane.busy = true
@@ -165,7 +165,7 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
   }
 
   /** Closes a lane: it is empty, or its queue passes to another owner, which resumes at the stored offset. */
-  #end(lane: Lane): void {
+  #end(lane: OrderlyLane): void {
     lane.busy = false
     if (lane.successor !== undefined) this.#schedule(lane.successor)
     else if (lane.id !== undefined && this.#lanes.get(lane.id) === lane) this.#lanes.delete(lane.id)
@@ -182,7 +182,7 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
 
   /** `ConsumeMessageOrderlyService.java#processConsumeResult`: with `autoCommit` a COMMIT or ROLLBACK is a SUCCESS. */
   #processConsumeResult(
-    lane: Lane,
+    lane: OrderlyLane,
     messages: readonly MessageExt[],
     context: ConsumeOrderlyContext,
     status: ConsumeOrderlyStatus,
@@ -206,7 +206,7 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
   }
 
   /** Retries failed messages after a delay, and dead-letters those with no attempts left (`#checkReconsumeTimes`). */
-  async #retry(lane: Lane, messages: readonly MessageExt[], pauseMs: number, error: Error): Promise<void> {
+  async #retry(lane: OrderlyLane, messages: readonly MessageExt[], pauseMs: number, error: Error): Promise<void> {
     const { processQueue } = lane
     const [again, dead]: [MessageExt[], MessageExt[]] = [[], []]
     this.inFlight.began(processQueue)
@@ -241,7 +241,7 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
   }
 
   /** Queues the lane for a worker, if it has more messages. */
-  #schedule(lane: Lane): void {
+  #schedule(lane: OrderlyLane): void {
     if (lane.empty || lane.processQueue.dropped) {
       this.#end(lane)
       return
@@ -250,7 +250,7 @@ export class ConsumeOrderlyService extends ListenerService<Lane, ConsumeOrderlyC
     if (lane.busy) this.#ready.push(lane)
   }
 
-  #scheduleAfter(pauseMs: number, lane: Lane): void {
+  #scheduleAfter(pauseMs: number, lane: OrderlyLane): void {
     this.after(pauseMs, () => {
       this.#schedule(lane)
       this.work()

@@ -10,7 +10,7 @@ import type { RemotingCommand, RemotingRequest } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
 import { Reads } from '../follow/reads.js'
 import type { GroupMember } from '../member/group-member.js'
-import type { Checkpoint } from '../pop/requests.js'
+import type { PopCheckpoint } from '../pop/requests.js'
 import { LONG_POLL_MARGIN_MS, MAX_POP_MESSAGES, timesOf } from '../pop/requests.js'
 import type { LiteTopicStart } from './start.js'
 import { offsetOptionOf } from './start.js'
@@ -33,7 +33,7 @@ export interface LinkOwner {
   readonly names: ReadonlySet<string>
   wantsMore(): boolean
   /** The next messages of one name. */
-  received(messages: readonly MessageExt[], checkpoint: Checkpoint): void
+  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint): void
 }
 
 /** A member's dealings with one broker: it keeps the broker's copy of its names up to date, and pops. */

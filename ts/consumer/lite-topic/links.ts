@@ -4,7 +4,7 @@ import { PermName } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping } from '../member/popping.js'
-import type { Checkpoint } from '../pop/requests.js'
+import type { PopCheckpoint } from '../pop/requests.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
 import type { Change, LinkOwner } from './link.js'
 import { Link, isTransient } from './link.js'
@@ -78,7 +78,7 @@ export class Links implements Popping, LinkOwner {
     return this.#timer !== undefined && this.#turns.hasRoom
   }
 
-  received(messages: readonly MessageExt[], checkpoint: Checkpoint): void {
+  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint): void {
     this.#turns.add(messages, checkpoint, !this.#hasSubscribed || this.names.has(checkpoint.liteTopic!))
   }
 

@@ -6,7 +6,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import { Leases } from '../pop/leases.js'
-import type { Checkpoint } from '../pop/requests.js'
+import type { PopCheckpoint } from '../pop/requests.js'
 import { PopRequests } from '../pop/requests.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
@@ -72,7 +72,7 @@ export class Turns implements Arrivals {
   }
 
   /** @param isWanted otherwise the messages are handed back */
-  add(messages: readonly MessageExt[], checkpoint: Checkpoint, isWanted: boolean): void {
+  add(messages: readonly MessageExt[], checkpoint: PopCheckpoint, isWanted: boolean): void {
     const name = checkpoint.liteTopic!
     for (const message of messages) this.leases.hold(message, checkpoint, timers.now())
     if (!isWanted || this.#isStopped) return this.leases.release(messages)

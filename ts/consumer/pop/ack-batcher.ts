@@ -1,14 +1,14 @@
 import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import { asRocketMQError } from '../../errors.js'
 import { timers } from '../../timers.js'
-import type { Checkpoint, PopRequests } from './requests.js'
+import type { PopCheckpoint, PopRequests } from './requests.js'
 
 /** Bounds the size of a request. */
 const MAX_CHECKPOINTS = 512
 
 interface Batch {
-  readonly offsets: Map<Checkpoint, number[]>
-  readonly sent: Promise<Checkpoint[]>
+  readonly offsets: Map<PopCheckpoint, number[]>
+  readonly sent: Promise<PopCheckpoint[]>
 }
 
 /** Sends the acknowledgements of one event loop iteration as one request to each broker. */
@@ -24,10 +24,10 @@ export class AckBatcher {
   }
 
   /** Returns the promise of the whole batch, with the checkpoints that its broker found expired. */
-  add(checkpoint: Checkpoint, offset: number): Promise<Checkpoint[]> {
+  add(checkpoint: PopCheckpoint, offset: number): Promise<PopCheckpoint[]> {
     let batch = this.#open.get(checkpoint.brokerName)
     if (batch === undefined || batch.offsets.size === MAX_CHECKPOINTS) {
-      const offsets = new Map<Checkpoint, number[]>()
+      const offsets = new Map<PopCheckpoint, number[]>()
       batch = { offsets, sent: this.#send(checkpoint.brokerName, offsets) }
       this.#open.set(checkpoint.brokerName, batch)
     }
@@ -37,7 +37,7 @@ export class AckBatcher {
     return batch.sent
   }
 
-  async #send(brokerName: string, offsets: Map<Checkpoint, number[]>): Promise<Checkpoint[]> {
+  async #send(brokerName: string, offsets: Map<PopCheckpoint, number[]>): Promise<PopCheckpoint[]> {
     await new Promise(resolve => timers.setImmediate(resolve))
     this.#open.delete(brokerName)
     const deadlineMs = timers.now() + this.#retryForMs

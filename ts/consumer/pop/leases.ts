@@ -4,7 +4,7 @@ import { ClientStateError, InvalidArgumentError, toError } from '../../errors.js
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import { AckBatcher } from './ack-batcher.js'
-import type { Change, Checkpoint, PopRequests } from './requests.js'
+import type { Change, PopCheckpoint, PopRequests } from './requests.js'
 
 /**
  * Apache's broker identifies a checkpoint by its first offset and its time in milliseconds. If the old and the new one shared
@@ -21,13 +21,13 @@ const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
  * The invisible time began at the broker, before the response travelled and perhaps waited for a flush. The estimate
  * compares two wall clocks, so it is bounded; it errs on the early side.
  */
-function ageMs({ popTime, invisibleTime }: Checkpoint): number {
+function ageMs({ popTime, invisibleTime }: PopCheckpoint): number {
   return Math.min(Math.max(0, Date.now() - popTime) + CLOCK_ROUNDING_MS, invisibleTime / 10)
 }
 
 /** This consumer's exclusive right to a message, until its invisible time expires. */
 class Lease {
-  checkpoint: Checkpoint
+  checkpoint: PopCheckpoint
   readonly offset: number
   /** What a renewal asks for. */
   readonly invisibleTimeMs: number
@@ -38,7 +38,7 @@ class Lease {
   changing: Promise<void> | undefined
   state: 'open' | 'expired' | 'acknowledged' | 'postponed' = 'open'
 
-  constructor(checkpoint: Checkpoint, offset: number, nowMs: number) {
+  constructor(checkpoint: PopCheckpoint, offset: number, nowMs: number) {
     this.checkpoint = checkpoint
     this.offset = offset
     this.invisibleTimeMs = checkpoint.invisibleTime
@@ -72,11 +72,11 @@ export class Leases {
   }
 
   /** The checkpoint of each held message. */
-  get checkpoints(): Checkpoint[] {
+  get checkpoints(): PopCheckpoint[] {
     return Array.from(this.#held.values(), lease => lease.checkpoint)
   }
 
-  hold(message: MessageExt, checkpoint: Checkpoint, nowMs: number): void {
+  hold(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number): void {
     const offset = checkpoint.liteTopic === undefined ? message.queueOffsetNumber : message.liteOffset!
     this.#held.set(message, new Lease(checkpoint, offset, nowMs))
   }
@@ -171,7 +171,7 @@ export class Leases {
   }
 
   /** The checkpoint of a message that is held or handed out. */
-  checkpointOf(message: MessageExt): Checkpoint | undefined {
+  checkpointOf(message: MessageExt): PopCheckpoint | undefined {
     return (this.#held.get(message) ?? this.#handedOut.get(message))?.checkpoint
   }
 
@@ -196,7 +196,7 @@ export class Leases {
     throw new InvalidArgumentError('the message was not received by this consumer; pass the object itself, not a copy')
   }
 
-  #ack(lease: Lease): Promise<Checkpoint[]> {
+  #ack(lease: Lease): Promise<PopCheckpoint[]> {
     if (lease.changing === undefined) return this.#acks.add(lease.checkpoint, lease.offset)
     return lease.changing.then(() => this.#ack(lease))
   }

@@ -9,7 +9,7 @@ import type { GroupMember } from '../member/group-member.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { Leases } from './leases.js'
-import type { Checkpoint, PopResponse } from './requests.js'
+import type { PopCheckpoint, PopResponse } from './requests.js'
 
 /** The messages of one checkpoint. To the listener's service they are a queue whose finished messages are acknowledged. */
 export class PoppedMessages implements HeldMessages {
@@ -21,7 +21,7 @@ export class PoppedMessages implements HeldMessages {
   readonly offsetReleased = false
   readonly #leases: Leases
 
-  constructor(member: GroupMember, leases: Leases, { topic, brokerName, queueId }: Checkpoint, nowMs: number) {
+  constructor(member: GroupMember, leases: Leases, { topic, brokerName, queueId }: PopCheckpoint, nowMs: number) {
     this.messageQueue = new MessageQueue(topic, brokerName, queueId)
     this.userQueue = new MessageQueue(withoutNamespace(member.config.namespace, topic), brokerName, queueId)
     this.stats = member.stats(topic)
@@ -48,9 +48,9 @@ export class PoppedMessages implements HeldMessages {
  *
  * @throws ProtocolError if a record is malformed or belongs to no checkpoint
  */
-export function messagesOf(member: GroupMember, response: PopResponse): Map<Checkpoint, MessageExt[]> {
+export function messagesOf(member: GroupMember, response: PopResponse): Map<PopCheckpoint, MessageExt[]> {
   const { records, checkpoints, redeliveries } = response
-  const grouped = new Map<Checkpoint, MessageExt[]>()
+  const grouped = new Map<PopCheckpoint, MessageExt[]>()
   if (records.length === 0) return grouped
   if (checkpoints.length === 0) throw new ProtocolError('the POP response has messages but no startOffsetInfo')
   const { brokerName, topic } = checkpoints[0]!

@@ -17,7 +17,7 @@ export const LONG_POLL_MARGIN_MS = 10_000
 export type RetryFlag = '0' | '1' | '2'
 
 /** The broker's record of the messages that one request took from one queue (`store/pop/PopCheckPoint.java`). */
-export interface Checkpoint {
+export interface PopCheckpoint {
   readonly brokerName: string
   /** The topic in the request, also for messages from its retry topic. */
   readonly topic: string
@@ -63,7 +63,7 @@ export interface PopRequest {
 export interface PopResponse {
   /** The stored records, concatenated. */
   readonly records: Buffer
-  readonly checkpoints: readonly Checkpoint[]
+  readonly checkpoints: readonly PopCheckpoint[]
   /** For an ordered read: how often messages were delivered before, by `queueId%offset`. Their records do not say. */
   readonly redeliveries?: ReadonlyMap<string, number>
   /** Whether the broker has more messages for the group. */
@@ -143,7 +143,7 @@ export class PopRequests {
    *
    * @returns the checkpoints that had expired, which only our broker reports
    */
-  async ack(brokerName: string, offsets: ReadonlyMap<Checkpoint, readonly number[]>): Promise<Checkpoint[]> {
+  async ack(brokerName: string, offsets: ReadonlyMap<PopCheckpoint, readonly number[]>): Promise<PopCheckpoint[]> {
     const { brokerApi } = this.#instance
     const address = this.#instance.requireMaster(brokerName)
     const limits = this.#instance.waitOptions()
@@ -170,7 +170,7 @@ export class PopRequests {
   }
 
   /** CHANGE_MESSAGE_INVISIBLETIME (200053). Returns the checkpoint that replaces the given one for this message. */
-  async changeInvisibleTime(old: Checkpoint, offset: number, change: Change): Promise<Checkpoint> {
+  async changeInvisibleTime(old: PopCheckpoint, offset: number, change: Change): Promise<PopCheckpoint> {
     const { invisibleTimeMs: invisibleTime, suspend = false, renews, failed } = change
     const { brokerName } = old
     const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
@@ -194,7 +194,7 @@ export class PopRequests {
   }
 
   /** The header fields that identify one delivery of a message. */
-  #handle(checkpoint: Checkpoint, offset: number): Record<string, string | number> {
+  #handle(checkpoint: PopCheckpoint, offset: number): Record<string, string | number> {
     const { brokerName, topic, retryFlag, queueId, startOffset, popTime, invisibleTime, reviveQueueId } = checkpoint
     return {
       consumerGroup: this.#group,
@@ -208,7 +208,7 @@ export class PopRequests {
   }
 
   /** `remoting/protocol/body/BatchAck.java` */
-  #batchAck(checkpoint: Checkpoint, offsets: readonly number[]): object {
+  #batchAck(checkpoint: PopCheckpoint, offsets: readonly number[]): object {
     const { topic, retryFlag, queueId, startOffset, popTime, invisibleTime, reviveQueueId } = checkpoint
     const bits = Buffer.alloc(((Math.max(...offsets) - startOffset) >> 3) + 1)
     for (const offset of offsets) bits[(offset - startOffset) >> 3]! |= 1 << ((offset - startOffset) & 7)
@@ -226,7 +226,10 @@ export class PopRequests {
   }
 }
 
-function checkpointsOf(response: RemotingCommand, { brokerName, subscription: { topic } }: PopRequest): Checkpoint[] {
+function checkpointsOf(
+  response: RemotingCommand,
+  { brokerName, subscription: { topic } }: PopRequest
+): PopCheckpoint[] {
   const times = timesOf(response, brokerName)
   const entries = (response.extFields['startOffsetInfo'] ?? '').split(';').filter(entry => entry !== '')
   return entries.map(entry => {
@@ -247,7 +250,7 @@ function redeliveriesOf({ extFields: { orderCountInfo } }: RemotingCommand): Pic
 export function timesOf(
   { extFields }: RemotingCommand,
   brokerName: string
-): Pick<Checkpoint, 'popTime' | 'invisibleTime' | 'reviveQueueId'> {
+): Pick<PopCheckpoint, 'popTime' | 'invisibleTime' | 'reviveQueueId'> {
   const field = (name: string): number => {
     const value = Number(extFields[name])
     if (!Number.isSafeInteger(value)) throw new ProtocolError(`the POP response of broker ${brokerName} has no ${name}`)

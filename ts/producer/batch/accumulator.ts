@@ -61,7 +61,7 @@ interface Kind {
 }
 
 /** The batches of one kind. It exists while one is open or in flight. */
-interface Lane extends Kind, OpenBatch {
+interface BatchLane extends Kind, OpenBatch {
   open: AccumulatedBatch | undefined
   inFlight: number
   holdTimer: NodeJS.Timeout | undefined
@@ -94,9 +94,9 @@ export class Accumulator {
   readonly #maxBodyBytes: number
   readonly #sendBatch: SendBatch
   /** By the key of their queue, or by topic. */
-  readonly #lanes = new Map<string, Lane[]>()
+  readonly #lanes = new Map<string, BatchLane[]>()
   readonly #encoders: BatchEncoder[] = []
-  #scheduled: Lane[] = []
+  #scheduled: BatchLane[] = []
   #batchedBytes = 0
 
   constructor(context: Sender, sendBatch: SendBatch) {
@@ -206,7 +206,7 @@ export class Accumulator {
     home: string | undefined,
     isLabelled: boolean,
     forCallbacks: boolean
-  ): Lane {
+  ): BatchLane {
     const { topic, waitStoreMsgOK } = message
     const tags = isLabelled ? message.tags : undefined
     const isOrdered = message.orderingKey !== undefined
@@ -218,7 +218,7 @@ export class Accumulator {
       const isSamePlace = lane.home === home && lane.priority === priority
       if (isAlike && isSamePlace && lane.isOrdered === isOrdered && lane.forCallbacks === forCallbacks) return lane
     }
-    const lane: Lane = {
+    const lane: BatchLane = {
       topic,
       mq,
       home,
@@ -238,14 +238,14 @@ export class Accumulator {
     return lane
   }
 
-  #open(lane: Lane, nowMs: number, orderingKey: string | undefined): AccumulatedBatch {
+  #open(lane: BatchLane, nowMs: number, orderingKey: string | undefined): AccumulatedBatch {
     if (lane.mq !== undefined) this.#context.lines.open(lane.mq, lane)
     const encoder = this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes)
     return (lane.open = new AccumulatedBatch(nowMs, encoder, orderingKey))
   }
 
   /** Rechecks the lane after the callbacks that are already queued have run. */
-  #schedule(lane: Lane): void {
+  #schedule(lane: BatchLane): void {
     lane.scheduled = true
     if (this.#scheduled.push(lane) === 1) void Promise.resolve().then(() => this.#launchScheduled())
   }
@@ -261,7 +261,7 @@ export class Accumulator {
     }
   }
 
-  #launch(lane: Lane): void {
+  #launch(lane: BatchLane): void {
     const batch = lane.open
     if (batch === undefined) return
     timers.clearTimeout(lane.holdTimer)
@@ -285,7 +285,7 @@ export class Accumulator {
     this.#send(content, batch.startMs, lane, ended)
   }
 
-  #stored({ topic, isLabelled }: Lane, batch: AccumulatedBatch, result: SendResult): void {
+  #stored({ topic, isLabelled }: BatchLane, batch: AccumulatedBatch, result: SendResult): void {
     const { table, tracer } = this.#context
     const wasSplit = result.msgId === ''
     table.get(topic)?.noteBatch(result.messageQueue, wasSplit)
@@ -296,7 +296,7 @@ export class Accumulator {
   #send(
     content: SendContent,
     startMs: number,
-    { mq, forCallbacks }: Lane,
+    { mq, forCallbacks }: BatchLane,
     ended: ResultListener<SendResult>['notify']
   ): void {
     this.#sendBatch(content, startMs, mq, forCallbacks ? { notify: ended } : undefined)?.then(
@@ -309,7 +309,7 @@ export class Accumulator {
    * A broker rejects a whole batch for one invalid message. The other messages must not fail with it, so each is resent
    * individually, in order and within the batch's timeout.
    */
-  #sendApart(lane: Lane, batch: AccumulatedBatch, content: SendContent): void {
+  #sendApart(lane: BatchLane, batch: AccumulatedBatch, content: SendContent): void {
     let count = 0
     for (const body of messagesOf(content.body)) {
       const index = count++
@@ -320,7 +320,7 @@ export class Accumulator {
     }
   }
 
-  #forget(lane: Lane): void {
+  #forget(lane: BatchLane): void {
     const key = lane.mq?.key ?? lane.topic
     const others = this.#lanes.get(key)!.filter(other => other !== lane)
     if (others.length === 0) this.#lanes.delete(key)
@@ -329,7 +329,7 @@ export class Accumulator {
 
   /** `ProduceAccumulator.java#MessageAccumulation.batch`. */
   #contentOf(
-    { topic, tags, waitStoreMsgOK, priority }: Lane,
+    { topic, tags, waitStoreMsgOK, priority }: BatchLane,
     { encoder, startMs, keys, orderingKey, deduplicationIds }: AccumulatedBatch
   ): SendContent {
     const body = encoder.copy()
