@@ -1,15 +1,20 @@
 //! The nodes of a run, as their operator sees them.
 
 use std::net::SocketAddrV4;
+use std::time::Duration;
 
-use rocketmq_codec::request_code::{CONTROLLER_ELECT_MASTER, CONTROLLER_GET_SYNC_STATE_DATA, GET_BROKER_READINESS};
+use rocketmq_codec::request_code::{
+    CLEAN_BROKER_DATA, CONTROLLER_ELECT_MASTER, CONTROLLER_GET_SYNC_STATE_DATA, GET_BROKER_READINESS,
+};
 use serde_json::{Value, json};
 
 use crate::client::{Attempt, BROKER_NAME, BROKER_PORT, Connection, Fields, Frame, NAME_SERVER_PORT, until};
-use crate::kernel::Host;
 use crate::kernel::network::address;
+use crate::kernel::{self, Host};
 use crate::node::Node;
 use crate::plan::Plan;
+
+const REMOVE_AFTER: Duration = Duration::from_secs(5);
 
 pub(crate) struct Cluster {
     pub(crate) plan: Plan,
@@ -27,11 +32,15 @@ impl Cluster {
 
     /// Starts the nodes that are down, and waits until all are in sync and none reports a stall. Returns the master.
     pub(crate) fn settle(&mut self) -> Host {
+        let began = kernel::now();
         let master = until(|| {
             self.nodes.iter_mut().for_each(Node::start);
             for Node { host, stalled, .. } in &self.nodes {
                 let state = Connection::open(address(*host, BROKER_PORT)).call(GET_BROKER_READINESS, &[], &[], &[])?;
                 if state.text("ready") != "true" {
+                    if self.plan.is_cluster() && kernel::now() > began + REMOVE_AFTER {
+                        self.remove_replaced()?;
+                    }
                     return Err(format!("node {host} is not ready: {}", state.text("reason")));
                 }
                 if let Some(service) = stalled.lock().first() {
@@ -58,6 +67,20 @@ impl Cluster {
         let id = &replica.ok_or_else(|| format!("node {to} is not in sync"))?["brokerId"];
         let fields: &Fields<'_> = &[("brokerName", &BROKER_NAME), ("brokerId", id), ("designateElect", &true)];
         self.ask_leader(CONTROLLER_ELECT_MASTER, fields, &[]).map(drop)
+    }
+
+    /// Runs `replicas remove` for those whose disk was replaced, because an election may be waiting for one.
+    fn remove_replaced(&self) -> Attempt {
+        let group = self.group()?;
+        let lists = ["inSyncReplicas", "notInSyncReplicas"].map(|list| group[list].as_array());
+        let replicas = || {
+            lists.iter().copied().flatten().flatten().map(|it| (&it["brokerAddress"], it["brokerId"].as_i64().unwrap()))
+        };
+        for (_, id) in replicas().filter(|(address, id)| replicas().any(|later| later.0 == *address && later.1 > *id)) {
+            let fields: &Fields<'_> = &[("brokerName", &BROKER_NAME), ("brokerControllerIdsToClean", &id)];
+            trace!("removes replica {id}: {:?}", self.ask_leader(CLEAN_BROKER_DATA, fields, &[]).map(drop));
+        }
+        Ok(())
     }
 
     fn group(&self) -> Attempt<Value> {

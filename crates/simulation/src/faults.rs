@@ -230,13 +230,19 @@ fn damage_file(faults: &mut Faults<'_>, host: Host) {
     }
     let disk = &node.disk;
     disk.heal();
-    let (files, cuts) = match number(0..6) {
+    let (mut files, cuts): (Vec<_>, _) = match number(0..6) {
         0 => (
             disk.list("archive").into_iter().filter(|path| path.extension() == Some("manifest".as_ref())).collect(),
             false,
         ),
         _ => (disk.list(pick(&REPLACEABLE)), one_in(2)),
     };
+    // A file gets its backup when it is written for the second time.
+    files.retain(|path| {
+        path.extension() != Some("json".as_ref())
+            || !path.starts_with("/store/config")
+            || !disk.list(path.with_extension("json.bak")).is_empty()
+    });
     if !files.is_empty() {
         let path = pick(&files);
         trace!("{} is {}", path.display(), if cuts { "cut" } else { "removed" });

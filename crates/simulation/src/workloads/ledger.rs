@@ -87,7 +87,7 @@ impl Ledger {
     /// Reads on in one queue, as a consumer does.
     pub(super) fn follow(&mut self, client: &mut Client) -> Attempt<Frame> {
         let queue = random::index(self.cursors.len());
-        let response = self.read(client, queue, self.cursors[queue], random::pick(&[0, 200]))?;
+        let response = self.read(client, queue, self.cursors[queue], random::pick(&[0, 0, 0, 200]))?;
         self.cursors[queue] = response.number("nextBeginOffset");
         Ok(response)
     }
