@@ -34,9 +34,8 @@ const PLACES: [&str; 11] = [
 ];
 
 /// What a broker can do without, because it has a backup or follows from the log.
-const REPLACEABLE: [&str; 9] = [
+const REPLACEABLE: [&str; 8] = [
     "checkpoint",
-    "index",
     "deduplication",
     "lite",
     "timerlog",
@@ -230,11 +229,13 @@ fn damage_file(faults: &mut Faults<'_>, host: Host) {
     }
     let disk = &node.disk;
     disk.heal();
-    let (mut files, cuts): (Vec<_>, _) = match number(0..6) {
-        0 => (
+    let (mut files, cuts): (Vec<_>, _) = match number(0..8) {
+        0..3 if !disk.list("archive").is_empty() => (
             disk.list("archive").into_iter().filter(|path| path.extension() == Some("manifest".as_ref())).collect(),
             false,
         ),
+        // Only `store verify` notices that an older index file is missing.
+        3 => (disk.list("index"), true),
         _ => (disk.list(pick(&REPLACEABLE)), one_in(2)),
     };
     // A file gets its backup when it is written for the second time.

@@ -140,6 +140,7 @@ impl Node {
             flushDiskType={flush}
             messageDelayLevel={levels}
             mappedFileSizeCommitLog={log_file_bytes}
+            flushIntervalCommitLog={save_ms}
             flushConsumerOffsetInterval={save_ms}
             flushConsumeQueueThoroughInterval={save_ms}
             timerPrecisionMs={timer_precision_ms}"

@@ -18,7 +18,7 @@ pub(crate) struct Plan {
     /// Only the clients' connections fail, so nothing may be delivered twice.
     pub(crate) is_calm: bool,
     pub(crate) log_file_bytes: u64,
-    /// How often offsets and queues are saved.
+    /// How often log, queues and offsets are saved.
     pub(crate) save_ms: u64,
     pub(crate) timer_precision_ms: i64,
 }
@@ -43,6 +43,11 @@ impl Plan {
 
     pub(crate) fn hosts(self) -> Vec<Host> {
         (1..=self.nodes).collect()
+    }
+
+    /// A broker recognizes a message only while it has its log file.
+    pub(crate) fn deduplicates(self) -> bool {
+        !self.expires
     }
 
     /// A single broker serves a message before it is flushed. Without `sync_flush`, its power cuts spare the log.

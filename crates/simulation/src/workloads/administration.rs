@@ -4,6 +4,7 @@ use rocketmq_codec::request_code::{
     DELETE_SUBSCRIPTIONGROUP, DELETE_TOPIC_IN_BROKER, GET_ALL_SUBSCRIPTIONGROUP_CONFIG, GET_ALL_TOPIC_CONFIG,
     GET_MIN_OFFSET, INVOKE_BROKER_TO_RESET_OFFSET, PURGE_TOPIC, QUERY_CONSUMER_OFFSET,
 };
+use rocketmq_codec::response_code::QUERY_NOT_FOUND;
 use serde_json::json;
 
 use super::ledger::pull;
@@ -21,7 +22,7 @@ struct Subject {
     last_offset: i64,
     /// `None` if there is no group.
     retries: Option<u64>,
-    /// `None` if it is not known.
+    /// `None` if the group has no offset.
     reset_to: Option<i64>,
 }
 
@@ -53,19 +54,18 @@ impl Subject {
                 trace!("purges {name}");
                 client.call(PURGE_TOPIC, &[("topic", name), ("before", &i64::MAX)], &[])?;
                 messages.clear();
-                self.reset_to = None;
             }
-            (_, 2 | 3) => {
+            (_, choice) if choice == 2 || choice < 6 && self.retries.is_none() => {
                 trace!("gives the group {name} {serial} retries");
                 set_group(client, &json!({"groupName": name, "retryMaxTimes": serial}))?;
                 self.retries = Some(serial);
             }
-            (_, 4) if self.retries.is_some() => {
+            (_, 3) => {
                 trace!("deletes the group {name}");
                 client.call(DELETE_SUBSCRIPTIONGROUP, &[("groupName", name), ("cleanOffset", &true)], &[])?;
                 (self.retries, self.reset_to) = (None, None);
             }
-            (Some(messages), 5 | 6) if self.retries.is_some() && !messages.is_empty() => {
+            (Some(messages), 4 | 5) if !messages.is_empty() => {
                 let offset = self.last_offset - random::index(messages.len()) as i64;
                 trace!("resets {name} to {offset}");
                 let fields: &Fields<'_> =
@@ -84,7 +84,8 @@ impl Subject {
 
     fn check_queue(&self, client: &mut Client, expected: &[String]) -> Attempt {
         let name = &self.name;
-        let fields: &Fields<'_> = &[("consumerGroup", name), ("topic", name), ("queueId", &0)];
+        let fields: &Fields<'_> =
+            &[("consumerGroup", name), ("topic", name), ("queueId", &0), ("setZeroIfNotFound", &false)];
         let first = client.call(GET_MIN_OFFSET, fields, &[])?.number("offset");
         let mut found = Vec::new();
         loop {
@@ -95,10 +96,10 @@ impl Subject {
             }
         }
         assert!(expected.starts_with(&found), "{name} has {found:?} instead of {expected:?}");
-        if let Some(offset) = self.reset_to {
-            let stored = client.call(QUERY_CONSUMER_OFFSET, fields, &[])?.number("offset");
-            assert!(stored == offset, "{name} was reset to {offset}, but is at {stored}");
-        }
+        let response = client.ask(QUERY_CONSUMER_OFFSET, fields, &[QUERY_NOT_FOUND])?;
+        let stored = (response.0.code != QUERY_NOT_FOUND).then(|| response.number("offset"));
+        // A purge may move an offset to the first message that is left.
+        assert_eq!(stored.map(|it| it.max(first)), self.reset_to.map(|it| it.max(first)), "the offset of {name}");
         expected.get(found.len()).map_or(Ok(()), |missing| Err(format!("{missing} is missing")))
     }
 }

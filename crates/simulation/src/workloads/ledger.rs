@@ -122,9 +122,7 @@ impl Ledger {
             loop {
                 let response = self.read(client, queue, offset, 0)?;
                 for name in response.records().iter().map(name_of) {
-                    // A message is recognized only while its log file is there.
-                    let may_repeat = self.promise(&name).may_repeat || client.plan.expires;
-                    assert!(found.insert(name.clone()) || may_repeat, "{name} is stored twice");
+                    assert!(found.insert(name.clone()) || self.promise(&name).may_repeat, "{name} is stored twice");
                 }
                 offset = response.number("nextBeginOffset");
                 if response.0.body.is_empty() {

@@ -79,9 +79,9 @@ impl Message {
 
     /// Also drops some responses, which a fault would rarely hit.
     pub(super) fn send_with_retries(&mut self, client: &mut Client) -> Attempt<Frame> {
-        for _ in 0..random::number(0..4) {
+        for _ in 0..if client.plan.deduplicates() { random::number(0..4) } else { 0 } {
             match self.send(client) {
-                Ok(response) if !random::one_in(8) => return Ok(response),
+                Ok(response) if !random::one_in(6) => return Ok(response),
                 outcome => trace!("will retry: {}", outcome.err().as_deref().unwrap_or("the response is lost")),
             }
             kernel::sleep(random::millis(0..random::pick(&[50, 1_200])));

@@ -37,7 +37,7 @@ pub(crate) const WORKLOADS: [(&str, SetUp); 7] = [
 
 /// Its messages outlive the run, in the archive if need be. Each of `attributes` begins with a comma.
 fn create_topic(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
-    let window = if client.plan.expires { "" } else { ",+deduplication.window.ms=3600000" };
+    let window = if client.plan.deduplicates() { ",+deduplication.window.ms=3600000" } else { "" };
     let fields: &Fields<'_> = &[
         ("topic", &topic),
         ("readQueueNums", &queues),

@@ -96,7 +96,7 @@ impl Pop {
             let next = &mut self.next_offsets[record.queue_id as usize];
             assert!(offset <= *next, "{name} overtakes offset {next}");
             *next = (offset + 1).max(*next);
-        } else if record.reconsume_times == 0 {
+        } else if properties::get(&record.properties, name::POP_CK).is_none() {
             self.invisible_until_ms.insert(name, until_ms);
         }
     }

@@ -27,7 +27,7 @@ impl Workload for Sends {
             0 | 1 => return ledger.follow(client).map(drop),
             2 => return ledger.message().send_oneway(client),
             3 => Message::batch(&[ledger.message(), ledger.message(), ledger.message()]),
-            4 => {
+            4 if client.plan.deduplicates() => {
                 let message = ledger.message().with_id();
                 ids.push(message.name.clone());
                 message

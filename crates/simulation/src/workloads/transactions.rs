@@ -28,7 +28,7 @@ pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
 
 impl Transactions {
     fn begin(&mut self, client: &mut Client) -> Attempt {
-        let (message, has_id) = (self.ledger.message(), random::one_in(3));
+        let (message, has_id) = (self.ledger.message(), client.plan.deduplicates() && random::one_in(3));
         let message = if has_id { message.with_id() } else { message };
         let mut message = message.with("TRAN_MSG", true).with(name::PRODUCER_GROUP, PRODUCER_GROUP);
         message.sys_flag = TRANSACTION_PREPARED;
@@ -40,7 +40,7 @@ impl Transactions {
             self.committed.insert(message.name.clone());
         }
         if random::one_in(3) {
-            return Ok(());
+            return self.answer_checks(client);
         }
         let (_, position) = decode_offset_id(response.text("msgId")).unwrap();
         self.end(client, &message.name, (response.number("queueOffset"), position), false)

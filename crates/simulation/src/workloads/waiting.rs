@@ -5,7 +5,7 @@ use rocketmq_codec::request_code::{CONSUMER_SEND_MSG_BACK, RECALL_MESSAGE};
 use serde_json::json;
 
 use super::ledger::{Fate, Ledger, Promise};
-use super::message::name_of;
+use super::message::{Message, name_of};
 use super::{Workload, create_topic, set_group};
 use crate::client::{Attempt, Client, Fields};
 use crate::kernel::{self, random};
@@ -60,7 +60,12 @@ impl Waiting {
             let promise = ledger.promises.entry(name_of(record)).or_default();
             promise.may_repeat = true;
             let fields: &Fields<'_> = &[("offset", &record.physical_offset), ("group", &GROUP), ("delayLevel", &level)];
-            client.call(CONSUMER_SEND_MSG_BACK, fields, &[])?;
+            if level > 0 && random::one_in(2) {
+                // What consumers do if a send-back fails. Their copy has the properties of an earlier retry.
+                Message::new(TOPICS[1], &name_of(record), 0).with("DELAY", level).with("WAIT", false).send(client)?;
+            } else {
+                client.call(CONSUMER_SEND_MSG_BACK, fields, &[])?;
+            }
             promise.fate = Fate::Required;
         }
         Ok(())
