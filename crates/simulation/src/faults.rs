@@ -34,8 +34,9 @@ const PLACES: [&str; 11] = [
 ];
 
 /// What a broker can do without, because it has a backup or follows from the log.
-const REPLACEABLE: [&str; 8] = [
+const REPLACEABLE: [&str; 9] = [
     "checkpoint",
+    "index",
     "deduplication",
     "lite",
     "timerlog",
@@ -234,8 +235,6 @@ fn damage_file(faults: &mut Faults<'_>, host: Host) {
             disk.list("archive").into_iter().filter(|path| path.extension() == Some("manifest".as_ref())).collect(),
             false,
         ),
-        // Only `store verify` notices that an older index file is missing.
-        3 => (disk.list("index"), true),
         _ => (disk.list(pick(&REPLACEABLE)), one_in(2)),
     };
     // A file gets its backup when it is written for the second time.

@@ -8,6 +8,7 @@ use rocketmq_log::{LogError, LogReader, io_failed, sync_failed};
 
 use super::file::IndexFile;
 use super::layout::Layout;
+use super::scan::Scanner;
 use crate::checkpoint::StoreCheckpoint;
 use crate::directory::entries;
 use crate::record::record_head;
@@ -50,6 +51,7 @@ impl IndexFiles {
             if bad.is_empty()
                 && let Some(file) = open(&*fs, &path, layout, OpenMode::ReadWrite)?
                 && context.is_good(&file, good.last().map(|file| &**file))?
+                && !(config.message_index_enable && context.follows_gap(&file, good.last().map(|file| &**file))?)
             {
                 good.push(Arc::new(file));
             } else {
@@ -130,6 +132,15 @@ impl CheckContext<'_> {
             && header.begin_physical_offset <= header.end_physical_offset
             && before.is_none_or(|before| before.header.end_physical_offset <= header.begin_physical_offset);
         Ok(is_sane && self.is_on_disk(file, before) && self.is_of_log(header.end_physical_offset)?)
+    }
+
+    /// Whether a file is missing between the two, as the first keys after `before` show.
+    fn follows_gap(&self, file: &IndexFile, before: Option<&IndexFile>) -> Result<bool, LogError> {
+        let (after, mut entries) = (before.map(|before| before.header.end_physical_offset), Vec::new());
+        let start = after.unwrap_or(0).cast_unsigned().max(self.log.files().first_offset().unwrap_or(0));
+        Scanner::new(start).scan(self.log, &mut entries)?;
+        let next = entries.iter().map(|entry| entry.physical_offset).find(|position| Some(*position) > after);
+        Ok(next.is_some_and(|next| next < file.header.begin_physical_offset))
     }
 
     /// A file that ends past the log's end points to missing messages, or to offsets that will be reused. One that does

@@ -231,9 +231,10 @@ fn after_an_unclean_stop_full_files_stay_and_the_last_is_made_again() {
 }
 
 #[test]
-fn index_files_of_another_length_or_with_a_damaged_header_are_made_again() {
+fn index_files_that_are_missing_of_another_length_or_with_a_damaged_header_are_made_again() {
     type Damage = fn(&dyn Fs, &Path);
-    let damages: [(&str, Damage); 4] = [
+    let damages: [(&str, Damage); 5] = [
+        ("missing", |fs, path| fs.remove_file(path).unwrap()),
         ("short", |fs, path| fs.open(path, OpenMode::ReadWrite).unwrap().set_len(100).unwrap()),
         ("empty", |fs, path| fs.open(path, OpenMode::ReadWrite).unwrap().set_len(0).unwrap()),
         ("garbage", |fs, path| fs.open(path, OpenMode::ReadWrite).unwrap().write_all_at(&[0xA5; 300], 0).unwrap()),
