@@ -68,6 +68,7 @@ pub(crate) struct Connection {
     pub(crate) to: SocketAddrV4,
     /// What the broker has asked meanwhile.
     pub(crate) requests: Vec<Frame>,
+    timeout: Duration,
     socket: Fd,
     input: Vec<u8>,
     opaque: i32,
@@ -77,7 +78,7 @@ impl Connection {
     pub(crate) fn open(to: SocketAddrV4) -> Self {
         let socket = kernel::with(|kernel| kernel.open());
         kernel::with(|kernel| kernel.connect(socket, to));
-        Self { to, requests: Vec::new(), socket, input: Vec::new(), opaque: 0 }
+        Self { to, requests: Vec::new(), timeout: Duration::from_secs(2), socket, input: Vec::new(), opaque: 0 }
     }
 
     pub(crate) fn oneway(&mut self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt {
@@ -87,7 +88,7 @@ impl Connection {
     /// Fails unless the response is a success, or has one of the `accepted` codes.
     pub(crate) fn call(&mut self, code: i32, fields: &Fields<'_>, body: &[u8], accepted: &[i32]) -> Attempt<Frame> {
         self.write(code, 0, fields, body)?;
-        let deadline = kernel::now() + random::millis(700..3_000);
+        let deadline = kernel::now() + self.timeout;
         let response = self.read(deadline).and_then(|response| match response.code {
             code if code == 0 || accepted.contains(&code) => Ok(Frame(response)),
             code => Err(format!("code {code}: {}", response.remark.unwrap_or_default())),
@@ -152,7 +153,11 @@ impl Client {
         if self.connection.is_none() {
             let broker = self.only.map_or_else(|| self.find_broker(), Ok)?;
             trace!("connects to {broker}");
-            self.connection = Some(Connection::open(broker));
+            let connection = self.connection.insert(Connection::open(broker));
+            // An impatient client gets more requests to a master that is cut off.
+            if self.only.is_none() && !random::one_in(3) {
+                connection.timeout = random::millis(80..400);
+            }
         }
         Ok(self.connection.as_mut().unwrap())
     }

@@ -10,7 +10,7 @@ use crate::client::{BROKER_PORT, Connection};
 use crate::cluster::Cluster;
 use crate::disk::Disk;
 use crate::kernel::network::address;
-use crate::kernel::random::{millis, number, one_in, pick};
+use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
 use crate::node::Node;
 use crate::plan::Plan;
@@ -51,25 +51,21 @@ type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
 const KINDS: [Kind; 15] = [
     ("broken connections", |_| true, break_connections),
-    ("a kill", is_rough, |faults, host| faults.cluster.node(host).kill()),
-    ("a stop", is_rough, |faults, host| faults.cluster.node(host).stop()),
-    ("a crash in a file call", is_rough, crash_in_call),
-    ("a power cut", is_rough, cut_power),
+    ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
+    ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
+    ("a crash in a file call", |_| true, crash_in_call),
+    ("a power cut", |_| true, cut_power),
     ("a crash of all nodes", Plan::is_cluster, crash_all),
-    ("a pause", is_rough, pause),
-    ("a slow disk", is_rough, slow_down_disk),
-    ("a failing disk", is_rough, fail_disk),
-    ("a full disk", |plan| is_rough(plan) && !plan.expires, fill_disk),
-    ("a damaged file", is_rough, damage_file),
+    ("a pause", |_| true, pause),
+    ("a slow disk", |_| true, slow_down_disk),
+    ("a failing disk", |_| true, fail_disk),
+    ("a full disk", |plan| !plan.expires, fill_disk),
+    ("a damaged file", |_| true, damage_file),
     ("an empty disk", Plan::is_cluster, replace_disk),
     ("an isolation", Plan::is_cluster, isolate),
     ("a cut link", Plan::is_cluster, cut_link),
     ("a hand-over", Plan::is_cluster, hand_over),
 ];
-
-fn is_rough(plan: Plan) -> bool {
-    !plan.is_calm
-}
 
 struct Faults<'a> {
     cluster: &'a mut Cluster,
@@ -95,6 +91,12 @@ pub(crate) fn disturb(cluster: &mut Cluster) {
         for _ in 0..number(1..4) {
             let host = master.filter(|_| one_in(2)).unwrap_or_else(|| pick(&plan.hosts()));
             let (name, _, strike) = pick(&kinds);
+            // What it does next reaches no other node, so that the fault leaves the replicas different.
+            if plan.is_cluster() && one_in(4) {
+                trace!("FAULT a moment of isolation: node {host}");
+                isolate(&mut faults, host);
+                kernel::sleep(millis(0..700));
+            }
             trace!("FAULT {name}: node {host}");
             strike(&mut faults, host);
             kernel::sleep(millis(0..pick(&[20, 500, 3_000])));
@@ -112,12 +114,17 @@ impl Faults<'_> {
     fn heal(&mut self) {
         trace!("HEAL");
         kernel::with(|kernel| kernel.heal());
-        for node in &mut self.cluster.nodes {
-            node.disk.heal();
+        self.cluster.nodes.iter().for_each(|node| node.disk.heal());
+        let (mut hosts, gap_ms) = (self.cluster.plan.hosts(), pick(&[1, 1, 4_000]));
+        while !hosts.is_empty() {
+            let node = self.cluster.node(hosts.remove(index(hosts.len())));
             if self.to_restart.remove(&node.host) {
                 node.stop();
             }
-            node.start();
+            if node.pid().is_none() {
+                node.start();
+                kernel::sleep(millis(0..if hosts.is_empty() { 1 } else { gap_ms }));
+            }
         }
     }
 
@@ -185,9 +192,10 @@ fn cut_power(faults: &mut Faults<'_>, host: Host) {
     }
 }
 
-fn crash_all(faults: &mut Faults<'_>, _: Host) {
-    if one_in(2) {
-        faults.cluster.plan.hosts().into_iter().for_each(|host| cut_power(faults, host));
+fn crash_all(faults: &mut Faults<'_>, host: Host) {
+    if !one_in(4) {
+        cut_power(faults, host);
+        faults.cluster.plan.hosts().into_iter().filter(|_| one_in(2)).for_each(|host| cut_power(faults, host));
     }
     faults.cluster.nodes.iter().for_each(Node::kill);
 }

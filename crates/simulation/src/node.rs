@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
@@ -29,8 +30,8 @@ timerWheelFileEnable=false
 reviveQueueNum=2
 autoCreateTopicEnable=false
 recallMessageEnable=true
-transactionTimeOut=500
-transactionCheckInterval=500
+transactionTimeOut=200
+transactionCheckInterval=300
 transactionCheckMax=10000
 liteSubscriptionCheckTimeoutMills=1000000000
 cleanResourceInterval=500
@@ -48,6 +49,9 @@ haMaxTimeSlaveNotCatchup=1500
 checkSyncStateSetPeriod=250
 syncBrokerMetadataPeriod=1000
 ";
+
+/// Counts starts and changes of a role, after which a broker may repeat its last deliveries.
+pub(crate) static TAKEOVERS: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) struct Node {
     pub(crate) host: Host,
@@ -80,6 +84,7 @@ impl Node {
         let (signal, signals) = mpsc::channel();
         let main = move || {
             trace!("starts");
+            TAKEOVERS.fetch_add(1, Ordering::Relaxed);
             match serve(name_server, broker, &signals) {
                 Ok(()) => trace!("has stopped"),
                 Err(error) => trace!("exits: {}", with_causes(&*error)),
@@ -159,6 +164,7 @@ impl Node {
             match event {
                 BrokerEvent::ServiceStalled { service, .. } => _ = stalled.lock().insert(service),
                 BrokerEvent::ServiceRecovered { service } => _ = stalled.lock().remove(service),
+                BrokerEvent::ReplicationChanged { .. } => _ = TAKEOVERS.fetch_add(1, Ordering::Relaxed),
                 _ => {}
             }
         });

@@ -15,8 +15,6 @@ pub(crate) struct Plan {
     pub(crate) sync_flush: bool,
     /// Log files expire after two seconds, so messages move to the archive. No disk gets full then, because that may drop them.
     pub(crate) expires: bool,
-    /// Only the clients' connections fail, so nothing may be delivered twice.
-    pub(crate) is_calm: bool,
     pub(crate) log_file_bytes: u64,
     /// How often log, queues and offsets are saved.
     pub(crate) save_ms: u64,
@@ -25,12 +23,10 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn choose() -> Self {
-        let nodes = pick(&[1, 3, 3]);
         Self {
-            nodes,
-            sync_flush: one_in(2),
+            nodes: pick(&[1, 3]),
+            sync_flush: one_in(3),
             expires: one_in(2),
-            is_calm: nodes == 1 && one_in(5),
             log_file_bytes: pick(&[8, 16, 64]) << 10,
             save_ms: pick(&[300, 1_000, 5_000]),
             timer_precision_ms: pick(&[200, 1_000]),
@@ -52,6 +48,6 @@ impl Plan {
 
     /// A single broker serves a message before it is flushed. Without `sync_flush`, its power cuts spare the log.
     pub(crate) fn may_lose_what_was_read(self) -> bool {
-        !self.is_cluster() && self.sync_flush && !self.is_calm
+        !self.is_cluster() && self.sync_flush
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn run() {
     let mut client = client_of(cluster.settle());
 
     let (sure, (finished, results)) = (random::pick(&WORKLOADS).0, mpsc::channel());
-    for (name, set_up) in WORKLOADS.into_iter().filter(|(name, _)| *name == sure || random::one_in(3)) {
+    for (name, set_up) in WORKLOADS.into_iter().filter(|(name, _)| *name == sure || random::one_in(2)) {
         trace!("WORKLOAD {name}");
         let (workload, finished) = (until(|| set_up(&mut client)), finished.clone());
         kernel::spawn(CLIENT_HOST, name, move || finished.send(work(plan, workload)).unwrap());
@@ -61,7 +61,7 @@ pub(crate) fn run() {
 }
 
 fn work(plan: Plan, mut workload: Box<dyn Workload>) -> Box<dyn Workload> {
-    let (mut client, pause_ms) = (Client::new(plan, None), random::pick(&[60, 200, 400]));
+    let (mut client, pause_ms) = (Client::new(plan, None), random::pick(&[40, 120, 300]));
     while !IS_OVER.load(Ordering::Relaxed) {
         if let Err(cause) = workload.step(&mut client) {
             trace!("fails: {cause}");

@@ -1,6 +1,7 @@
 //! What a topic must, may and must not contain, compared with everything that is read from it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 
 use rocketmq_codec::request_code::{PULL_MESSAGE, READ_MESSAGES};
 use rocketmq_codec::response_code::{PULL_NOT_FOUND, PULL_OFFSET_MOVED, PULL_RETRY_IMMEDIATELY};
@@ -8,6 +9,7 @@ use rocketmq_codec::response_code::{PULL_NOT_FOUND, PULL_OFFSET_MOVED, PULL_RETR
 use super::message::{Message, name_of};
 use crate::client::{Attempt, Client, Fields, Frame};
 use crate::kernel::{self, random};
+use crate::node::TAKEOVERS;
 use crate::plan::MAX_CLOCK_ERROR;
 
 /// The bits of a pull's `sysFlag`.
@@ -27,6 +29,9 @@ pub(super) struct Promise {
     pub(super) fate: Fate,
     pub(super) may_repeat: bool,
     pub(super) not_before_ms: i64,
+    /// Where it was read, and [`TAKEOVERS`] when it was sent: without one since, nothing may repeat.
+    place: Option<(usize, i64)>,
+    takeovers: u64,
 }
 
 pub(super) struct Ledger {
@@ -49,7 +54,8 @@ impl Ledger {
     /// A new message, which may be in the topic from now on.
     pub(super) fn message(&mut self) -> Message {
         let name = format!("{}-{}", self.topic, self.promises.len());
-        self.promises.insert(name.clone(), Promise::default());
+        self.promises
+            .insert(name.clone(), Promise { takeovers: TAKEOVERS.load(Ordering::Relaxed), ..Promise::default() });
         Message::new(&self.topic, &name, random::index(self.cursors.len()))
     }
 
@@ -105,7 +111,9 @@ impl Ledger {
             self.topic
         );
         for (name, offset) in names.iter().zip(offset..) {
-            let Promise { fate, not_before_ms, .. } = *self.promise(name);
+            let Promise { fate, not_before_ms, takeovers, ref mut place, .. } = *self.promise(name);
+            let has_moved = *place.get_or_insert((queue, offset)) != (queue, offset);
+            assert!(!has_moved || takeovers < TAKEOVERS.load(Ordering::Relaxed), "{name} is delivered twice");
             let early_ms = not_before_ms - kernel::now_ms() - MAX_CLOCK_ERROR.as_millis() as i64;
             assert!(fate != Fate::Forbidden, "{name} must not be delivered");
             assert!(early_ms <= 0, "{name} is delivered {early_ms} ms early");

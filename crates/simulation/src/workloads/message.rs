@@ -84,7 +84,7 @@ impl Message {
                 Ok(response) if !random::one_in(6) => return Ok(response),
                 outcome => trace!("will retry: {}", outcome.err().as_deref().unwrap_or("the response is lost")),
             }
-            kernel::sleep(random::millis(0..random::pick(&[50, 1_200])));
+            kernel::sleep(random::millis(0..random::pick(&[30, 30, 1_000])));
         }
         self.send(client)
     }

@@ -33,7 +33,7 @@ impl Transactions {
         let mut message = message.with("TRAN_MSG", true).with(name::PRODUCER_GROUP, PRODUCER_GROUP);
         message.sys_flag = TRANSACTION_PREPARED;
         let promise = self.ledger.promise(&message.name);
-        (promise.fate, promise.may_repeat) = (Fate::Forbidden, !has_id && !client.plan.is_calm);
+        (promise.fate, promise.may_repeat) = (Fate::Forbidden, !has_id);
         let response = message.send_with_retries(client)?;
         if !random::one_in(3) {
             promise.fate = Fate::Required;
