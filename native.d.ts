@@ -386,6 +386,7 @@ export interface NativeVerifyReport {
   faultCount: number
   faults: Array<NativeFault>
   strays: Array<string>
+  warnings: Array<string>
 }
 
 /** Opens a store; recovery runs off the main thread. */

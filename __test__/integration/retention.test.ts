@@ -279,6 +279,7 @@ describe('a retention that is longer than that of the log', () => {
   it('finds them by key, id and time after a rebuild, until they expire', async () => {
     await stop()
     assert.match(await runOnStore('verify'), /^archive +3 records$/m)
+    assert.match(await runOnStore('stats'), /^archive +\d+ files, /m)
     const printed = (await runOnStore('cat', '--topic', 'Audit')).trim().split('\n')
     assert.deepEqual(
       printed.map(line => JSON.parse(line).body),

@@ -374,8 +374,8 @@ export class MessageStore {
     this.#open()
     const { min, max, flushed } = this.#native.positions()
     const queues = this.queues().map(queue => ({ ...queue, depth: queue.maxOffset.sub(queue.minOffset) }))
-    const [commitLog, consumeQueue, index] = await Promise.all(
-      ['commitlog', 'consumequeue', 'index'].map(async name => {
+    const [commitLog, consumeQueue, index, archive] = await Promise.all(
+      ['commitlog', 'consumequeue', 'index', 'archive'].map(async name => {
         const files = await filesUnder(join(this.directory, name))
         return { files: files.length, bytes: files.reduce((sum, { bytes }) => sum + bytes, 0) }
       })
@@ -390,6 +390,7 @@ export class MessageStore {
       },
       consumeQueue: consumeQueue!,
       index: index!,
+      archive: archive!,
       topics: new Set(queues.map(({ topic }) => topic)).size,
       depth: queues.reduce((sum, { depth }) => sum.add(depth), Long.ZERO),
       queues

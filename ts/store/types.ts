@@ -185,6 +185,8 @@ export interface StoreStats {
   }
   readonly consumeQueue: { readonly files: number; readonly bytes: number }
   readonly index: { readonly files: number; readonly bytes: number }
+  /** The files with messages that have outlived their log files. */
+  readonly archive: { readonly files: number; readonly bytes: number }
   readonly topics: number
   /** The number of messages in all queues. */
   readonly depth: Long

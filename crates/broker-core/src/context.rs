@@ -16,7 +16,6 @@ use crate::group::Groups;
 use crate::meta::Meta;
 use crate::meta::advertised::Advertised;
 use crate::pipeline::backlog_readers::BacklogReaders;
-use crate::pipeline::half_message::LatestEnds;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
@@ -52,7 +51,6 @@ pub struct Core {
     pub(crate) scheduler: Scheduler,
     pub(crate) groups: Groups,
     pub(crate) backlog_readers: Arc<BacklogReaders>,
-    pub(crate) latest_ends: LatestEnds,
     pub(crate) broker_properties: ArcSwap<BrokerProperties>,
     pub(crate) unique_ids: UniqueIdGenerator,
     pub(crate) started_ms: i64,

@@ -262,6 +262,12 @@ impl fmt::Display for BrokerEvent {
 }
 
 impl BrokerEvent {
+    /// Stored progress was ahead of the queues, as after `config/` was copied from another broker, and would have skipped messages.
+    pub(crate) fn offsets_corrected(files: &'static str) -> Self {
+        let cause = "offsets were beyond the end of their queues; reading continues where the queues end now";
+        Self::Repaired { files, cause: cause.to_owned() }
+    }
+
     fn log(&self) {
         use tracing::{error, info, warn};
         match self {

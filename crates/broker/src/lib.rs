@@ -23,4 +23,5 @@ pub use rocketmq_broker_core::config::{
 };
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
+pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
 pub use rocketmq_broker_core::role::lite_export::export_lite_topics;

@@ -7,9 +7,9 @@ use napi::bindgen_prelude::Function;
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Env, Result, Status, Task};
 use napi_derive::napi;
-use rocketmq_broker::export_lite_topics;
+use rocketmq_broker::{export_lite_topics, rebuild, verify};
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
-use rocketmq_store::{StoreConfig, VerifyReport, rebuild, verify};
+use rocketmq_store::{StoreConfig, VerifyReport};
 
 use crate::failure::failure;
 use crate::guard::{Promised, promise};
@@ -37,6 +37,7 @@ pub struct NativeVerifyReport {
     pub fault_count: f64,
     pub faults: Vec<NativeFault>,
     pub strays: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 type Progress = ThreadsafeFunction<Vec<f64>, (), Vec<f64>, Status, false, true>;
@@ -100,6 +101,7 @@ impl Task for Inspect {
             unfinished: report.unfinished as f64,
             fault_count: report.fault_count as f64,
             faults: faults.collect(),
+            warnings: report.warnings,
             strays: report.strays.iter().map(|path| path.display().to_string()).collect(),
         })
     }

@@ -107,7 +107,7 @@ impl Node {
     pub(crate) fn verify(&self) {
         self.disk.files.kill_process();
         let report =
-            rocketmq_store::verify(&self.broker_config().store, &self.disk.files.process(), |_, _| ()).unwrap();
+            rocketmq_broker::verify(&self.broker_config().store, &self.disk.files.process(), |_, _| ()).unwrap();
         trace!("node {} has {} records, and {} in its archive", self.host, report.records, report.archived_records);
         assert!(report.faults.is_empty(), "store verify finds faults on node {}: {:?}", self.host, report.faults);
     }

@@ -2,7 +2,7 @@
 //! (`ConfigManager#persist`, `#load`)
 
 use std::error::Error;
-use std::io;
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use rocketmq_env::{File, Fs, OpenMode};
 
 /// Most bytes a configuration file may have.
 const MAX_BYTES: u64 = 1 << 30;
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// A configuration file with its `.bak`. At all times one of the two is complete and up to date.
 #[derive(Debug)]
@@ -28,6 +29,8 @@ struct State {
     len: u64,
     /// Whether the `.bak` has the same content.
     backup_is_current: bool,
+    /// Whether the `.bak` was rejected on load, and is still in its place.
+    backup_is_refused: bool,
 }
 
 /// The state of the file at the path, which decides what happens to it on replacement.
@@ -60,7 +63,7 @@ struct Unusable {
 impl ConfigFile {
     /// The file at `path`, which need not exist.
     pub fn new(fs: Arc<dyn Fs>, path: PathBuf) -> Self {
-        let state = State { newest: Newest::Whole, len: 0, backup_is_current: false };
+        let state = State { newest: Newest::Whole, len: 0, backup_is_current: false, backup_is_refused: false };
         Self { fs, path, state: Mutex::new(state) }
     }
 
@@ -75,62 +78,118 @@ impl ConfigFile {
     /// # Errors
     /// `InvalidData`, with advice, if no readable version is left; otherwise the I/O error.
     pub fn load<T, E: Error>(&self, parse: impl Fn(&[u8]) -> Result<T, E>) -> io::Result<Option<Loaded<T>>> {
-        let newest = match self.version(&self.path, &parse)? {
+        let loaded = self.load_stream(|text, _| {
+            let mut bytes = Vec::new();
+            text.take(MAX_BYTES).read_to_end(&mut bytes)?;
+            parse(&bytes).map_err(|error| damaged(error.to_string()))
+        });
+        let advice = "Bring either back from a copy, or move both away to start without what they held";
+        loaded.map_err(|error| if is_damage(&error) { damaged(format!("{error}. {advice}")) } else { error })
+    }
+
+    /// As [`load`](Self::load), without holding the file in memory. `read` also gets whether it reads the `.bak`, and rejects a
+    /// version with an error that [`is_damage`].
+    pub fn load_stream<T>(
+        &self,
+        read: impl Fn(&mut dyn BufRead, bool) -> io::Result<T>,
+    ) -> io::Result<Option<Loaded<T>>> {
+        let newest = match self.version(&self.path, |text| read(text, false))? {
             Ok(value) => return Ok(Some(Loaded { value, fallback: None })),
             Err(unusable) => unusable,
         };
         self.state.lock().newest = if newest.is_damaged { Newest::Refused } else { Newest::Partial };
         let backup = self.with_suffix(".bak");
-        let previous = match self.version(&backup, &parse)? {
+        let previous = match self.version(&backup, |text| read(text, true))? {
             Ok(value) => return Ok(Some(Loaded { value, fallback: Some(newest.why) })),
             Err(unusable) => unusable,
         };
         if !newest.is_damaged && !previous.is_damaged {
             return Ok(None);
         }
-        let what = format!(
-            "{}; nor can its previous version be used, {}: {}. Bring either back from a copy, or move both away to start \
-             without what they held",
+        self.state.lock().backup_is_refused = previous.is_damaged;
+        Err(damaged(format!(
+            "{}; nor can its previous version be used, {}: {}",
             newest.why,
             backup.display(),
             previous.why
-        );
-        Err(io::Error::new(io::ErrorKind::InvalidData, what))
+        )))
     }
 
-    fn version<T, E: Error>(
+    fn version<T>(
         &self,
         path: &Path,
-        parse: impl Fn(&[u8]) -> Result<T, E>,
+        read: impl Fn(&mut dyn BufRead) -> io::Result<T>,
     ) -> io::Result<Result<T, Unusable>> {
         let nothing = |why: &str| Ok(Err(Unusable { why: why.to_owned(), is_damaged: false }));
-        match self.fs.read(path, MAX_BYTES) {
-            Ok(bytes) if bytes.is_empty() => nothing("it is empty"),
-            Ok(bytes) => Ok(parse(&bytes).map_err(|error| Unusable { why: error.to_string(), is_damaged: true })),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => nothing("it is missing"),
-            Err(error) => Err(error),
+        let mut text = match self.reader(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return nothing("it is missing"),
+            text => text?,
+        };
+        if text.fill_buf()?.is_empty() {
+            return nothing("it is empty");
+        }
+        match read(&mut text) {
+            Err(error) if is_damage(&error) => Ok(Err(Unusable { why: error.to_string(), is_damaged: true })),
+            value => value.map(Ok),
         }
     }
 
     /// Replaces the file by `bytes`. A crash at any point leaves the old or the new content. The old one becomes the
     /// `.bak`, but never one that was rejected on load. Directories are created as needed.
     pub fn persist(&self, bytes: &[u8]) -> io::Result<()> {
+        self.replace(true, |out| out.write_all(bytes))
+    }
+
+    /// Replaces the file by what `fill` writes, unless that fails, and then makes the `.bak` a copy of it. Also returns the length.
+    pub fn persist_twice<T>(&self, fill: impl FnOnce(&mut dyn Write) -> io::Result<T>) -> io::Result<(T, u64)> {
+        Ok((self.replace(false, fill)?, self.copy_to_backup()?))
+    }
+
+    fn replace<T>(&self, keeps_previous: bool, fill: impl FnOnce(&mut dyn Write) -> io::Result<T>) -> io::Result<T> {
         let directory = self.directory();
         self.fs.create_dir_all_durably(directory)?;
-        self.write_durably(&self.with_suffix(".tmp"), bytes)?;
+        let (value, len) = self.write_durably(&self.with_suffix(".tmp"), fill)?;
         let mut state = self.state.lock();
         state.backup_is_current = false;
-        let old = match state.newest {
-            Newest::Whole => self.fs.rename(&self.path, &self.with_suffix(".bak")),
-            Newest::Partial => Ok(()),
-            Newest::Refused => self.fs.rename(&self.path, &self.with_suffix(".damaged")),
+        let keep_as = |path: &Path, suffix| match self.fs.rename(path, &self.with_suffix(suffix)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            renamed => renamed,
         };
-        old.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
+        if state.backup_is_refused {
+            keep_as(&self.with_suffix(".bak"), ".bak.damaged")?;
+            state.backup_is_refused = false;
+        }
+        match state.newest {
+            Newest::Whole if keeps_previous => keep_as(&self.path, ".bak")?,
+            Newest::Whole | Newest::Partial => {}
+            Newest::Refused => keep_as(&self.path, ".damaged")?,
+        }
         // Until the new file is in place, `path` is missing and the `.bak` would be loaded.
         state.newest = Newest::Partial;
         self.fs.rename(&self.with_suffix(".tmp"), &self.path)?;
-        (state.newest, state.len) = (Newest::Whole, bytes.len() as u64);
-        self.fs.sync_dir(directory)
+        (state.newest, state.len) = (Newest::Whole, len);
+        self.fs.sync_dir(directory).map(|()| value)
+    }
+
+    fn copy_to_backup(&self) -> io::Result<u64> {
+        let copy = self.with_suffix(".bak.tmp");
+        let (_, len) = self.write_durably(&copy, |out| io::copy(&mut self.reader(&self.path)?, out))?;
+        self.fs.rename(&copy, &self.with_suffix(".bak"))?;
+        self.fs.sync_dir(self.directory()).map(|()| len)
+    }
+
+    /// The length of the file, if the `.bak` can be read and is a copy of it.
+    pub fn copied_len(&self) -> Option<u64> {
+        let (mut file, mut backup) = (self.reader(&self.path).ok()?, self.reader(&self.with_suffix(".bak")).ok()?);
+        loop {
+            let (left, right) = (file.fill_buf().ok()?, backup.fill_buf().ok()?);
+            let count = left.len().min(right.len());
+            if count == 0 || left[..count] != right[..count] {
+                return (left == right).then(|| file.get_ref().position);
+            }
+            file.consume(count);
+            backup.consume(count);
+        }
     }
 
     /// Replaces what follows byte `at` by `end`, which must reach further than it. Costs no more for a large file than for a
@@ -143,10 +202,7 @@ impl ConfigFile {
         let mut state = self.state.lock();
         let backup = self.with_suffix(".bak");
         if !state.backup_is_current {
-            let copy = self.with_suffix(".bak.tmp");
-            self.write_durably(&copy, &self.fs.read(&self.path, MAX_BYTES)?)?;
-            self.fs.rename(&copy, &backup)?;
-            self.fs.sync_dir(self.directory())?;
+            self.copy_to_backup()?;
         }
         let [twin, file] = [&backup, &self.path].map(|path| self.fs.open(path, OpenMode::ReadWrite));
         let (twin, file) = (twin?, file?);
@@ -158,7 +214,7 @@ impl ConfigFile {
         overwrite(&*twin)?;
         state.newest = Newest::Partial;
         overwrite(&*file)?;
-        *state = State { newest: Newest::Whole, len: at + end.len() as u64, backup_is_current: true };
+        *state = State { newest: Newest::Whole, len: at + end.len() as u64, backup_is_current: true, ..*state };
         Ok(())
     }
 
@@ -166,16 +222,62 @@ impl ConfigFile {
         self.path.parent().unwrap_or(Path::new("."))
     }
 
-    fn write_durably(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let file = self.fs.open(path, OpenMode::CreateTruncate)?;
-        file.write_all_at(bytes, 0)?;
-        file.sync_all()
+    fn reader(&self, path: &Path) -> io::Result<BufReader<Stream>> {
+        Ok(BufReader::with_capacity(BUFFER_BYTES, Stream { file: self.fs.open(path, OpenMode::Read)?, position: 0 }))
+    }
+
+    /// Also returns the length.
+    fn write_durably<T>(
+        &self,
+        path: &Path,
+        fill: impl FnOnce(&mut dyn Write) -> io::Result<T>,
+    ) -> io::Result<(T, u64)> {
+        let stream = Stream { file: self.fs.open(path, OpenMode::CreateTruncate)?, position: 0 };
+        let mut out = BufWriter::with_capacity(BUFFER_BYTES, stream);
+        let written = fill(&mut out).and_then(|value| {
+            out.flush()?;
+            out.get_ref().file.sync_all().map(|()| (value, out.get_ref().position))
+        });
+        drop(out.into_parts());
+        // On a full disk its space is needed. If this fails too, the next attempt reuses the name.
+        written.inspect_err(|_| drop(self.fs.remove_file(path)))
     }
 
     fn with_suffix(&self, suffix: &str) -> PathBuf {
         let mut name = self.path.as_os_str().to_owned();
         name.push(suffix);
         name.into()
+    }
+}
+
+/// The error for contents that cannot be used.
+pub fn damaged(why: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.into())
+}
+
+/// Whether the contents are at fault, and not the disk.
+pub fn is_damage(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
+}
+
+struct Stream {
+    file: Arc<dyn File>,
+    position: u64,
+}
+
+impl Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read_at(buffer, self.position).inspect(|count| self.position += *count as u64)
+    }
+}
+
+impl Write for Stream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.write_at(bytes, self.position).inspect(|count| self.position += *count as u64)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

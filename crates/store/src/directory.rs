@@ -79,8 +79,8 @@ pub(crate) fn check_stopped(fs: &dyn Fs, config: &StoreConfig) -> Result<(), Sto
     fs.read_dir(log).map(drop).map_err(io_at("read directory", log))
 }
 
-/// (`DefaultMessageStore#start`)
-pub(crate) fn lock(fs: &dyn Fs, root: &Path) -> Result<Arc<dyn File>, StoreError> {
+/// Locks a store's directory until the result is dropped (`DefaultMessageStore#start`).
+pub fn lock(fs: &dyn Fs, root: &Path) -> Result<Arc<dyn File>, StoreError> {
     let path = root.join("lock");
     let lock = fs.try_lock(&path).map_err(io_at("lock", &path))?;
     let lock = lock.ok_or_else(|| StoreError::Locked { root: root.to_owned() })?;
@@ -119,6 +119,7 @@ pub(crate) fn abort_is_ours(fs: &dyn Fs, root: &Path) -> Result<bool, StoreError
     Ok(text.is_empty() || text.trim_ascii_end().ends_with(ABORT_IS_OURS.as_bytes()))
 }
 
-pub(crate) fn io_at(op: &'static str, path: &Path) -> impl Fn(io::Error) -> StoreError {
+/// Names the operation and the path of an I/O error.
+pub fn io_at(op: &'static str, path: &Path) -> impl Fn(io::Error) -> StoreError {
     move |source| StoreError::Io { op, path: path.to_owned(), source }
 }

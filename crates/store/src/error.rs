@@ -194,7 +194,7 @@ impl StoreError {
     }
 
     /// The affected file or directory and byte offset; `root` if the error concerns the whole store.
-    pub(crate) fn place<'a>(&'a self, root: &'a Path) -> (&'a Path, u64) {
+    pub fn place<'a>(&'a self, root: &'a Path) -> (&'a Path, u64) {
         match self {
             Self::Log(error) => error.place(),
             Self::Io { path, .. } => (path, 0),

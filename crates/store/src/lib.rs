@@ -53,6 +53,7 @@ mod walk;
 pub use archive::Description as ObjectDescription;
 pub use batch::PutBatch;
 pub use config::{FlushDiskType, RetentionConfig, StoreConfig};
+pub use directory::{io_at, lock};
 pub use disk::DiskUsage;
 pub use dispatch::ArrivalListener;
 pub use epochs::{Epoch, EpochFile, begin_epoch, common_end};

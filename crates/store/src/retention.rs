@@ -292,7 +292,7 @@ fn is_hour_of(config: &RetentionConfig, store: &Background) -> bool {
 }
 
 impl Background {
-    fn log_bytes(&self) -> u64 {
+    pub(crate) fn log_bytes(&self) -> u64 {
         self.commit_log.log.files().segments().len() as u64 * self.commit_log.log.files().segment_bytes()
     }
 

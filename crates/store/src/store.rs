@@ -462,6 +462,14 @@ impl MessageStore {
         *self.background.retention_guard.is_needed.write() = Some(Box::new(is_needed));
     }
 
+    /// Whether retention deletes log files for their space, and not only for their age.
+    pub fn must_shrink_log(&self) -> Result<bool, StoreError> {
+        let max_bytes = self.background.retention.read().max_log_bytes;
+        Ok(max_bytes.is_some_and(|max| self.background.log_bytes() > max)
+            || self.writable().is_err()
+            || self.lacks_space()?)
+    }
+
     /// Up to where retention wanted to delete when the guard kept a file. What is needed from before this should be stored again.
     pub fn wanted_log_start(&self) -> i64 {
         self.background.retention_guard.wanted_log_start.load(Ordering::Acquire)

@@ -11,7 +11,7 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
     // Longs as strings, because JSON numbers lose precision.
     return print(JSON.stringify(found, (_, value: unknown) => (isLong(value) ? String(value) : value)))
   }
-  const { commitLog, consumeQueue, index, topics, queues, depth } = found
+  const { commitLog, consumeQueue, index, archive, topics, queues, depth } = found
   const deepest = queues.reduce<(typeof queues)[number] | undefined>(
     (most, queue) => (most === undefined || queue.depth.gt(most.depth) ? queue : most),
     undefined
@@ -26,6 +26,7 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
   print(`commit log      ${files(commitLog)}; ${grouped(min.toNumber())} to ${grouped(max.toNumber())}`)
   print(`consume queues  ${files(consumeQueue)}`)
   print(`index           ${files(index)}`)
+  if (archive.files > 0) print(`archive         ${files(archive)}`)
 }
 
 function files(kind: { files: number; bytes: number }): string {

@@ -10,13 +10,10 @@ export async function verifyStore(directory: string, options: { json?: boolean }
   const report = await verify(directory, bar.update).finally(() => bar.end())
   if (report.faultCount > 0) process.exitCode = 1
   if (options.json === true) return print(JSON.stringify(report))
-  for (const { file, offset, what } of report.faults) print(`${file}, byte ${offset}: ${what}`)
-  const hidden = report.faultCount - report.faults.length
-  if (hidden > 0) print(`and ${counted(hidden, 'more fault')}`)
   for (const line of summary(report)) print(line)
 }
 
-/** The summary lines of a report. */
+/** The faults of a report, and its totals. */
 export function summary({
   records,
   logBytes,
@@ -27,23 +24,28 @@ export function summary({
   unindexed,
   unfinished,
   strays,
+  warnings,
+  faults,
   faultCount,
   wasClean
 }: VerifyReport): string[] {
   const lines = [
+    ...faults.map(({ file, offset, what }) => `${file}, byte ${offset}: ${what}`),
+    ...(faultCount > faults.length ? [`and ${counted(faultCount - faults.length, 'more fault')}`] : []),
     `records  ${grouped(records)} in ${size(logBytes)}`,
     ...(archivedRecords > 0 ? [`archive  ${counted(archivedRecords, 'record')}`] : []),
     `queues   ${grouped(queues)} with ${counted(units, 'unit')}`,
     `index    ${counted(indexItems, 'key')}`,
-    `faults   ${faultCount === 0 ? 'none' : grouped(faultCount)}`
+    `faults   ${faultCount === 0 ? 'none' : grouped(faultCount)}`,
+    ...warnings.map(warning => `the next start will report: ${warning}`)
   ]
   if (unindexed > 0)
     lines.push(`${counted(unindexed, 'message')} with keys missing from the index: "store rebuild" adds them`)
   if (strays.length > 0)
     lines.push(`${counted(strays.length, 'file')} not part of the store, left unchanged: ${strays.join(', ')}`)
   if (!wasClean) {
-    const faults = faultCount === 0 ? '' : ', but does not repair the faults'
-    lines.push(`not stopped cleanly: the next start recovers ${counted(unfinished, 'incomplete write')}${faults}`)
+    const rest = faultCount === 0 ? '' : ', but does not repair the faults'
+    lines.push(`not stopped cleanly: the next start recovers ${counted(unfinished, 'incomplete write')}${rest}`)
   }
   return lines
 }

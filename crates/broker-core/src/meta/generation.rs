@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) const MAX_GENERATION: i64 = 1 << 52;
 
 /// Generations start from the wall clock, so that a broker that has lost its latest ones hands out none of them again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Generation {
     /// The one that the owner got when it took the queue.
     pub(super) taken: i64,

@@ -130,6 +130,11 @@ impl SubscriptionGroupManager {
         self.table.read().get(group).cloned()
     }
 
+    /// Whether there are others than those that every broker knows.
+    pub(crate) fn has_created(&self) -> bool {
+        self.len() > SYSTEM_GROUPS.len()
+    }
+
     pub(crate) fn names(&self) -> Vec<String> {
         self.table.read().keys().cloned().collect()
     }

@@ -15,6 +15,7 @@ pub(crate) mod live_config;
 pub(crate) mod locks;
 pub mod offsets;
 pub(crate) mod order_info;
+pub mod progress;
 pub mod request_modes;
 pub(crate) mod retention;
 pub mod routes;
@@ -56,7 +57,6 @@ use order_info::OrderInfos;
 use request_modes::RequestModes;
 use routes::RouteUpdates;
 use schedules::Schedules;
-use schedules::progress::ProgressFile;
 use static_topics::StaticTopics;
 use topics::TopicConfigManager;
 use versions::Versions;
@@ -86,8 +86,6 @@ pub struct Meta {
     pub(crate) versions: Versions,
     /// Recurring schedules.
     pub(crate) schedules: Schedules,
-    /// How far they have fired.
-    pub(crate) schedule_progress: ProgressFile,
     /// Queue locks of orderly consumers.
     pub(crate) locks: RebalanceLockManager,
     /// Committed offsets.
@@ -156,7 +154,6 @@ impl Meta {
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
             versions: Versions::load(table_file("versions.json"))?,
             schedules: Schedules::load(schedules, journal.clone())?,
-            schedule_progress: ProgressFile::load(file("scheduleProgress.json").after_flush_of(store))?,
             locks: RebalanceLockManager::load(clocks.clone(), table_file("queueLocks.json"), journal.clone()),
             offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
             // Without the file, the only effect is that blocked queues open early.
@@ -193,7 +190,6 @@ impl Meta {
             (&self.offsets, Periodic),
             (&self.order_infos, Periodic),
             (&self.delay_offsets, Periodic),
-            (&self.schedule_progress, Periodic),
             (&self.consumer_filters.table, Periodic),
             (&stats.half_messages, Periodic),
             (&stats.timers.metrics, Periodic),

@@ -48,7 +48,7 @@ struct ConsumerOffsetFile {
 }
 
 /// All offsets as of one moment, by `topic@group`.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Clone, Serialize, Deserialize)]
 pub struct OffsetTables {
     /// They have every record of the change log before this position of the commit log; `None` without a change log.
     pub position: Option<i64>,
@@ -96,7 +96,10 @@ impl ConsumerOffsetManager {
             data_version: DataVersion { timestamp: file.now_ms(), ..DataVersion::default() },
             ..State::default()
         };
-        if let Some(stored) = file.load::<ConsumerOffsetFile>()? {
+        let stored = file.load::<ConsumerOffsetFile>()?;
+        // Even an empty table gets its file, so that a start can tell when it is lost.
+        let dirty = AtomicBool::new(stored.is_none());
+        if let Some(stored) = stored {
             table.groups = by_group(stored.offset_table);
             table.data_version = stored.data_version;
             (table.position, table.saved_position) = (stored.change_log_position, stored.change_log_position);
@@ -107,7 +110,7 @@ impl ConsumerOffsetManager {
             has_resets: AtomicBool::new(!table.resets.is_empty()),
             table: Mutex::new(table),
             writing: Mutex::default(),
-            dirty: AtomicBool::new(false),
+            dirty,
             file,
             journal,
             version_step: AtomicU64::new(config.consumer_offset_update_version_step),

@@ -1,6 +1,8 @@
 //! How tables are kept in files under `config/` (`common/ConfigManager.java`).
 
+pub(crate) mod checkpoint;
 pub(crate) mod config_file;
+pub(crate) mod follower;
 pub(crate) mod snapshot;
 pub(crate) mod table_file;
 

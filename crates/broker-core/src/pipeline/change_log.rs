@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{MessageQueue, SubscriptionGroupConfig, TopicConfig, TopicQueueMappingDetail};
-use rocketmq_store::{MessageStore, StoreError};
+use rocketmq_store::MessageStore;
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Batch, InnerMessage};
-use super::delivery::{CHUNK, first_offset_from, is_before, read_record};
+use super::delivery::{CHUNK, first_offset_from, read_record};
 use super::store_error;
 use crate::meta::Meta;
 use crate::meta::generation::Generation;
@@ -195,12 +195,4 @@ pub(crate) fn read_from(
             open.take_if(|_| record.flag & LAST != 0).map_or(Ok(()), &mut each)?;
         }
     }
-}
-
-/// Whether a record before this position of the commit log has a change that the files lack.
-pub(crate) fn is_unsaved_before(store: &MessageStore, meta: &Meta, position: i64) -> Result<bool, StoreError> {
-    let Some(saved) = meta.offsets.saved_position().map(|offsets| offsets.min(meta.checkpoint.saved())) else {
-        return Ok(false);
-    };
-    is_before(store, CHANGE_TOPIC, 0, first_offset_from(store, CHANGE_TOPIC, 0, saved)?, position)
 }

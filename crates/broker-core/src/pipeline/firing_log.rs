@@ -3,20 +3,32 @@
 //! A firing is appended directly before its message, and counts only if the next record is that message. A log can lose only its end, so
 //! wherever a crash or a failover cuts it, a due time has fired exactly if its message is there.
 
-use rocketmq_codec::Refusal;
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{MessageRecord, decode_record};
+use rocketmq_codec::{Refusal, json};
+use rocketmq_env::Fs;
 use rocketmq_store::{MessageStore, StoreError};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Batch, InnerMessage};
 use super::delivery::{CHUNK, first_offset_from, is_before};
+use super::derived::DerivedState;
 use super::store_error;
 use super::writer::Writer;
+use crate::error::{Attempt, BrokerError};
 use crate::event::BrokerEvent;
+use crate::meta::progress::Progress;
 use crate::meta::schedules::progress::{Fired, ScheduleProgress};
 use crate::names::FIRING_TOPIC;
+use crate::persist::checkpoint::{CheckpointFile, Reach};
+use crate::persist::follower::Follower;
 
+pub(crate) const FILE: &str = "config/scheduleProgress.json";
 /// In a field that no sender can set, because other brokers let clients write to the topic.
 const MARK: i64 = -0x4649_5249_4E47;
 
@@ -101,34 +113,103 @@ fn read_into(progress: &mut ScheduleProgress, writer: &Writer, limit: i64) -> Re
                     meta.config().events.emit(BrokerEvent::Repaired { files: "the progress of schedules", cause });
                 }
             }
-            progress.position = end;
+            (progress.position, progress.next_offset) = (end, Some(entry.queue_offset + 1));
         }
     }
 }
 
-/// How far the schedules have fired by the whole log. For a master, before its first firing.
-pub(crate) fn read_progress(writer: &Writer) -> Result<ScheduleProgress, Refusal> {
-    let checkpoint = &writer.meta.schedule_progress;
-    checkpoint.rewind(writer.store.max_physical_offset()).map_err(Refusal::system_error)?;
-    let mut progress = checkpoint.lock().clone();
-    read_into(&mut progress, writer, i64::MAX).map_err(store_error)?;
-    Ok(progress)
+/// The firings up to the confirm offset, on masters and slaves.
+pub(crate) struct Firings {
+    writer: Arc<Writer>,
+    confirmed: Mutex<ScheduleProgress>,
+    written: Mutex<ScheduleProgress>,
+    file: CheckpointFile,
 }
 
-/// Moves the checkpoint in memory to the confirm offset, on masters and slaves.
-pub(crate) fn advance_checkpoint(writer: &Writer) -> Result<(), StoreError> {
-    let meta = &writer.meta;
-    let mut checkpoint = meta.schedule_progress.lock();
-    read_into(&mut checkpoint, writer, writer.replicas.confirm_offset())?;
-    // A slave may not have applied a schedule yet whose firing it has. And a deletion that is not saved can be undone by a crash.
-    if let Some(schedules) = meta.is_master().then(|| meta.schedules.all_if_saved()).flatten() {
-        checkpoint.keep_only(&schedules);
+fn reach_of(&ScheduleProgress { position, .. }: &ScheduleProgress) -> Reach {
+    Reach { from: position, to: position, confirmed: position }
+}
+
+impl Firings {
+    pub(crate) fn open(fs: &Arc<dyn Fs>, writer: Arc<Writer>) -> Result<Self, BrokerError> {
+        let (file, loaded) = CheckpointFile::open(fs, &writer.store, FILE, |text, _| {
+            let progress: ScheduleProgress = serde_json::from_reader(text)?;
+            Ok((progress.clone(), reach_of(&progress)))
+        })?;
+        let loaded = loaded.unwrap_or_default();
+        Ok(Self { confirmed: loaded.clone().into(), written: loaded.into(), file, writer })
     }
-    Ok(())
+
+    /// How far the schedules have fired by the whole log. For a master, before its first firing.
+    pub(crate) fn read_progress(&self) -> Result<ScheduleProgress, Refusal> {
+        // A start would skip the next firings otherwise.
+        if self.file.saved().is_invalid {
+            self.file.save(&self.writer.store, |out| self.write(out)).map_err(Refusal::system_error)?;
+        }
+        let mut progress = self.confirmed.lock().clone();
+        read_into(&mut progress, &self.writer, i64::MAX).map_err(store_error)?;
+        Ok(progress)
+    }
 }
 
-/// Whether a firing before this position of the commit log is missing from the checkpoint's file.
-pub(crate) fn is_unsaved_before(Writer { store, meta, .. }: &Writer, position: i64) -> Result<bool, StoreError> {
-    let first = first_offset_from(store, FIRING_TOPIC, 0, meta.schedule_progress.saved_position())?;
-    is_before(store, FIRING_TOPIC, 0, first, position)
+impl DerivedState for Firings {
+    fn needs_log_before(&self, Writer { store, .. }: &Writer, position: i64) -> Result<bool, StoreError> {
+        is_before(store, FIRING_TOPIC, 0, first_offset_from(store, FIRING_TOPIC, 0, self.file.position())?, position)
+    }
+
+    fn loss(&self, writer: &Writer, _: &str, _: bool) -> Result<Option<&'static str>, StoreError> {
+        let next = if self.file.saved().reach.is_some() { self.confirmed.lock().next_offset } else { Some(0) };
+        let has_gap = next.unwrap_or(i64::MAX) < writer.store.min_offset(FIRING_TOPIC, 0)?;
+        Ok(has_gap.then_some("a schedule that has not fired since the start of the commit log may repeat times"))
+    }
+
+    fn share(&self, _: &Writer, progress: &mut Progress) {
+        progress.schedules = Some(self.confirmed.lock().clone());
+    }
+
+    fn adopt(&self, writer: &Writer, progress: &mut Progress, _: bool) -> Attempt {
+        if let Some(of_master) = progress.schedules.take() {
+            self.confirmed.lock().merge(of_master, &writer.meta.schedules.all());
+        }
+        Ok(())
+    }
+
+    fn follower(&self) -> Option<&dyn Follower> {
+        Some(self)
+    }
+}
+
+impl Follower for Firings {
+    fn apply(&self) -> Attempt<Duration> {
+        let (writer, meta, confirmed) = (&self.writer, &self.writer.meta, &mut *self.confirmed.lock());
+        read_into(confirmed, writer, writer.replicas.confirm_offset())?;
+        // A slave may not have applied a schedule yet whose firing it has. And a deletion that is not saved can be undone by a crash.
+        if let Some(schedules) = meta.is_master().then(|| meta.schedules.all_if_saved()).flatten() {
+            confirmed.keep_only(&schedules);
+        }
+        Ok(Duration::from_millis(meta.config().flush_consumer_offset_interval.max(1)))
+    }
+
+    /// Only a log that loses confirmed records gets here. Their times stay fired, because consumers may have seen them.
+    fn rewind(&self, end: i64) -> Attempt {
+        let confirmed = &mut *self.confirmed.lock();
+        if confirmed.position > end {
+            (confirmed.position, confirmed.next_offset) = (end, None);
+        }
+        Ok(())
+    }
+
+    fn checkpoint(&self) -> Option<&CheckpointFile> {
+        Some(&self.file)
+    }
+
+    fn is_due(&self, _: bool) -> bool {
+        *self.written.lock() != *self.confirmed.lock()
+    }
+
+    fn write(&self, out: &mut dyn Write) -> io::Result<Reach> {
+        let written = &mut *self.written.lock();
+        written.clone_from(&self.confirmed.lock());
+        out.write_all(&json::to_vec_pretty(written)).map(|()| reach_of(written))
+    }
 }

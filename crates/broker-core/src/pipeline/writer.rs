@@ -14,6 +14,7 @@ use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 use super::acks::{OnAck, PendingAcks};
 use super::batch::Batch;
 use super::deduplication::Deduplication;
+use super::half_message::LatestEnds;
 use super::lite::Lite;
 use super::replicas::Replicas;
 use super::store_times::StoreTimes;
@@ -80,6 +81,7 @@ pub struct Writer {
     pub(crate) acks: PendingAcks,
     pub(crate) deduplication: Deduplication,
     pub(crate) lite: Arc<Lite>,
+    pub(crate) latest_ends: LatestEnds,
     pub(crate) store_times: StoreTimes,
     /// Timer slots that take no more messages, as time / precision.
     pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
@@ -114,6 +116,7 @@ impl Writer {
             acks,
             deduplication,
             lite,
+            latest_ends: LatestEnds::default(),
             store_times,
             congested_slots,
             writable,

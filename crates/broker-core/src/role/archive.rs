@@ -1,14 +1,49 @@
-//! How a master passes its archive to a slave.
+//! The archive as the driver sees it, and how a master passes it to a slave.
 
 use rocketmq_codec::Refusal;
-use rocketmq_store::ObjectName;
+use rocketmq_store::{ObjectName, StoreError};
 use serde::{Deserialize, Serialize};
 
 use crate::context::Core;
+use crate::error::{Attempt, BrokerError};
+use crate::event::BrokerEvent;
+use crate::pipeline::derived::{DerivedState, Occasion};
 use crate::pipeline::store_error;
+use crate::pipeline::writer::Writer;
+use crate::services::retention;
 
 const PAGE_OBJECTS: usize = 4_096;
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
+
+/// The store loads, saves and cuts it together with the log.
+pub(super) struct Archive;
+
+impl DerivedState for Archive {
+    /// The store copies what outlives a file before it deletes that.
+    fn needs_log_before(&self, _: &Writer, _: i64) -> Result<bool, StoreError> {
+        Ok(false)
+    }
+
+    /// A master gives queues whose files were lost the offsets that the archive shows. Apache's broker deletes a topic without its
+    /// archived messages, which then leave the archive.
+    fn reconcile(&self, Writer { store, meta, .. }: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
+        if occasion == Occasion::Promotion || occasion == Occasion::Start && meta.is_master() {
+            let files = store.continue_archived_queues(|topic| meta.topics.contains(topic))?;
+            if !files.is_empty() {
+                meta.config().events.emit(BrokerEvent::StrayFiles { files });
+            }
+        }
+        if occasion == Occasion::Start {
+            retention::start(store, meta);
+        }
+        Ok(())
+    }
+
+    /// A new slave has no archive, and one that returns may have applied a retention that was raised meanwhile.
+    fn is_complete(&self, writer: &Writer) -> Attempt<bool> {
+        Ok(!writer.store.is_archive_incomplete() && writer.replicas.upstream.lock().is_archive_compared)
+    }
+}
 
 /// What a slave asks for.
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,19 +1,17 @@
 //! Becoming master or slave (`ReplicasManager#changeToMaster`, `#changeToSlave`). Each change blocks, and can be repeated after a
 //! failure. Nothing may copy the log meanwhile.
 
-use std::sync::atomic::Ordering;
-
 use rocketmq_codec::body::{MASTER_ID, SyncStateSet};
 use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, RunFile, begin_epoch};
 
 use super::Runtime;
-use super::reconcile::{continue_archived_queues, reconcile_offsets};
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, BrokerRole};
 use crate::context::Core;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
+use crate::pipeline::derived::Occasion;
 
 impl Runtime {
     pub(super) fn take_fixed_role(&self) -> Result<(), BrokerError> {
@@ -35,17 +33,13 @@ impl Runtime {
 
     /// Makes this broker, replica `id`, the master of `epoch`. It keeps every record that it has, confirmed or not.
     pub fn promote(&self, id: i64, epoch: i32, set: SyncStateSet) -> Result<(), BrokerError> {
-        let Core { store, meta, writer, clock, epochs, .. } = &*self.core;
+        let Core { store, meta, writer, epochs, .. } = &*self.core;
         self.resign()?;
         if let Some(file) = epochs {
             let epochs = begin_epoch(file.up_to(store.max_physical_offset()), epoch, store.max_physical_offset());
             file.replace(&epochs)?;
         }
-        continue_archived_queues(store, meta)?;
-        reconcile_offsets(store, meta, clock.now_ms())?;
-        // Copying may have deleted queues.
-        store.deletions().keys().for_each(|topic| meta.topics.forget_queues(topic));
-        self.has_foreign_progress.store(true, Ordering::Release);
+        self.driver.reconcile(Occasion::Promotion)?;
         writer.replicas.lead(Some((id, set)));
         self.set_writable(true)?;
         meta.publish_role(MASTER_ID, epoch);

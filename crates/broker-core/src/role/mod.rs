@@ -2,21 +2,26 @@
 
 pub mod archive;
 mod change;
+mod driver;
 mod foreign;
+pub mod gate;
+mod indexes;
+pub mod inspect;
 mod left_over;
 pub mod lite_export;
 mod open;
 mod parts;
-mod reconcile;
 mod replay;
+mod services;
 mod single_run;
 pub mod slave;
 pub mod snapshot;
+pub mod states;
+mod tables;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 use rocketmq_env::{Clocks, Fs, Parker, Worker};
@@ -24,15 +29,12 @@ use rocketmq_env::{Clocks, Fs, Parker, Worker};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
-use crate::group::checkpoints::Reviver;
-use crate::group::{contested, retries, stranded};
+use crate::group::retries;
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
-use crate::ops::admin::{catalog_copier, delete};
-use crate::ops::{ack, lite, schedules};
 use crate::services::runner::start_service;
-use crate::services::transaction_check::TransactionCheck;
-use crate::services::{delay_levels, housekeeping, retention};
+use crate::services::{housekeeping, retention};
+use driver::Driver;
 use open::open_core;
 pub use parts::CoreParts;
 
@@ -42,8 +44,7 @@ pub struct Runtime {
     /// The services of the role: those that write messages, or those of a slave.
     writing: Mutex<Vec<Worker>>,
     housekeeping: Vec<Worker>,
-    /// The offsets on disk may count deliveries that the current master does not have.
-    has_foreign_progress: AtomicBool,
+    driver: Arc<Driver>,
 }
 
 impl Runtime {
@@ -56,7 +57,8 @@ impl Runtime {
     ) -> Result<Self, BrokerError> {
         let clock = &clocks.messages;
         let table_writer = Parker::new(clock);
-        let core = Arc::new(open_core(config, fs, clocks, &table_writer.unparker(), routes)?);
+        let driver = open_core(config, fs, clocks, &table_writer.unparker(), routes)?;
+        let core = Arc::clone(&driver.core);
         let Core { meta, stats, writer, clients, .. } = &*core;
         let offsets = housekeeping::write_offsets(writer.clone(), clients.clone());
         let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
@@ -67,12 +69,10 @@ impl Runtime {
         let (neighbors, mut write_changes) = (Arc::clone(&core.neighbors), housekeeping::write_changes(writer.clone()));
         let (retainer, current_rules) = (Parker::new(clock), meta.topics.retention_source());
         let (wake_retainer, mut rules) = (retainer.unparker(), current_rules());
-        let (follower, lite) = (Parker::new(clock), Arc::clone(&writer.lite));
-        lite.set_follower(follower.unparker());
-        let woken = Arc::clone(&lite);
+        let lite = Arc::clone(&writer.lite);
         let on_change = move |last| {
-            if !woken.is_active() {
-                woken.wake_follower();
+            if !lite.is_active() {
+                lite.wake_follower();
             }
             neighbors.wake();
             if !Arc::ptr_eq(&std::mem::replace(&mut rules, current_rules()), &rules) {
@@ -80,19 +80,16 @@ impl Runtime {
             }
             write_changes(last)
         };
-        let (ids, indexed) = (Parker::new(clock), Arc::clone(writer));
-        writer.deduplication.set_service(ids.unparker());
-        let housekeeping = vec![
-            start_service("deduplication", ids, stats, move |last| indexed.deduplication.round(last))?,
-            start_service("lite index", follower, stats, move |last| lite.round(last))?,
+        let mut housekeeping = driver.start_services()?;
+        housekeeping.extend([
             start_service("expiry", expiry, stats, expire)?,
             start_service("timeouts", Parker::new(&clocks.connections), stats, time_out)?,
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
             start_service("retention", retainer, stats, retention::service(writer.clone()))?,
             start_service("config", table_writer, stats, on_change)?,
-        ];
-        Ok(Self { core, writing: Mutex::default(), housekeeping, has_foreign_progress: AtomicBool::new(true) })
+        ]);
+        Ok(Self { core, writing: Mutex::default(), housekeeping, driver })
     }
 
     /// What operations work with.
@@ -115,7 +112,7 @@ impl Runtime {
     /// Makes a master writable or read-only. A read-only broker serves pulls, refuses writes, and keeps delayed messages, timers and
     /// transactions waiting. Blocks until the services have stopped and no write is in flight.
     pub fn set_writable(&self, writable: bool) -> Result<(), BrokerError> {
-        let Core { clock, stats, writer, clients, timers, groups, waiters, .. } = &*self.core;
+        let Core { writer, groups, waiters, .. } = &*self.core;
         let checkpoints = &groups.checkpoints;
         let mut writing = self.writing.lock();
         writing.clear();
@@ -132,61 +129,9 @@ impl Runtime {
         checkpoints.unload();
         if writable {
             retries::record_missing_owners(&writer.meta);
-            let parker = Parker::new(clock);
-            // Before the first pop can arrive. After a failure the service retries, and reports it.
-            let _ = checkpoints.load(&parker.unparker());
-            if writer.meta.config().has_neighbors() {
-                let (parker, mut round) = (Parker::new(clock), catalog_copier::service(&self.core));
-                *self.core.neighbors.copier.lock() = Some(parker.unparker());
-                // Before anything is stored in a topic that was deleted while this group had no master. The service repeats a failure.
-                let _ = round(false);
-                writing.push(start_service("catalog", parker, stats, round)?);
-            }
-            let mut reviver = Reviver::new(checkpoints.clone(), parker.unparker());
-            writing.push(start_service("revive", parker, stats, move |last| reviver.round(last))?);
-            let (parker, core) = (Parker::new(clock), Arc::downgrade(&self.core));
-            groups.returns.set_service(Some(parker.unparker()));
-            let round = move |_| core.upgrade().map_or(Ok(Duration::MAX), |core| ack::release_returned(&core));
-            writing.push(start_service("returns", parker, stats, round)?);
-            let core = Arc::downgrade(&self.core);
-            let round = move |last: bool| {
-                core.upgrade().filter(|_| !last).map_or(Ok(Duration::MAX), |core| stranded::round(&core.groups))
-            };
-            writing.push(start_service("retries", Parker::new(clock), stats, round)?);
-            let core = Arc::downgrade(&self.core);
-            let round = move |last: bool| {
-                // The members leave because the broker does.
-                let running = core.upgrade().filter(|core| !last && !core.is_stopping());
-                running.map_or(Ok(Duration::MAX), |core| contested::round(&core.groups))
-            };
-            writing.push(start_service("filters", Parker::new(clock), stats, round)?);
-            let parker = Parker::new(clock);
-            writer.lite.set_server(Some(parker.unparker()));
-            writing.push(start_service("lite topics", parker, stats, lite::upkeep::service(&self.core))?);
-            writing.push(start_service("delays", Parker::new(clock), stats, delay_levels::service(writer.clone()))?);
-            let parker = Parker::new(clock);
-            self.core.scheduler.set_service(Some(parker.unparker()));
-            writing.push(start_service("schedules", parker, stats, schedules::firing::service(&self.core))?);
-            let mut check = TransactionCheck::new(writer.clone(), clients.clone());
-            writing.push(start_service("transactions", Parker::new(clock), stats, move |last| check.round(last))?);
-            if writer.has_controller() {
-                let core = Arc::downgrade(&self.core);
-                let round = move |_| Ok(core.upgrade().map_or(Duration::MAX, |core| delete::resume(&core)));
-                writing.push(start_service("deletions", Parker::new(clock), stats, round)?);
-            }
-            if let Some(timers) = timers.clone() {
-                let checkpoints = checkpoints.clone();
-                let round = move |last| {
-                    let outcome = timers.lock().round(last);
-                    checkpoints.timers_advanced();
-                    outcome
-                };
-                writing.push(start_service("timers", Parker::new(clock), stats, round)?);
-            }
-        } else if let Some(timers) =
-            timers.clone().filter(|_| !is_master && !self.core.stopping.load(Ordering::Acquire))
-        {
-            writing.push(start_service("timers", Parker::new(clock), stats, move |_| timers.lock().follow())?);
+            *writing = services::start(&self.core, services::OF_WRITER)?;
+        } else if !is_master && !self.core.is_stopping() {
+            *writing = services::start(&self.core, services::OF_SLAVE)?;
         }
         // Held pops learn at once that this broker no longer serves them.
         waiters.serve_all();

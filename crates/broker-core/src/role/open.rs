@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
@@ -11,24 +10,21 @@ use rocketmq_env::{Clocks, Fs, Unparker};
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use super::change::save_runs;
-use super::reconcile::{continue_archived_queues, reconcile_offsets};
-use super::{foreign, left_over, replay, single_run};
+use super::driver::Driver;
+use super::{foreign, left_over, replay, single_run, tables};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
 use crate::group::Groups;
-use crate::group::checkpoints::Checkpoints;
 use crate::meta::live_config::LiveConfig;
 use crate::meta::routes::RouteUpdates;
 use crate::meta::{Meta, WritePolicy};
 use crate::names;
 use crate::persist::config_file::ConfigFile;
 use crate::persist::table_file::TableFile;
-use crate::pipeline::change_log;
 use crate::pipeline::deduplication::Deduplication;
-use crate::pipeline::firing_log;
-use crate::pipeline::half_message::LatestEnds;
+use crate::pipeline::firing_log::Firings;
 use crate::pipeline::lite::Lite;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
@@ -36,11 +32,7 @@ use crate::pipeline::writer::Writer;
 use crate::services::housekeeping::persist_tables;
 use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
-use crate::services::{delay_levels, retention, transaction_check};
 use crate::stats::BrokerStats;
-
-/// How long retention waits for a busy timer service before it leaves a file for its next round.
-const TIMER_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Blocks while the store recovers. `table_writer` is woken when a table has changed.
 pub(super) fn open_core(
@@ -49,7 +41,7 @@ pub(super) fn open_core(
     clocks: &Clocks,
     table_writer: &Unparker,
     routes: RouteUpdates,
-) -> Result<Core, BrokerError> {
+) -> Result<Arc<Driver>, BrokerError> {
     check_names(&config)?;
     if let Some(conflict) = config.replication.conflict(config.broker_id, !config.namesrv_addrs.is_empty()) {
         return Err(BrokerError::Replication(conflict.to_owned()));
@@ -66,7 +58,7 @@ pub(super) fn open_core(
         .transpose()?;
     let store = MessageStore::open(live_config.get().store.clone(), Arc::clone(fs), Arc::clone(clock))?;
     let lacks_tables =
-        || store.max_physical_offset() > 0 && fs.exists(&root.join("config/topics.json")).is_ok_and(|exists| !exists);
+        || store.max_physical_offset() > 0 && fs.exists(&root.join(tables::TOPICS)).is_ok_and(|exists| !exists);
     if let Some(Err(error)) =
         runs.as_ref().filter(|_| store.has_lost_flushed_records() || lacks_tables()).map(RunFile::start_anew)
     {
@@ -107,7 +99,7 @@ fn assemble(
     meta: Arc<Meta>,
     stats: Arc<BrokerStats>,
     runs: Option<RunFile>,
-) -> Result<Core, BrokerError> {
+) -> Result<Arc<Driver>, BrokerError> {
     let clock = Arc::clone(&clocks.messages);
     let (config, started_ms) = (meta.config(), clock.now_ms());
     let epochs = EpochFile::load(Arc::clone(fs), &config.store.root);
@@ -141,23 +133,9 @@ fn assemble(
     let clients = Arc::default();
     let filters = ConfigFile::new(fs, &clock, &config.events, &config.store.root, "currentFilters.json");
     let groups = Groups::new(&writer, &clients, filters);
-    if meta.is_master() {
-        continue_archived_queues(&store, &meta)?;
-    }
-    // Before the guard lets a file go.
-    retention::start(&store, &meta);
-    guard_waiting_messages(&writer, timers.as_ref(), &groups.checkpoints);
-    reconcile_offsets(&store, &meta, started_ms)?;
-    left_over::report(&store, &**fs, &config);
-    for policy in [WritePolicy::OnChange, WritePolicy::Periodic] {
-        persist_tables(&meta, &stats, policy);
-    }
-    if let Err(error) = store.writable() {
-        // Started on a full disk: reported although nobody has sent anything.
-        writer.store_refused(&error);
-    }
     let loader = std::process::id().cast_signed() ^ (started_ms & 0x7FFF_FFFF) as i32;
-    Ok(Core {
+    let scheduler = Scheduler::new(Firings::open(fs, Arc::clone(&writer))?);
+    let core = Core {
         epochs: epochs.map(Arc::new),
         runs: runs.map(Arc::new),
         clock,
@@ -169,10 +147,9 @@ fn assemble(
         waiters,
         stopping: AtomicBool::new(false),
         timers,
-        scheduler: Scheduler::default(),
+        scheduler,
         groups,
         backlog_readers: Arc::default(),
-        latest_ends: LatestEnds::default(),
         broker_properties: ArcSwap::from_pointee(BrokerProperties::new(
             &config.region_id,
             config.trace_on,
@@ -182,34 +159,18 @@ fn assemble(
         started_ms,
         neighbors: Arc::default(),
         catalog_lock: Mutex::default(),
-    })
-}
-
-/// Keeps retention from deleting a file with a change that no table has saved, or in which a message still waits. The services then
-/// carry those messages forward.
-fn guard_waiting_messages(writer: &Arc<Writer>, timers: Option<&Arc<Mutex<Timers>>>, checkpoints: &Arc<Checkpoints>) {
-    let (weak_writer, timers) = (Arc::downgrade(writer), timers.map(Arc::downgrade));
-    let checkpoints = Arc::downgrade(checkpoints);
-    writer.store.set_retention_guard(move |end| {
-        let Some((writer, checkpoints)) = weak_writer.upgrade().zip(checkpoints.upgrade()) else { return Ok(true) };
-        // A retention may have been raised meanwhile, and the master can give records back only once it has archived them.
-        if writer.replicas.is_cut_off() && writer.store.writable().is_ok() && !writer.store.lacks_space()? {
-            return Ok(true);
-        }
-        if writer.lite.needs_log_before(end)
-            || change_log::is_unsaved_before(&writer.store, &writer.meta, end)?
-            || delay_levels::waits_before(&writer, end)?
-            || firing_log::is_unsaved_before(&writer, end)?
-            || transaction_check::waits_before(&writer, end)?
-            || checkpoints.waits_before(end)?
-        {
-            return Ok(true);
-        }
-        let Some(timers) = &timers else { return Ok(false) };
-        let waits =
-            timers.upgrade().and_then(|timers| Some(timers.try_lock_for(TIMER_LOCK_TIMEOUT)?.waits_before(end)));
-        waits.unwrap_or(Ok(true))
-    });
+    };
+    let driver = Driver::start(core, &**fs)?;
+    let Core { store, meta, stats, writer, .. } = &*driver.core;
+    left_over::report(store, &**fs, &config);
+    for policy in [WritePolicy::OnChange, WritePolicy::Periodic] {
+        persist_tables(meta, stats, policy);
+    }
+    if let Err(error) = store.writable() {
+        // Started on a full disk: reported although nobody has sent anything.
+        writer.store_refused(&error);
+    }
+    Ok(driver)
 }
 
 fn check_names(config: &BrokerConfig) -> Result<(), BrokerError> {

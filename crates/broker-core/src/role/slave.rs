@@ -2,23 +2,20 @@
 //! run concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
 use rocketmq_store::{IncomingObject, MessageStore, RunFile, StoreError};
 
-use super::reconcile::reconcile_offsets;
-use super::snapshot::{LiteSnapshot, Progress, Tables};
+use super::snapshot::Tables;
 use super::{Runtime, replay};
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::WritePolicy;
+use crate::meta::progress::Progress;
 use crate::names;
 use crate::pipeline::destination::destination;
-use crate::services::housekeeping::persist_tables;
 use crate::services::retention;
-use crate::services::runner::Attempt;
 
 /// What was among the records that a slave has appended.
 #[derive(Debug, Default)]
@@ -97,7 +94,8 @@ impl Runtime {
         }
         let text =
             format!("truncated the commit log at {position}: the master does not have the {bytes} bytes behind that");
-        self.shorten_log(position, text, |store| store.truncate(position))
+        let end = self.core.store.record_boundary(position).map_err(|error| with_causes(&error))?;
+        self.shorten_log(end, text, |store| store.truncate(end))
     }
 
     /// Durably empties a log that ends before the master's starts.
@@ -122,19 +120,9 @@ impl Runtime {
         text: String,
         shorten: impl Fn(&MessageStore) -> Result<(), StoreError>,
     ) -> Result<(), String> {
-        let Core { store, meta, waiters, timers, latest_ends, clock, writer, .. } = &*self.core;
-        self.has_foreign_progress.store(true, Ordering::Release);
-        waiters.log_truncated(end);
-        let cut = || -> Attempt {
-            writer.lite.truncating(end, || writer.deduplication.truncating(end, || shorten(store)))?;
-            meta.rewind_change_position(store.max_physical_offset());
-            latest_ends.clear();
-            timers.iter().try_for_each(|timers| timers.lock().log_truncated())?;
-            Ok(reconcile_offsets(store, meta, clock.now_ms())?)
-        };
-        cut().map_err(|error| with_causes(&*error))?;
-        meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
-        self.save(WritePolicy::Periodic)
+        self.driver.truncate(end, shorten).map_err(|error| with_causes(&*error))?;
+        self.core.meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
+        self.driver.save_tables(WritePolicy::Periodic)
     }
 
     /// Replaces topics, groups, request modes and schedules by the master's. With a change log they are on disk when this returns, because a
@@ -151,7 +139,7 @@ impl Runtime {
         tables.schedules.into_iter().for_each(|schedules| meta.schedules.replace(schedules));
         let Some(position) = tables.position else { return Ok(()) };
         meta.checkpoint.adopt(tables.log_id, position);
-        self.save(WritePolicy::OnChange)
+        self.driver.save_tables(WritePolicy::OnChange)
     }
 
     /// Undoes what this broker has dropped by a purge that was never confirmed, or by a retention that the master does not have. It
@@ -186,56 +174,8 @@ impl Runtime {
         self.core.writer.lite.defer_archive()
     }
 
-    /// Whether the log of this slave does not tell all about its lite topics, so that it has to get the master's.
-    pub fn needs_lite_snapshot(&self) -> Result<bool, String> {
-        self.core.writer.lite.needs_snapshot().map_err(|error| with_causes(&*error))
-    }
-
-    /// Durably replaces the lite topics by the master's. The log must have reached [`LiteSnapshot::log_end`].
-    pub fn adopt_lite_snapshot(&self, snapshot: LiteSnapshot) -> Result<(), String> {
-        self.core.writer.lite.adopt(snapshot).map_err(|error| with_causes(&*error))
-    }
-
-    fn save(&self, policy: WritePolicy) -> Result<(), String> {
-        let is_saved = persist_tables(&self.core.meta, &self.core.stats, policy);
-        is_saved.then_some(()).ok_or_else(|| "the master's tables cannot be written to config/".to_owned())
-    }
-
     /// Replaces this broker's progress by the master's. The log must have reached [`Progress::log_end`].
     pub fn adopt_progress(&self, progress: Progress) -> Result<(), String> {
-        let Core { store, meta, timers, writer, .. } = &*self.core;
-        for (topic, end) in progress.deletions {
-            if end > store.min_physical_offset() && !store.is_deleted(&topic, end - 1) {
-                store.repeat_deletion(&topic, end).map_err(|error| with_causes(&error))?;
-                meta.topics.forget_queues(&topic);
-            }
-        }
-        store.continue_expired_queues(&progress.queue_ends).map_err(|error| with_causes(&error))?;
-        store.raise_cutoffs(&progress.cutoffs.unwrap_or_default()).map_err(|error| with_causes(&error))?;
-        meta.offsets.replace(progress.offsets);
-        meta.locks.replace(progress.locks);
-        // They are from this broker's own time as master.
-        meta.order_infos.lock().forget(|_, _| true);
-        // The records that are newer than this progress. Their users were fetched when they arrived.
-        self.apply_changes()?;
-        *meta.delay_offsets.lock() = progress.delays;
-        if let Some(of_master) = progress.schedules {
-            meta.schedule_progress.lock().merge(of_master, &meta.schedules.all());
-        }
-        if let Some(checkpoint) = progress.timers {
-            *meta.timer_checkpoint.lock() = checkpoint;
-        }
-        writer.replicas.upstream.lock().log_start = progress.log_start;
-        // Before this slave can be elected, no crash may bring the progress of another history back.
-        if self.has_foreign_progress.load(Ordering::Acquire) {
-            timers
-                .iter()
-                .try_for_each(|timers| timers.lock().follow().map(drop))
-                .map_err(|error| with_causes(&*error))?;
-            store.save_cutoffs().map_err(|error| with_causes(&error))?;
-            self.save(WritePolicy::Periodic)?;
-            self.has_foreign_progress.store(false, Ordering::Release);
-        }
-        Ok(())
+        self.driver.adopt(progress).map_err(|error| with_causes(&*error))
     }
 }

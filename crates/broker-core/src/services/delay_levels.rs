@@ -8,17 +8,22 @@ use std::time::Duration;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{MessageRecord, properties};
-use rocketmq_store::{MessageStore, StoreError};
+use rocketmq_store::{MessageStore, QueueEntry, StoreError};
 
 use super::runner::Attempt;
 use crate::config::BrokerConfig;
+use crate::error::BrokerError;
+use crate::event::BrokerEvent;
+use crate::meta::progress::Progress;
 use crate::names;
 use crate::names::RMQ_SYS_SCHEDULE_TOPIC as TOPIC;
 use crate::pipeline::batch::InnerMessage;
-use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
+use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before};
+use crate::pipeline::derived::{DerivedState, Occasion};
 use crate::pipeline::routing::slot_start_ms;
 use crate::pipeline::writer::Writer;
 
+pub(crate) const FILE: &str = "config/delayOffset.json";
 /// The group that deliveries are counted for (`MixAll.java`).
 const GROUP: &str = "SCHEDULE_CONSUMER";
 /// No non-zero delay level is shorter, so a new message is seen before it is due.
@@ -30,15 +35,51 @@ pub(crate) fn levels(store: &MessageStore) -> BTreeSet<i32> {
     (1..).take(store.config().message_delay_levels.len()).chain(stored).collect()
 }
 
-/// Whether an undelivered message lies before this position of the commit log.
-pub(crate) fn waits_before(writer: &Writer, position: i64) -> Result<bool, StoreError> {
-    for level in levels(&writer.store) {
-        let offset = writer.meta.delay_offsets.lock().get(level);
-        if writer.store.entries(TOPIC, level - 1, offset, 1)?.iter().any(|entry| entry.physical_offset < position) {
-            return Ok(true);
-        }
+/// How far each level is delivered.
+pub(crate) struct DelayLevels;
+
+impl DerivedState for DelayLevels {
+    fn needs_log_before(&self, Writer { store, meta, .. }: &Writer, position: i64) -> Result<bool, StoreError> {
+        levels(store).into_iter().try_fold(false, |waits, level| {
+            let offset = meta.delay_offsets.lock().get(level);
+            Ok(waits || is_before(store, TOPIC, level - 1, offset, position)?)
+        })
     }
-    Ok(false)
+
+    fn loss(&self, writer: &Writer, _: &str, is_missing: bool) -> Result<Option<&'static str>, StoreError> {
+        let is_lost = is_missing && !writer.store.queues_of(TOPIC).is_empty();
+        Ok(is_lost.then_some("the delayed messages and retries in the commit log may be delivered again"))
+    }
+
+    fn reconcile(&self, Writer { store, meta, clock, .. }: &Writer, _: Occasion) -> Result<(), BrokerError> {
+        let stored = meta.delay_offsets.lock().clone();
+        for (&level, &offset) in &stored.offset_table {
+            let queue_id = level.saturating_sub(1);
+            let (min, mut end) = (store.min_offset(TOPIC, queue_id)?, store.max_offset(TOPIC, queue_id)?);
+            if offset > end {
+                // What was not due when the last record was stored cannot have been delivered.
+                let is_waiting = |entry: &QueueEntry| entry.tags_code > store.last_store_timestamp();
+                while end > min && store.entries(TOPIC, queue_id, end - 1, 1)?.iter().any(is_waiting) {
+                    end -= 1;
+                }
+                meta.delay_offsets.lock().set(level, end, clock.now_ms());
+            }
+        }
+        if *meta.delay_offsets.lock() != stored {
+            meta.config().events.emit(BrokerEvent::offsets_corrected(FILE));
+        }
+        meta.delay_offsets.lock().record_levels(store);
+        Ok(())
+    }
+
+    fn share(&self, writer: &Writer, progress: &mut Progress) {
+        progress.delays = writer.meta.delay_offsets.lock().clone();
+    }
+
+    fn adopt(&self, writer: &Writer, progress: &mut Progress, _: bool) -> Attempt {
+        *writer.meta.delay_offsets.lock() = std::mem::take(&mut progress.delays);
+        Ok(())
+    }
 }
 
 /// When a message of the schedule topic is due, in milliseconds since the epoch; `None` if it has left its level.

@@ -8,7 +8,6 @@ use rocketmq_env::Clock;
 use super::runner::Attempt;
 use crate::clients::Clients;
 use crate::meta::{Meta, WritePolicy};
-use crate::pipeline::firing_log;
 use crate::pipeline::writer::Writer;
 use crate::stats::BrokerStats;
 use crate::stats::history::SAMPLING;
@@ -67,12 +66,10 @@ pub(crate) fn write_changes(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<
 pub(crate) fn write_offsets(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut(bool) -> Attempt<Duration> {
     move |is_last| {
         let Writer { clock, meta, stats, .. } = &*writer;
-        let advanced = firing_log::advance_checkpoint(&writer);
         meta.consumer_filters.update(&clients.consumers.filters_by_properties(), clock.now_ms());
         if !is_last {
             persist_tables(meta, stats, WritePolicy::Periodic);
         }
-        advanced?;
         Ok(Duration::from_millis(meta.config().flush_consumer_offset_interval.max(1)))
     }
 }

@@ -1,6 +1,5 @@
 //! Runs a service, and reports its failures and panics.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,14 +7,12 @@ use rocketmq_env::panics::contain;
 use rocketmq_env::{Parker, Worker};
 use rocketmq_log::with_causes;
 
+pub(crate) use crate::error::Attempt;
 use crate::error::BrokerError;
 use crate::stats::BrokerStats;
 
 /// A failed round is retried after this.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-/// The result of work that is retried if it fails.
-pub(crate) type Attempt<T = ()> = Result<T, Box<dyn Error>>;
 
 /// Starts a thread that calls `round` again after the pause it returns, or when `parker` is woken. The last call, at the stop, gets true.
 pub(crate) fn start_service(

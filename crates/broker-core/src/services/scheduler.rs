@@ -12,7 +12,7 @@ use rocketmq_env::Unparker;
 use crate::meta::Meta;
 use crate::meta::schedules::Schedule;
 use crate::meta::schedules::progress::Fired;
-use crate::pipeline::firing_log::read_progress;
+use crate::pipeline::firing_log::Firings;
 use crate::pipeline::writer::Writer;
 
 /// A schedule with its progress.
@@ -89,8 +89,8 @@ impl Plan {
 pub(crate) type Plans = BTreeMap<String, Plan>;
 
 /// Its lock orders the firings and the changes of schedules.
-#[derive(Default)]
 pub(crate) struct Scheduler {
+    pub(crate) firings: Firings,
     state: Mutex<State>,
     /// Messages sent since the start.
     pub(crate) fired: AtomicU64,
@@ -107,6 +107,10 @@ struct State {
 }
 
 impl Scheduler {
+    pub(crate) fn new(firings: Firings) -> Self {
+        Self { firings, state: Mutex::default(), fired: Default::default(), missed: Default::default() }
+    }
+
     /// Begins or ends a time in which the broker is writable. The log may change in between.
     pub(crate) fn set_service(&self, service: Option<Unparker>) {
         *self.state.lock() = State { service, plans: None };
@@ -125,7 +129,7 @@ impl Scheduler {
             return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
         }
         if state.plans.is_none() {
-            let progress = read_progress(writer)?;
+            let progress = self.firings.read_progress()?;
             let plans = writer.meta.schedules.all().into_iter().map(|(name, schedule)| {
                 let last = progress.fired.get(&schedule.id).copied();
                 (name, Plan::new(schedule, last))

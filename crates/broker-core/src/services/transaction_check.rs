@@ -18,10 +18,12 @@ use super::runner::Attempt;
 use crate::clients::Clients;
 use crate::clients::channel::{ClientChannel, Notification};
 use crate::config::BrokerConfig;
+use crate::error::BrokerError;
 use crate::names;
 use crate::names::{TRANS_CHECK_GROUP as GROUP, TRANS_HALF_TOPIC as HALVES, TRANS_OP_TOPIC as OPS};
 use crate::pipeline::batch::InnerMessage;
-use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, read_record};
+use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before, read_record};
+use crate::pipeline::derived::{DerivedState, Occasion};
 use crate::pipeline::destination::destination;
 use crate::pipeline::half_message::{checks, immunity_ms, origin};
 use crate::pipeline::transaction_age::prepared_ms;
@@ -198,16 +200,23 @@ impl TransactionCheck {
     }
 }
 
-/// Whether an unchecked half message lies before this position of the commit log.
-pub(crate) fn waits_before(writer: &Writer, position: i64) -> Result<bool, StoreError> {
-    for queue in writer.store.queues_of(HALVES) {
-        let offset = writer.meta.offsets.query(GROUP, HALVES, queue.queue_id()).unwrap_or_default();
-        let first = writer.store.entries(HALVES, queue.queue_id(), offset, 1)?;
-        if first.iter().any(|entry| entry.physical_offset < position) {
-            return Ok(true);
-        }
+/// The open transactions. How far they are checked is among the offsets of the groups.
+pub(crate) struct Transactions;
+
+impl DerivedState for Transactions {
+    fn needs_log_before(&self, Writer { store, meta, .. }: &Writer, position: i64) -> Result<bool, StoreError> {
+        store.queues_of(HALVES).iter().try_fold(false, |waits, queue| {
+            let offset = meta.offsets.query(GROUP, HALVES, queue.queue_id()).unwrap_or_default();
+            Ok(waits || is_before(store, HALVES, queue.queue_id(), offset, position)?)
+        })
     }
-    Ok(false)
+
+    fn reconcile(&self, writer: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
+        if occasion == Occasion::Truncation {
+            writer.latest_ends.clear();
+        }
+        Ok(())
+    }
 }
 
 impl Ops {

@@ -1,6 +1,7 @@
 //! Requests of slaves, controllers and tools about replication: 60, 906, 907, 1007, 1008.
 
 use rocketmq_broker_core::metrics::replica::{self, MasterInfo};
+use rocketmq_broker_core::role::snapshot;
 use rocketmq_codec::{Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, succeed, succeed_empty, succeed_with_body, succeed_with_json};
 
@@ -22,7 +23,7 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         user.filter(|user| user.is_super()).ok_or_else(refusal)
     };
     match request.ext.get("part") {
-        Some(part @ ("tables" | "progress" | "progressAndQueues" | "liteTopics")) => {
+        Some(part) if snapshot::is_part(part) => {
             return front.snapshots.page(core, connection, request, part);
         }
         Some("selectedUsers") => return front.snapshots.users(access, connection, request, super_user()?),

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rocketmq_auth::{AccessControl, Selection, User};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::role::archive::ArchiveRequest;
-use rocketmq_broker_core::role::snapshot::{Progress, Tables, lite_topics};
+use rocketmq_broker_core::role::snapshot::build;
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, field, json_body};
@@ -21,6 +21,8 @@ const MAX_KEPT: usize = 16;
 /// Snapshots that are being read, by connection. They are built off the event loops, because tables can be large.
 pub(super) struct Snapshots {
     builder: SerialQueue,
+    /// For the polls of all slaves, which must not wait for what a new one copies.
+    progress: SerialQueue,
     kept: Arc<Mutex<HashMap<u64, Kept>>>,
 }
 
@@ -32,7 +34,7 @@ struct Kept {
 
 impl Snapshots {
     pub(super) fn new() -> Self {
-        Self { builder: SerialQueue::new(), kept: Arc::default() }
+        Self { builder: SerialQueue::new(), progress: SerialQueue::new(), kept: Arc::default() }
     }
 
     pub(super) fn disconnected(&self, connection: &Connection) {
@@ -47,14 +49,15 @@ impl Snapshots {
         request: &Command<'_>,
         part: &str,
     ) -> Handled {
-        let (name, part) = (field(request, "snapshot")?.to_owned(), part.to_owned());
+        let queue = if part == "progress" { &self.progress } else { &self.builder };
+        let (name, part, body) = (field(request, "snapshot")?.to_owned(), part.to_owned(), request.body.to_vec());
         let from: usize = field(request, "from")?.parse().map_err(Refusal::system_error)?;
         let (responder, connection) = (Responder::of(connection, request), Arc::clone(connection));
         let (core, kept) = (Arc::clone(core), Arc::clone(&self.kept));
         let page = move |responder: &Responder| {
             let earlier = kept.lock().remove(&connection.id()).filter(|earlier| earlier.name == name);
             let bytes = match earlier {
-                _ if from == 0 => build(&core, &part, connection.id())?,
+                _ if from == 0 => build(&core, &part, connection.id(), &body).map_err(Refusal::system_error)?,
                 Some(earlier) => earlier.bytes,
                 None => return Err(Refusal::system_error("the snapshot is gone; start again at its first page")),
             };
@@ -75,7 +78,7 @@ impl Snapshots {
             }
             Ok(response)
         };
-        self.builder.push(move || match page(&responder) {
+        queue.push(move || match page(&responder) {
             Ok(response) => responder.send(&response),
             Err(refusal) => responder.refuse(&refusal),
         })
@@ -117,13 +120,4 @@ impl Snapshots {
             Err(error) => responder.refuse(&Refusal::system_error(error)),
         })
     }
-}
-
-fn build(core: &Core, part: &str, connection: u64) -> Result<Vec<u8>, Refusal> {
-    let bytes = match part {
-        "liteTopics" => return lite_topics(core).map_err(Refusal::system_error),
-        "tables" => serde_json::to_vec(&Tables::of(core, connection)),
-        _ => serde_json::to_vec(&Progress::of(core, part == "progressAndQueues")),
-    };
-    bytes.map_err(Refusal::system_error)
 }

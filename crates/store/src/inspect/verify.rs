@@ -73,6 +73,8 @@ pub struct VerifyReport {
     /// Leftovers of an unclean stop that the next start repairs; not faults. If that start would reject the files (a
     /// fault), counts those that it would otherwise repair.
     pub unfinished: u64,
+    /// What the next start of a broker repairs by itself, with what is lost by that; not faults.
+    pub warnings: Vec<String>,
 }
 
 /// Checks every record of the commit log (length, magic, CRC of the body, its own place), and every unit of the consume

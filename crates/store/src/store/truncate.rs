@@ -22,9 +22,6 @@ impl MessageStore {
         if position >= self.max_physical_offset() {
             return Ok(());
         }
-        if position < self.min_physical_offset() {
-            return Err(StoreError::BadCopy { position, why: "this log starts later" });
-        }
         let end = self.record_boundary(position)?;
         self.while_quiet(|| self.cut(end))
     }
@@ -71,7 +68,10 @@ impl MessageStore {
     }
 
     /// The last position up to `position` that is not inside a record.
-    fn record_boundary(&self, position: i64) -> Result<i64, StoreError> {
+    pub fn record_boundary(&self, position: i64) -> Result<i64, StoreError> {
+        if position < self.min_physical_offset() {
+            return Err(StoreError::BadCopy { position, why: "this log starts later" });
+        }
         let (mut at, mut reader) = (self.record_before(position, 1)?, self.commit_log.log.cursor());
         loop {
             let size = record_head(&mut reader, at)?.map(|head| i64::from(head.size.max(1)));

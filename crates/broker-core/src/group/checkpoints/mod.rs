@@ -26,6 +26,8 @@ use rocketmq_store::StoreError;
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::limits;
+use crate::meta::progress::Progress;
+use crate::pipeline::derived::DerivedState;
 use crate::pipeline::writer::{Ticket, Writer};
 use crate::services::runner::Attempt;
 pub(crate) use in_flight::SourceName;
@@ -324,9 +326,19 @@ impl Checkpoints {
         }))
     }
 
+    /// Called after each round of the timer service, which may have delivered records of Apache's broker.
+    pub(crate) fn timers_advanced(&self) {
+        if let Ok(state) = self.lock()
+            && (state.awaits_timers || state.log.has_unread(&self.writer.store))
+        {
+            state.reviver.unpark();
+        }
+    }
+}
+
+impl DerivedState for Checkpoints {
     /// Whether an open checkpoint, or one of its messages, lies before this position of the commit log.
-    pub(crate) fn waits_before(&self, position: i64) -> Result<bool, StoreError> {
-        let Writer { store, replicas, .. } = &*self.writer;
+    fn needs_log_before(&self, Writer { store, replicas, .. }: &Writer, position: i64) -> Result<bool, StoreError> {
         let Ok(state) = self.lock() else {
             // A master carries checkpoints forward before it deletes a file.
             let is_gone_at_master = !replicas.is_leading() && position <= replicas.upstream.lock().log_start;
@@ -336,13 +348,10 @@ impl Checkpoints {
             || !revive::with_messages_before(store, &state.in_flight, position, 1)?.is_empty())
     }
 
-    /// Called after each round of the timer service, which may have delivered records of Apache's broker.
-    pub(crate) fn timers_advanced(&self) {
-        if let Ok(state) = self.lock()
-            && (state.awaits_timers || state.log.has_unread(&self.writer.store))
-        {
-            state.reviver.unpark();
-        }
+    fn adopt(&self, writer: &Writer, _: &mut Progress, _: bool) -> Attempt {
+        // The batches of orderly pops are from this broker's own time as master.
+        writer.meta.order_infos.lock().forget(|_, _| true);
+        Ok(())
     }
 }
 

@@ -76,7 +76,7 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
     let found = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?)));
     let (half, (topic, _)) = found.ok_or_else(|| Refusal::system_error("Find prepared transaction message failed"))?;
     check_end(core, end, half)?;
-    match core.latest_ends.note(half, flag) {
+    match core.writer.latest_ends.note(half, flag) {
         None => {}
         Some(known) if known == flag => {
             return Ok(core.writer.ticket(core.store.max_physical_offset()));
@@ -88,7 +88,7 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
         }
     }
     let stored = store_end(core, half, is_commit);
-    let ticket = stored.inspect_err(|_refusal| core.latest_ends.forget(half))?;
+    let ticket = stored.inspect_err(|_refusal| core.writer.latest_ends.forget(half))?;
     core.stats.half_messages.lock().add(topic, -1, core.clock.now_ms());
     if let Some(topic) = core.meta.topics.select(topic) {
         let ends = if is_commit { &topic.stats().commits } else { &topic.stats().rollbacks };

@@ -20,29 +20,42 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::{MessageStore, StoreError};
 use search::Search;
+use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
 use super::duplicates::Duplicate;
-use super::index::{Entry, Files, Index};
+use super::index::{self, Entry, Files};
 use super::{half_message, store_error};
-use crate::event::BrokerEvent;
+use crate::error::Attempt;
 use crate::meta::Meta;
 use crate::meta::deduplication::DEFAULT_WINDOW_MS;
+use crate::persist::follower::Follower;
 
+pub(crate) const INDEX: &str = "deduplication/";
 /// How much of the log is read before others get their turn.
 const STEP_BYTES: u64 = 16 << 20;
 /// A broker takes up writing only once it has indexed its log, unless more than this is missing.
 const MAX_AWAITED_BYTES: i64 = 1 << 30;
 const ROUND: Duration = Duration::from_millis(500);
 
-type Attempt<T = ()> = Result<T, Box<dyn std::error::Error>>;
+type Index = index::Index<Latest>;
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Latest {
+    /// When the latest retry was stored.
+    retry_ms: i64,
+    /// When the last window of the ids in memory ends.
+    #[serde(skip)]
+    window_end_ms: i64,
+}
 
 pub(crate) struct Deduplication {
     clock: Arc<dyn Clock>,
     store: Arc<MessageStore>,
     /// The locks are taken in this order.
-    files: Mutex<Files>,
-    /// Its horizon is the time in seconds, and its note says when the latest retry was stored.
+    files: Mutex<Files<Latest>>,
+    /// Its horizon is the time in seconds.
     index: Mutex<Index>,
     recent: Mutex<Recent>,
     /// Read-locked while a send is stored unchecked, so that a retry can wait for those in flight.
@@ -62,14 +75,8 @@ impl Deduplication {
         store: Arc<MessageStore>,
         meta: &Meta,
     ) -> Result<Self, StoreError> {
-        let windows = meta.topics.all().into_iter().map(|topic| topic.deduplication().window_ms);
-        let needed_from_ms = clock.now_ms().saturating_sub(windows.fold(DEFAULT_WINDOW_MS, i64::max));
-        let directory = meta.config().store.root.join("deduplication");
-        let (files, index, damage) = Files::load(fs, directory, &store, |_| store.position_at_time(needed_from_ms))?;
-        if let Some(damage) = damage {
-            let cause = format!("{damage}; the ids are read from the commit log again");
-            meta.config().events.emit(BrokerEvent::Repaired { files: "deduplication/", cause });
-        }
+        let begin = |_: &mut Index| store.position_at_time(needed_from_ms(meta, &*clock));
+        let (files, index) = Files::load(fs, INDEX, (&store, &meta.config().events), begin)?;
         let recent = Mutex::new(Recent::new(&store, clock.uptime()));
         let (unchecked, expects_originals_until_ms, is_writer, is_ready, service) = Default::default();
         let (files, index) = (Mutex::new(files), Mutex::new(index));
@@ -85,10 +92,6 @@ impl Deduplication {
             is_ready,
             service,
         })
-    }
-
-    pub(crate) fn set_service(&self, service: Unparker) {
-        self.service.get_or_init(|| service);
     }
 
     /// Says whether all records come through [`put`](Self::put) from now on.
@@ -111,18 +114,11 @@ impl Deduplication {
         loop {
             // Only then, because the service may be busy with a long merge.
             if self.index.lock().is_full() {
-                self.maintain(false)?;
+                self.write_index(false)?;
             } else if self.follow(&mut self.index.lock())? {
                 return Ok(());
             }
         }
-    }
-
-    fn maintain(&self, is_last: bool) -> Attempt {
-        let written = self.files.lock().maintain(&self.index, &self.store, seconds(self.clock.now_ms()), is_last);
-        written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
-        self.publish(&self.index.lock());
-        Ok(())
     }
 
     fn follow(&self, index: &mut Index) -> Result<bool, StoreError> {
@@ -133,8 +129,8 @@ impl Deduplication {
 
     fn publish(&self, index: &Index) {
         self.is_ready.store(index.is_current() && !index.is_full(), Ordering::Relaxed);
-        if index.note > 0 {
-            self.expect_originals(index.note);
+        if index.facts.retry_ms > 0 {
+            self.expect_originals(index.facts.retry_ms);
         }
     }
 
@@ -145,31 +141,6 @@ impl Deduplication {
     fn expects_originals(&self) -> bool {
         let until_ms = self.expects_originals_until_ms.load(Ordering::Relaxed);
         until_ms > 0 && self.clock.now_ms() < until_ms
-    }
-
-    /// One round of the service: follows the log, and writes the files.
-    pub(crate) fn round(&self, is_last: bool) -> Attempt<Duration> {
-        self.recent.lock().tick(&self.store, self.clock.uptime());
-        let is_done = {
-            let index = &mut *self.index.lock();
-            !index.is_full() && self.follow(index)?
-        };
-        if is_last {
-            // The files cover only what is flushed. Closing the store reports a failure.
-            let _ = self.store.flush();
-        }
-        self.maintain(is_last)?;
-        Ok(if is_done { ROUND } else { Duration::ZERO })
-    }
-
-    /// Runs `shorten`, which truncates the log at `end`.
-    pub(crate) fn truncating(&self, end: i64, shorten: impl FnOnce() -> Result<(), StoreError>) -> Attempt {
-        let mut files = self.files.lock();
-        files.rewind(&self.index, end)?;
-        shorten()?;
-        self.index.lock().log_truncated(self.store.max_physical_offset());
-        self.recent.lock().log_truncated(self.store.max_physical_offset());
-        Ok(())
     }
 
     /// Refuses a message with a stamp while it could not be checked.
@@ -262,11 +233,59 @@ impl Deduplication {
         let expects_originals = self.expects_originals();
         Search { store, index, recent, checks, expects_originals, now_ms }.duplicates(&batch.records)
     }
+
+    /// Whether a record before this position may have an id whose window is open.
+    pub(crate) fn has_ids_before(&self, meta: &Meta, position: i64) -> Result<bool, StoreError> {
+        let Self { store, clock, .. } = self;
+        let (index, now_ms) = (self.index.lock(), clock.now_ms());
+        let mut is_needed = index.position(store) < position
+            || index.facts.window_end_ms > now_ms
+            || !index.runs_after(seconds(now_ms)).is_empty();
+        drop(index);
+        store.walk_log(position, u64::MAX, |next| {
+            is_needed &= next.store_timestamp() > needed_from_ms(meta, &**clock);
+            false
+        })?;
+        Ok(is_needed)
+    }
+}
+
+impl Follower for Deduplication {
+    fn set_service(&self, service: Unparker) {
+        self.service.get_or_init(|| service);
+    }
+
+    fn apply(&self) -> Attempt<Duration> {
+        self.recent.lock().tick(&self.store, self.clock.uptime());
+        let index = &mut *self.index.lock();
+        Ok(if !index.is_full() && self.follow(index)? { ROUND } else { Duration::ZERO })
+    }
+
+    fn rewind(&self, end: i64) -> Attempt {
+        self.recent.lock().log_truncated(end);
+        Ok(self.files.lock().rewind(&self.index, end)?)
+    }
+
+    fn write_index(&self, is_last: bool) -> Attempt {
+        let written = self.files.lock().maintain(&self.index, &self.store, seconds(self.clock.now_ms()), is_last);
+        written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
+        self.publish(&self.index.lock());
+        Ok(())
+    }
+}
+
+/// No id from before this time counts.
+fn needed_from_ms(meta: &Meta, clock: &dyn Clock) -> i64 {
+    let windows = meta.topics.all().into_iter().map(|topic| topic.deduplication().window_ms);
+    clock.now_ms().saturating_sub(windows.fold(DEFAULT_WINDOW_MS, i64::max))
 }
 
 fn add(index: &mut Index, record: &RecordParts<'_>) {
     let marked = Marked::of(*record);
-    index.note = index.note.max(marked.retried_ms.unwrap_or_default());
+    index.facts.retry_ms = index.facts.retry_ms.max(marked.retried_ms.unwrap_or_default());
+    if let Some(stamp) = marked.stamp {
+        index.facts.window_end_ms = index.facts.window_end_ms.max(stamp.since_ms.saturating_add(stamp.window_ms));
+    }
     for (key, until_ms) in marked.entries() {
         let (position, until) = (record.physical_offset(), seconds(until_ms).saturating_add(1));
         index.insert(Entry { key, position, until }, seconds(record.store_timestamp()));

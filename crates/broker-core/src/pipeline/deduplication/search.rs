@@ -6,12 +6,12 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{RecordParts, decode_record};
 use rocketmq_store::{MessageStore, PutBatch};
 
+use super::Index;
 use super::marks::Marked;
 use super::recent::Recent;
 use crate::names;
 use crate::pipeline::duplicates::{Checks, Duplicate, FirstCopy};
 use crate::pipeline::half_message::checks;
-use crate::pipeline::index::Index;
 use crate::pipeline::store_error;
 
 pub(super) struct Search<'a> {

@@ -2,7 +2,7 @@
 //!
 //! A run is durable before the manifest names it, and is deleted after the manifest has dropped it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{io, mem};
 
@@ -11,11 +11,14 @@ use rocketmq_codec::json;
 use rocketmq_env::{Fs, OpenMode};
 use rocketmq_store::config_file::ConfigFile;
 use rocketmq_store::{MessageStore, StoreError};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::Index;
 use super::run::{Entry, Run, Summary, merged};
+use crate::event::{BrokerEvent, EventSink};
 
+const MANIFEST: &str = "manifest.json";
 /// The manifest follows the log in steps of this size, which bounds what a start has to read. At a stop the step is smaller.
 const CHECKPOINT_BYTES: i64 = 256 << 20;
 const LAST_CHECKPOINT_BYTES: i64 = 16 << 20;
@@ -27,58 +30,82 @@ const MAX_RUN_ENTRIES: u64 = 32_000_000;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Manifest {
+struct Manifest<T> {
     position: i64,
-    note: i64,
+    #[serde(rename = "note")]
+    facts: T,
     runs: Vec<Summary>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Files {
+pub(crate) struct Files<T> {
     fs: Arc<dyn Fs>,
     directory: PathBuf,
     manifest: ConfigFile,
     /// The index's runs cover the log up to here, and with its sealed table up to `sealed_position`.
     position: i64,
     sealed_position: i64,
-    /// The index's note at those two moments.
-    note: i64,
-    sealed_note: i64,
+    /// The index's facts at those two moments.
+    facts: T,
+    sealed_facts: T,
     /// Whether the manifest differs from that.
     is_outdated: bool,
     last_number: u64,
 }
 
-impl Files {
-    /// Without usable files the index is built from the position that `begin` returns. The text says what was wrong with them.
+/// Reads every entry of a stopped broker's index.
+pub(crate) fn verify(fs: &Arc<dyn Fs>, root: &Path, name: &str) -> io::Result<()> {
+    // A start replaces an index that it cannot load.
+    let Ok(Some(index)) = Files::<i64>::new(fs, root.join(name)).read() else { return Ok(()) };
+    index.runs.iter().flat_map(Run::entries).try_for_each(|entry| entry.map(drop))
+}
+
+/// Makes the next start build an index again, which then deletes its runs.
+pub(crate) fn discard(fs: &dyn Fs, directory: &Path) -> io::Result<()> {
+    let mut manifests =
+        fs.read_dir(directory)?.into_iter().filter(|it| it.name.to_string_lossy().starts_with(MANIFEST));
+    manifests.try_for_each(|entry| fs.remove_file(&directory.join(entry.name)))?;
+    fs.sync_dir(directory)
+}
+
+impl<T: Copy + Default + Ord + Serialize + DeserializeOwned> Files<T> {
+    fn new(fs: &Arc<dyn Fs>, directory: PathBuf) -> Self {
+        let (fs, manifest) = (Arc::clone(fs), ConfigFile::new(Arc::clone(fs), directory.join(MANIFEST)));
+        let (position, sealed_position, facts, sealed_facts, is_outdated, last_number) = Default::default();
+        Self { fs, directory, manifest, position, sealed_position, facts, sealed_facts, is_outdated, last_number }
+    }
+
+    /// Without usable files the index is built from the position that `begin` returns.
     pub(crate) fn load(
         fs: &Arc<dyn Fs>,
-        directory: PathBuf,
-        store: &MessageStore,
-        begin: impl FnOnce(&mut Index) -> Result<i64, StoreError>,
-    ) -> Result<(Self, Index, Option<String>), StoreError> {
-        let manifest = ConfigFile::new(Arc::clone(fs), directory.join("manifest.json"));
-        let (fs, (position, sealed_position, note, sealed_note, is_outdated, last_number)) =
-            (Arc::clone(fs), Default::default());
-        let mut files =
-            Self { fs, directory, manifest, position, sealed_position, note, sealed_note, is_outdated, last_number };
+        name: &'static str,
+        (store, events): (&MessageStore, &EventSink),
+        begin: impl FnOnce(&mut Index<T>) -> Result<i64, StoreError>,
+    ) -> Result<(Self, Index<T>), StoreError> {
+        let mut files = Self::new(fs, store.config().root.join(name));
         let (loaded, damage) = files.read().map_or_else(|error| (None, Some(error.to_string())), |it| (it, None));
         let (mut index, end) = (loaded.unwrap_or_default(), store.max_physical_offset());
         let position = index.followed.map_or_else(|| begin(&mut index), Ok)?;
-        files.note = index.note;
+        files.facts = index.facts;
         (files.position, files.is_outdated) = (position.min(end), position > end || damage.is_some());
         files.last_number = index.runs.iter().map(|run| run.summary.number).max().unwrap_or_default();
-        let followed = Some(files.position);
-        Ok((files, Index { followed, ..index }, damage))
+        if let Some(damage) = damage {
+            events.emit(BrokerEvent::Repaired {
+                files: name,
+                cause: format!("{damage}; the index is read from the log again"),
+            });
+        }
+        index.followed = Some(files.position);
+        Ok((files, index))
     }
 
-    fn read(&self) -> io::Result<Option<Index>> {
-        let Some(loaded) = self.manifest.load(json::from_slice::<Manifest>)? else { return Ok(None) };
-        let Manifest { position, note, runs } = loaded.value;
+    fn read(&self) -> io::Result<Option<Index<T>>> {
+        let Some(loaded) = self.manifest.load(json::from_slice::<Manifest<T>>)? else { return Ok(None) };
+        let Manifest { position, facts, runs } = loaded.value;
         let open = |summary: Summary| Run::open(self.fs.open(&self.path(summary.number), OpenMode::Read)?, summary);
         let mut runs = runs.into_iter().map(open).collect::<io::Result<Vec<_>>>()?;
         choose_filters(&mut runs)?;
-        Ok(Some(Index { runs, followed: Some(position), note, ..Index::default() }))
+        Ok(Some(Index { runs, followed: Some(position), facts, ..Index::default() }))
     }
 
     fn path(&self, number: u64) -> PathBuf {
@@ -88,7 +115,7 @@ impl Files {
     /// Does what is due of writing the table, merging and deleting. `index` is locked only for moments.
     pub(crate) fn maintain(
         &mut self,
-        index: &Mutex<Index>,
+        index: &Mutex<Index<T>>,
         store: &MessageStore,
         horizon: u32,
         is_last: bool,
@@ -101,7 +128,7 @@ impl Files {
             let is_due = index.should_be_written() || position - self.position >= step;
             if is_due && index.sealed.is_none() {
                 (index.sealed, self.sealed_position) = (Some(Arc::new(mem::take(&mut index.table))), position);
-                self.sealed_note = index.note;
+                self.sealed_facts = index.facts;
             }
             (index.sealed.clone(), index.runs.clone())
         };
@@ -114,7 +141,7 @@ impl Files {
                 runs.push(self.write(entries.len() as u64, entries.into_iter().map(Ok))?);
             }
             self.install(index, runs.clone())?;
-            (index.lock().sealed, self.position, self.note) = (None, self.sealed_position, self.sealed_note);
+            (index.lock().sealed, self.position, self.facts) = (None, self.sealed_position, self.sealed_facts);
         } else if runs.len() < count {
             self.install(index, runs.clone())?;
         }
@@ -140,7 +167,7 @@ impl Files {
         Ok(run)
     }
 
-    fn install(&mut self, index: &Mutex<Index>, mut runs: Vec<Run>) -> io::Result<()> {
+    fn install(&mut self, index: &Mutex<Index<T>>, mut runs: Vec<Run>) -> io::Result<()> {
         choose_filters(&mut runs)?;
         mem::swap(&mut index.lock().runs, &mut runs);
         self.is_outdated = true;
@@ -148,14 +175,15 @@ impl Files {
     }
 
     /// Writes the manifest, and deletes the runs that it does not list.
-    fn save(&mut self, index: &Mutex<Index>) -> io::Result<()> {
+    fn save(&mut self, index: &Mutex<Index<T>>) -> io::Result<()> {
         if !self.is_outdated {
             return Ok(());
         }
         let runs = index.lock().runs.iter().map(|run| run.summary).collect();
-        let manifest = Manifest { position: self.position, note: self.note, runs };
+        let manifest = Manifest { position: self.position, facts: self.facts, runs };
         self.fs.create_dir_all_durably(&self.directory)?;
-        self.manifest.persist(&json::to_vec(&manifest))?;
+        // The previous version may name deleted runs, or cover records that were truncated.
+        self.manifest.persist_twice(|out| out.write_all(&json::to_vec(&manifest)))?;
         for entry in self.fs.read_dir(&self.directory)? {
             let number = entry.name.to_str().and_then(|name| name.parse().ok());
             let number = number.filter(|number| self.path(*number).ends_with(&entry.name));
@@ -167,22 +195,20 @@ impl Files {
         Ok(())
     }
 
-    /// Durably raises the index's note, without waiting for the table to be written.
-    pub(crate) fn raise_note(&mut self, index: &Mutex<Index>, note: i64) -> io::Result<()> {
-        self.is_outdated |= self.note < note;
-        for own in [&mut index.lock().note, &mut self.sealed_note, &mut self.note] {
-            *own = note.max(*own);
+    /// Durably raises the index's facts, without waiting for the table to be written.
+    pub(crate) fn raise_facts(&mut self, index: &Mutex<Index<T>>, facts: T) -> io::Result<()> {
+        self.is_outdated |= self.facts < facts;
+        for own in [&mut index.lock().facts, &mut self.sealed_facts, &mut self.facts] {
+            *own = facts.max(*own);
         }
         self.save(index)
     }
 
     /// To be called before the log is truncated, so that no start skips the records that replace its end.
-    pub(crate) fn rewind(&mut self, index: &Mutex<Index>, end: i64) -> io::Result<()> {
+    pub(crate) fn rewind(&mut self, index: &Mutex<Index<T>>, end: i64) -> io::Result<()> {
         self.sealed_position = self.sealed_position.min(end);
-        if end >= self.position {
-            return Ok(());
-        }
-        (self.position, self.is_outdated) = (end, true);
+        index.lock().followed.iter_mut().for_each(|followed| *followed = end.min(*followed));
+        (self.position, self.is_outdated) = (self.position.min(end), self.is_outdated || end < self.position);
         self.save(index)
     }
 }

@@ -12,6 +12,7 @@ use std::io;
 use std::sync::Arc;
 
 pub(super) use files::Files;
+pub(crate) use files::{discard, verify};
 use rocketmq_codec::message::RecordParts;
 use rocketmq_store::{MessageStore, StoreError};
 pub(super) use run::{Entry, Run};
@@ -23,18 +24,18 @@ const TABLE_ENTRIES: usize = 400_000;
 const MAX_TABLE_ENTRIES: usize = 2 * TABLE_ENTRIES;
 
 #[derive(Debug, Default)]
-pub(crate) struct Index {
+pub(crate) struct Index<T> {
     table: Table,
     /// The table before, until it is in a file.
     sealed: Option<Arc<Table>>,
     runs: Vec<Run>,
     /// The records before this position are indexed; `None` if all are, because the writer adds them itself.
     followed: Option<i64>,
-    /// A number of the owner's, which is saved with the entries.
-    pub(super) note: i64,
+    /// What the owner knows about the entries. It is saved with them.
+    pub(super) facts: T,
 }
 
-impl Index {
+impl<T> Index<T> {
     pub(super) fn position(&self, store: &MessageStore) -> i64 {
         self.followed.unwrap_or_else(|| store.max_physical_offset())
     }
@@ -99,9 +100,5 @@ impl Index {
         let mut runs: Vec<_> = self.runs.iter().filter(|run| run.summary.until > horizon).cloned().collect();
         runs.sort_by_key(|run| run.summary.until);
         runs
-    }
-
-    pub(super) fn log_truncated(&mut self, end: i64) {
-        self.followed = self.followed.map(|followed| followed.min(end));
     }
 }

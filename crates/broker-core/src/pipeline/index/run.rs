@@ -161,7 +161,7 @@ impl Run {
         self.file.read_exact_at(&mut bytes, start * ENTRY_BYTES as u64)?;
         let entries = bytes.as_chunks::<ENTRY_BYTES>().0;
         if (start..).zip(entries).any(|(at, it)| it[CHECKED_BYTES..] != check_of(at, &it[..CHECKED_BYTES])) {
-            let remedy = "stop the broker and delete that directory, which it rebuilds from the log";
+            let remedy = "stop the broker and run `store rebuild`, or delete that directory";
             return Err(io::Error::other(format!("file {} is damaged; {remedy}", self.summary.number)));
         }
         Ok(entries.iter().map(Entry::decode).collect())

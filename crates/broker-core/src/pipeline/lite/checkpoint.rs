@@ -4,9 +4,12 @@
 //! the one in its last. The records in between make it exact.
 
 use std::io::{self, BufRead, Write};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rocketmq_env::Fs;
 use rocketmq_store::MessageStore;
+use rocketmq_store::config_file::damaged;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use twox_hash::XxHash32;
@@ -14,6 +17,8 @@ use twox_hash::XxHash32;
 use super::entry::Entry;
 use super::state::{Parent, State};
 use super::topic::Span;
+use crate::error::BrokerError;
+use crate::persist::checkpoint::{CheckpointFile, Reach};
 
 /// Lite topics that are read under the lock at a time.
 const STEP: usize = 1_024;
@@ -39,20 +44,27 @@ enum Line {
     },
 }
 
-/// The part of the log that a checkpoint stands for.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Reach {
-    pub(super) from: i64,
-    pub(super) to: i64,
-    /// How much of that all in-sync replicas had.
-    pub(super) confirmed: i64,
+/// Also returns the state, if the file or its copy fits the log.
+pub(super) fn open(fs: &Arc<dyn Fs>, store: &MessageStore) -> Result<(CheckpointFile, Option<State>), BrokerError> {
+    CheckpointFile::open(fs, store, super::FILE, |text, is_copy| {
+        let (mut state, reach) = read(text)?;
+        if reach.to > store.max_physical_offset() {
+            return Err(damaged("the commit log has lost its end"));
+        }
+        // A release that keeps no copy may have used the directory since.
+        if is_copy && reach.from < store.min_physical_offset() {
+            return Err(damaged("the .bak is older than the commit log"));
+        }
+        state.apply_log(store, reach.to).map_err(io::Error::other)?;
+        Ok((state, reach))
+    })
 }
 
 pub(super) fn write(
     state: &Mutex<State>,
     store: &MessageStore,
     confirmed: i64,
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> io::Result<Reach> {
     let mut checksum = 0;
     let mut put = |line: Line| put_line(out, &line).map(|bytes| checksum = XxHash32::oneshot(checksum, &bytes));
@@ -76,7 +88,7 @@ pub(super) fn write(
     Ok(Reach { from, to, confirmed })
 }
 
-fn put_line(out: &mut impl Write, line: &Line) -> io::Result<Vec<u8>> {
+fn put_line(out: &mut dyn Write, line: &Line) -> io::Result<Vec<u8>> {
     let bytes = serde_json::to_vec(line)?;
     out.write_all(&bytes)?;
     out.write_all(b"\n").map(|()| bytes)
@@ -125,7 +137,7 @@ pub(super) fn read(text: impl BufRead) -> io::Result<(State, Reach)> {
             }
             (Line::Entry(entry), _) => state.apply(&entry),
             (Line::End { checksum: Some(checksum), .. }, _) if checksum != actual => {
-                return Err(io::Error::other("it fails its checksum"));
+                return Err(damaged("it fails its checksum"));
             }
             (Line::End { position: to, confirmed, .. }, Some(from)) => {
                 return Ok((state, Reach { from, to, confirmed }));
@@ -133,5 +145,5 @@ pub(super) fn read(text: impl BufRead) -> io::Result<(State, Reach)> {
         }
         actual = XxHash32::oneshot(actual, &line);
     }
-    Err(io::Error::other("it is incomplete"))
+    Err(damaged("it is incomplete"))
 }

@@ -8,7 +8,7 @@ use rocketmq_codec::message::lite;
 use rocketmq_env::Fs;
 use rocketmq_store::{LitePlace, MessageStore};
 
-use super::checkpoint_file::{CheckpointFile, FILE};
+use super::{FILE, checkpoint};
 
 /// Offsets by `queue@group`.
 pub(crate) type Offsets = BTreeMap<String, i64>;
@@ -19,15 +19,12 @@ pub(crate) fn write_queues(
     store: &MessageStore,
     progress: impl Fn(u64, u64),
 ) -> Result<(usize, Offsets), Box<dyn Error>> {
-    let loaded = CheckpointFile::new(fs, &store.config().root).load(store);
-    let remedy = "start this broker on the directory and stop it, then try again";
-    let mut state = loaded
-        .map_err(|error| format!("{FILE}: {error}; {remedy}"))?
-        .ok_or(format!("there is no {FILE}, so no lite topics"))?;
-    store.walk_log(state.applied.unwrap_or_default(), u64::MAX, |record| {
-        state.apply_record(store, record);
-        true
+    let (file, loaded) = checkpoint::open(fs, store)?;
+    let mut state = loaded.ok_or_else(|| match file.damage {
+        Some(damage) => format!("{FILE}: {damage} when this broker next starts on the directory; try again after that"),
+        None => format!("there is no {FILE}, so no lite topics"),
     })?;
+    state.apply_log(store, i64::MAX)?;
     state.forget_deleted(store);
     let cutoffs = store.cutoffs();
     let start_of = |parent: &str| cutoffs.get(parent).copied().unwrap_or(0).max(store.min_physical_offset());

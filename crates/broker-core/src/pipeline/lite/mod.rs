@@ -6,11 +6,11 @@
 
 mod appending;
 mod checkpoint;
-mod checkpoint_file;
 pub(super) mod entry;
 pub(crate) mod export;
 mod following;
 pub(crate) mod group;
+mod life_cycle;
 pub(crate) mod reading;
 pub(crate) mod state;
 pub(crate) mod topic;
@@ -19,20 +19,29 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use checkpoint_file::CheckpointFile;
-pub use following::LiteSnapshot;
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Clock, Fs, Unparker};
 use rocketmq_store::MessageStore;
+use serde::{Deserialize, Serialize};
 use state::{Parent, State};
 
 use super::index::{Files, Index};
 use super::waiters::QueueWaiters;
 use crate::meta::Meta;
+use crate::persist::checkpoint::CheckpointFile;
 
+pub(crate) const FILE: &str = "config/liteTopics.jsonl";
+pub(crate) const INDEX: &str = "lite/";
 /// Lite topics that a pass over all of them looks at under the lock at a time.
 const PASS_STEP: usize = 4_096;
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Coverage {
+    /// The position before which the index lacks the archive's records.
+    gap_end: i64,
+}
 
 pub(crate) struct Lite {
     fs: Arc<dyn Fs>,
@@ -40,14 +49,14 @@ pub(crate) struct Lite {
     store: Arc<MessageStore>,
     meta: Arc<Meta>,
     waiters: Arc<QueueWaiters>,
-    /// The locks are taken in this order. This one is held while the log is read or truncated.
+    /// The locks are taken in this order. This one is held while the log is read.
     following: Mutex<()>,
     /// `None` until there is a parent.
-    index_files: Mutex<Option<Files>>,
-    checkpoint: Mutex<CheckpointFile>,
+    index_files: Mutex<Option<Files<Coverage>>>,
+    checkpoint: CheckpointFile,
     state: Mutex<State>,
-    /// Its horizon is a log position in MiB. Its note is the position before which it lacks the archive's records.
-    index: Mutex<Index>,
+    /// Its horizon is a log position in MiB.
+    index: Mutex<Index<Coverage>>,
     /// A slave holds a clone while it copies its master's archive.
     archive_copies: Arc<()>,
     is_active: AtomicBool,
@@ -55,9 +64,6 @@ pub(crate) struct Lite {
     is_writer: AtomicBool,
     /// The uptime since which it also has read its log, and serves lite topics.
     serving_since: RwLock<Option<Duration>>,
-    /// The position from which the checkpoint needs the log.
-    saved: AtomicI64,
-    cannot_save: AtomicBool,
     /// Copies of the state's values, for callers that must not wait for its lock.
     needs_snapshot_before: AtomicI64,
     count: AtomicUsize,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use indexmap::IndexMap;
 use rocketmq_codec::message::RecordParts;
-use rocketmq_store::{LitePlace, MessageStore};
+use rocketmq_store::{LitePlace, MessageStore, StoreError};
 use smol_str::SmolStr;
 
 use super::entry::{Entry, MAX_NAMES};
@@ -124,8 +124,20 @@ impl State {
         self.parents.values().flat_map(|parent| parent.groups.values())
     }
 
-    /// Applies the next record of the log.
-    pub(super) fn apply_record(&mut self, store: &MessageStore, record: &RecordParts<'_>) {
+    /// Applies the records that it lacks, at least up to `end` if the log has them.
+    pub(super) fn apply_log(&mut self, store: &MessageStore, end: i64) -> Result<(), StoreError> {
+        while let Some(from) = self.applied.filter(|from| *from < end.min(store.max_physical_offset())) {
+            let applied = store.walk_log(from, end.abs_diff(from), |record| {
+                self.apply_record(store, record);
+                true
+            });
+            self.applied = Some(applied?);
+            self.needs_snapshot |= from < store.min_physical_offset();
+        }
+        Ok(())
+    }
+
+    fn apply_record(&mut self, store: &MessageStore, record: &RecordParts<'_>) {
         if let Some(place) = LitePlace::of(record) {
             if !store.is_deleted(place.parent, record.physical_offset()) {
                 self.parent(place.parent).0.add(place, record.physical_offset());

@@ -38,6 +38,8 @@ pub struct Upstream {
     pub log_end: i64,
     /// Its disk is above the limit, so it writes only what may use the reserve.
     pub is_full: bool,
+    /// Whether the current link has compared the two archives.
+    pub is_archive_compared: bool,
     /// When the last frame arrived, in milliseconds since the epoch.
     pub last_read_ms: i64,
     /// When the last report was sent.

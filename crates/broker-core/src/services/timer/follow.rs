@@ -49,7 +49,7 @@ impl Timers {
     }
 
     /// Discards the wheel, which may point to records that were truncated.
-    pub(crate) fn log_truncated(&mut self) -> Attempt {
+    pub(super) fn log_truncated(&mut self) -> Attempt {
         let max_offset = self.writer.store.max_offset(names::TIMER_TOPIC, 0)?;
         if self.queue_offset > 0 {
             self.adopt(self.checkpoint.read_ms, self.checkpoint.queue_offset.min(max_offset));

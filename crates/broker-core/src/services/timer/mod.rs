@@ -15,13 +15,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rocketmq_env::Fs;
-use rocketmq_log::LogError;
+use rocketmq_log::{LogError, with_causes};
 use rocketmq_store::StoreError;
 
 use super::runner::Attempt;
 use crate::error::BrokerError;
+use crate::meta::progress::Progress;
 use crate::names;
+use crate::pipeline::derived::{DerivedState, Occasion};
 use crate::pipeline::writer::Writer;
 use checkpoint::{CheckpointFile, TimerCheckpoint};
 use dequeue::OpenSlot;
@@ -29,6 +32,9 @@ pub(crate) use dequeue::pending_until;
 use log::{TimerLog, unit_at};
 use wheel::Wheel;
 
+pub(crate) const FILE: &str = "config/timercheck";
+/// How long retention waits for a busy service before it leaves a file for its next round.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 /// Smallest file of the log; useful only in tests.
 const MIN_FILE_BYTES: u64 = 1024;
 /// How often the checkpoint is written while messages arrive (`timerFlushIntervalMs`).
@@ -70,7 +76,7 @@ impl Timers {
             return Err(StoreError::Config { name: "mappedFileSizeTimerLog", value: file_bytes, why }.into());
         }
         let failed = |path: PathBuf| move |source| BrokerError::ConfigFile { path, source };
-        let checkpoint_file = CheckpointFile { fs: Arc::clone(fs), path: root.join("config").join("timercheck") };
+        let checkpoint_file = CheckpointFile { fs: Arc::clone(fs), path: root.join(FILE) };
         let checkpoint = checkpoint_file.load().map_err(failed(checkpoint_file.path.clone()))?;
         let precision_ms = config.timer_precision_ms;
         let path = root.join("timerwheel");
@@ -120,7 +126,7 @@ impl Timers {
     }
 
     /// Whether an undelivered message may lie before this position of the commit log.
-    pub(crate) fn waits_before(&self, position: i64) -> Result<bool, StoreError> {
+    fn waits_before(&self, position: i64) -> Result<bool, StoreError> {
         if self.checkpoint.is_copy {
             return self.waits_at_master(position);
         }
@@ -228,5 +234,32 @@ impl Timers {
         self.share_checkpoint();
         let in_use = || self.wheel.slots().values().map(|slot| slot.first).min().unwrap_or(i64::MAX);
         Ok(self.log.remove_expired(self.writer.store.min_physical_offset(), in_use)?)
+    }
+}
+
+impl DerivedState for Mutex<Timers> {
+    fn needs_log_before(&self, _: &Writer, position: i64) -> Result<bool, StoreError> {
+        self.try_lock_for(LOCK_TIMEOUT).map_or(Ok(true), |timers| timers.waits_before(position))
+    }
+
+    fn loss(&self, writer: &Writer, _: &str, _: bool) -> Result<Option<&'static str>, StoreError> {
+        let is_lost = self.lock().queue_offset == 0 && writer.store.max_offset(names::TIMER_TOPIC, 0)? > 0;
+        Ok(is_lost.then_some("the timer messages in the commit log that are due may be delivered again"))
+    }
+
+    fn reconcile(&self, _: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
+        let cut = if occasion == Occasion::Truncation { self.lock().log_truncated() } else { Ok(()) };
+        cut.map_err(|error| BrokerError::Replication(with_causes(&*error)))
+    }
+
+    fn share(&self, writer: &Writer, progress: &mut Progress) {
+        progress.timers = Some(writer.meta.timer_checkpoint.lock().clone());
+    }
+
+    fn adopt(&self, writer: &Writer, progress: &mut Progress, durably: bool) -> Attempt {
+        if let Some(checkpoint) = progress.timers.take() {
+            *writer.meta.timer_checkpoint.lock() = checkpoint;
+        }
+        if durably { self.lock().follow().map(drop) } else { Ok(()) }
     }
 }

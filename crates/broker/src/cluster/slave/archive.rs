@@ -1,7 +1,6 @@
 //! Fills a slave's archive from its master's. A slave copies records from its own log files, so it needs only those of files that it
 //! never had, or deleted under an outdated retention.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rocketmq_broker_core::role::archive::{ArchivePage, ArchiveRequest};
@@ -18,8 +17,6 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_secs(3);
 pub(super) struct ArchiveCopy<'a> {
     node: &'a Node,
     api: Option<&'a MasterApi>,
-    /// Whether a round has succeeded on this link.
-    is_compared: AtomicBool,
     /// Notified when the log of a new replica has begun.
     is_needed: Notify,
     pub(super) is_completed: Notify,
@@ -27,17 +24,14 @@ pub(super) struct ArchiveCopy<'a> {
 
 impl<'a> ArchiveCopy<'a> {
     pub(super) fn new(node: &'a Node, api: Option<&'a MasterApi>) -> Self {
-        Self { node, api, is_compared: AtomicBool::new(false), is_needed: Notify::new(), is_completed: Notify::new() }
+        node.core.writer.replicas.upstream.lock().is_archive_compared = false;
+        Self { node, api, is_needed: Notify::new(), is_completed: Notify::new() }
     }
 
-    /// Whether this slave may report its position. It must not count as in sync, and be elected, without the archive. A new one has
-    /// none, and one that returns may have applied a retention that was raised meanwhile.
-    pub(super) fn allows_reports(&self) -> bool {
-        let is_incomplete = self.node.core.store.is_archive_incomplete();
-        if is_incomplete {
+    pub(super) fn wake_if_incomplete(&self) {
+        if self.node.core.store.is_archive_incomplete() {
             self.is_needed.notify_one();
         }
-        !is_incomplete && self.is_compared.load(Ordering::Relaxed)
     }
 
     /// Runs until it is dropped. A failure does not end the link.
@@ -71,7 +65,7 @@ impl<'a> ArchiveCopy<'a> {
         if is_incomplete {
             core.store.complete_archive()?;
         }
-        if !self.is_compared.swap(true, Ordering::Relaxed) || is_incomplete {
+        if !std::mem::replace(&mut core.writer.replicas.upstream.lock().is_archive_compared, true) || is_incomplete {
             self.is_completed.notify_one();
         }
         Ok(())

@@ -1,6 +1,5 @@
 //! A slave's requests to its master's main port (`BrokerOuterAPI`).
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
@@ -26,7 +25,8 @@ pub(super) struct MasterApi {
     pub(super) has_archive: bool,
     pub(super) authenticates: bool,
     pub(super) accepts_forwarded: bool,
-    snapshots: AtomicU64,
+    /// How many were requested. Locked during each, because the master keeps one for a connection.
+    snapshots: tokio::sync::Mutex<u64>,
 }
 
 impl MasterApi {
@@ -43,7 +43,7 @@ impl MasterApi {
             has_archive: false,
             authenticates: false,
             accepts_forwarded: false,
-            snapshots: AtomicU64::new(0),
+            snapshots: 0.into(),
         };
         let info = api.ha_info("address").await?;
         crate::cluster::store_identity::check_master(node, &info)?;
@@ -80,15 +80,17 @@ impl MasterApi {
         successful(EXCHANGE_BROKER_HA_INFO, self.call(EXCHANGE_BROKER_HA_INFO, &fields, body).await?)
     }
 
-    /// A part that comes in pages, from a master with a change log. Must not be called concurrently.
+    /// A part that comes in pages, from a master with a change log.
     pub(super) async fn snapshot<T: DeserializeOwned>(&self, part: &str) -> Attempt<T> {
-        Ok(serde_json::from_slice(&self.snapshot_bytes(part).await?)?)
+        Ok(serde_json::from_slice(&self.snapshot_bytes(part, &[]).await?)?)
     }
 
-    pub(super) async fn snapshot_bytes(&self, part: &str) -> Attempt<Vec<u8>> {
-        let (name, mut bytes) = (self.snapshots.fetch_add(1, Ordering::Relaxed).to_string(), Vec::new());
+    pub(super) async fn snapshot_bytes(&self, part: &str, body: &[u8]) -> Attempt<Vec<u8>> {
+        let mut count = self.snapshots.lock().await;
+        *count += 1;
+        let (name, mut bytes) = (count.to_string(), Vec::new());
         loop {
-            let page = self.ha_part(part, &[("snapshot", &name), ("from", &bytes.len().to_string())], &[]).await?;
+            let page = self.ha_part(part, &[("snapshot", &name), ("from", &bytes.len().to_string())], body).await?;
             bytes.extend_from_slice(&page.body);
             if page.body.is_empty() || parsed(&page, "length").is_none_or(|length: usize| bytes.len() >= length) {
                 return Ok(bytes);

@@ -2,7 +2,6 @@
 
 mod archive;
 mod history;
-mod lite;
 mod master_api;
 mod polling;
 mod receiver;
@@ -11,13 +10,13 @@ mod users;
 
 use std::time::Duration;
 
+use rocketmq_broker_core::role::gate::{Gate, Verdict};
 use rocketmq_log::with_causes;
 use tokio::sync::watch;
 
 use super::node::{Attempt, Node, Retry};
 use archive::ArchiveCopy;
 use history::open_link;
-use lite::LiteCopy;
 use master_api::MasterApi;
 use tables::{Snapshot, TableCopy};
 
@@ -59,7 +58,7 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(api.as_ref()).await?;
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;
-    let mut lite = LiteCopy::new(node, api.as_ref().filter(|_| snapshot.knows_lite()));
+    let mut gate = Gate::new(&node.runtime, snapshot.knows_lite());
     let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;
     tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
     let archive = ArchiveCopy::new(node, api.as_ref());
@@ -67,8 +66,14 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
         loop {
             tables.follow(receiver.append()?).await?;
             node.core.writer.replicas.note_contact();
-            if lite.follow().await? & archive.allows_reports() && receiver.report()? {
-                retry.succeeded();
+            match gate.check()? {
+                Verdict::Open if receiver.report()? => retry.succeeded(),
+                Verdict::Open => {}
+                Verdict::Closed => archive.wake_if_incomplete(),
+                Verdict::Fetch(part) => {
+                    gate.receive(part, &api.as_ref().ok_or(NO_MASTER)?.snapshot_bytes(part, &[]).await?)?;
+                    continue;
+                }
             }
             tokio::select! {
                 biased;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use rocketmq_broker_core::meta::offsets::OffsetTables;
-use rocketmq_broker_core::role::snapshot::{Progress, Tables};
+use rocketmq_broker_core::meta::progress::Progress;
+use rocketmq_broker_core::role::snapshot::Tables;
 use rocketmq_codec::body::{
     ConsumerOffsetSerializeWrapper, KVTable, SubscriptionGroupWrapper, TopicConfigSerializeWrapper,
 };

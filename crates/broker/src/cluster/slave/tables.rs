@@ -5,8 +5,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_broker_core::meta::offsets::OffsetTables;
+use rocketmq_broker_core::meta::progress::Progress;
 use rocketmq_broker_core::role::slave::Copied;
-use rocketmq_broker_core::role::snapshot::{Progress, Tables};
+use rocketmq_broker_core::role::snapshot::Tables;
 use rocketmq_env::sleep;
 use rocketmq_store::EpochFile;
 
@@ -138,24 +140,24 @@ impl<'a> TableCopy<'a> {
     pub(super) async fn keep_current(&self) -> ! {
         let (clock, mut retry) =
             (&self.node.core.connection_clock, Retry::new(self.node, "table replication", APACHE_INTERVAL));
-        let mut progress_due = Duration::ZERO;
+        let (mut progress_due, mut offsets) = Default::default();
         loop {
             sleep(clock, if self.api.is_ok_and(|api| !api.is_native) { APACHE_INTERVAL } else { NATIVE_INTERVAL })
                 .await;
-            match self.round(&mut progress_due).await {
+            match self.round(&mut progress_due, &mut offsets).await {
                 Ok(()) => retry.succeeded(),
                 Err(cause) => retry.failed(cause).await,
             }
         }
     }
 
-    async fn round(&self, progress_due: &mut Duration) -> Attempt {
+    async fn round(&self, progress_due: &mut Duration, offsets: &mut OffsetTables) -> Attempt {
         let (api, core) = (self.api?, &self.node.core);
         self.refresh(api).await?;
         if core.connection_clock.uptime() >= *progress_due {
             *progress_due = core.connection_clock.uptime() + PROGRESS_INTERVAL;
             let progress =
-                if api.has_change_log { api.snapshot("progress").await? } else { poll_progress(api).await? };
+                if api.has_change_log { fetch_progress(api, offsets).await? } else { poll_progress(api).await? };
             note_upstream(self.node, &progress);
             // Changes come with the log, whose link can be silent while this port responds.
             if progress.log_end <= core.store.max_physical_offset() {
@@ -168,6 +170,15 @@ impl<'a> TableCopy<'a> {
         }
         self.adopt_due_progress()
     }
+}
+
+/// `known` are the offsets of the previous response, which the master does not send again.
+async fn fetch_progress(api: &MasterApi, known: &mut OffsetTables) -> Attempt<Progress> {
+    let bytes = api.snapshot_bytes("progress", &serde_json::to_vec(&known.digests())?).await?;
+    let mut progress: Progress = serde_json::from_slice(&bytes)?;
+    progress.complete_offsets(std::mem::take(known));
+    known.clone_from(&progress.offsets);
+    Ok(progress)
 }
 
 /// What counts at once, and not only when the log has reached it.

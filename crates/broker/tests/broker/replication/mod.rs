@@ -4,6 +4,7 @@ mod access;
 mod changes;
 mod classic;
 mod failover;
+mod life_cycle;
 mod pop;
 mod random_faults;
 mod scripted_controller;
@@ -19,7 +20,7 @@ use rocketmq_codec::Signer;
 use rocketmq_codec::body::KVTable;
 use rocketmq_codec::request_code::*;
 use rocketmq_codec::response_code::{FLUSH_SLAVE_TIMEOUT, PULL_NOT_FOUND, SERVICE_NOT_AVAILABLE, SUCCESS};
-use rocketmq_env::{FaultFs, SystemClock};
+use rocketmq_env::{Clock, Clocks, FaultFs, SystemClock};
 use rocketmq_namesrv::{NameServer, NameServerConfig};
 use rocketmq_remoting::EventLoops;
 use serde_json::{Value, json};
@@ -41,8 +42,15 @@ struct Replica {
 impl Replica {
     /// `settings` are separated by blanks.
     fn start(fs: Arc<FaultFs>, settings: &str) -> Self {
+        Self::start_on(None, fs, settings)
+    }
+
+    /// With another clock for messages than the real one.
+    fn start_on(clock: Option<Arc<dyn Clock>>, fs: Arc<FaultFs>, settings: &str) -> Self {
+        let connections: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let clocks = Clocks { messages: clock.unwrap_or_else(|| connections.clone()), connections };
         let (directory, mut events) = (Arc::new(tempfile::TempDir::new().unwrap()), Arc::default());
-        let server = TestBroker::start_in(directory, fs.process(), Arc::new(SystemClock::new()), |config| {
+        let server = TestBroker::start_on(directory, fs.process(), clocks, |config| {
             *config = BrokerConfigFile::parse(&format!("{COMMON} {settings}").replace(' ', "\n")).unwrap().config;
             // Slaves keep connecting to a stopped master.
             config.listen_port = free_address().port();

@@ -12,7 +12,9 @@ use super::*;
 #[derive(Default)]
 pub(super) struct State {
     pub(super) master: i64,
-    epoch: i64,
+    pub(super) epoch: i64,
+    /// The time of messages on the replicas that it starts.
+    pub(super) clock: Option<Arc<dyn Clock>>,
     pub(super) set: SyncStateSet,
     addresses: BTreeMap<i64, String>,
     pub(super) cut_off: BTreeSet<i64>,
@@ -37,7 +39,9 @@ impl Controller {
                 }
             }
         });
-        Replica::start(
+        let clock = self.0.lock().clock.clone();
+        Replica::start_on(
+            clock,
             fs,
             &format!("enableControllerMode=true controllerAddr={address} syncBrokerMetadataPeriod=30 {settings}"),
         )

@@ -1,0 +1,50 @@
+//! What a state that follows from the commit log tells the driver (`role/driver.rs`), which decides when each step happens.
+
+use rocketmq_store::StoreError;
+
+use super::writer::Writer;
+use crate::error::{Attempt, BrokerError};
+use crate::meta::progress::Progress;
+use crate::persist::follower::Follower;
+
+/// When a state is compared with the log. No record is written meanwhile.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    Start,
+    Truncation,
+    Promotion,
+}
+
+/// A state that follows from the commit log.
+pub(crate) trait DerivedState {
+    /// Whether retention has to keep the log before a position.
+    fn needs_log_before(&self, writer: &Writer, position: i64) -> Result<bool, StoreError>;
+
+    /// At the start, for each of its checkpoints: what is lost because that is missing or outdated.
+    fn loss(&self, _: &Writer, _file: &str, _is_missing: bool) -> Result<Option<&'static str>, StoreError> {
+        Ok(None)
+    }
+
+    /// Corrects what does not fit the queues.
+    fn reconcile(&self, _: &Writer, _: Occasion) -> Result<(), BrokerError> {
+        Ok(())
+    }
+
+    /// On a master: adds what its records do not show.
+    fn share(&self, _: &Writer, _: &mut Progress) {}
+
+    /// On a slave: takes that over. With `durably`, a state that writes its own files does so before it returns.
+    fn adopt(&self, _: &Writer, _: &mut Progress, _durably: bool) -> Attempt {
+        Ok(())
+    }
+
+    /// On a slave: whether it lacks nothing that the rest of the log will not bring.
+    fn is_complete(&self, _: &Writer) -> Attempt<bool> {
+        Ok(true)
+    }
+
+    /// `None` for a state that its own service applies and saves.
+    fn follower(&self) -> Option<&dyn Follower> {
+        None
+    }
+}

@@ -1,0 +1,41 @@
+//! What deduplication and lite topics need of the log, and of a master.
+
+use rocketmq_store::StoreError;
+
+use crate::error::Attempt;
+use crate::persist::follower::Follower;
+use crate::pipeline::deduplication::Deduplication;
+use crate::pipeline::derived::DerivedState;
+use crate::pipeline::lite::Lite;
+use crate::pipeline::writer::Writer;
+
+impl DerivedState for Deduplication {
+    /// An id counts only while its record is there. A limit on space goes first, because a window may be long.
+    fn needs_log_before(&self, writer: &Writer, position: i64) -> Result<bool, StoreError> {
+        Ok(!writer.store.must_shrink_log()? && self.has_ids_before(&writer.meta, position)?)
+    }
+
+    fn follower(&self) -> Option<&dyn Follower> {
+        Some(self)
+    }
+}
+
+impl DerivedState for Lite {
+    fn needs_log_before(&self, _: &Writer, position: i64) -> Result<bool, StoreError> {
+        self.wake_follower();
+        Ok(self.is_unsaved_before(position))
+    }
+
+    fn loss(&self, writer: &Writer, _: &str, _: bool) -> Result<Option<&'static str>, StoreError> {
+        let has_gap = self.is_unsaved_before(writer.store.min_physical_offset());
+        Ok(has_gap.then_some("the groups of lite topics may get old messages again"))
+    }
+
+    fn is_complete(&self, _: &Writer) -> Attempt<bool> {
+        self.activate().map(|()| !self.needs_snapshot())
+    }
+
+    fn follower(&self) -> Option<&dyn Follower> {
+        Some(self)
+    }
+}

@@ -1,0 +1,97 @@
+//! The tables and offsets as the driver sees them.
+
+use std::mem::take;
+
+use rocketmq_store::StoreError;
+
+use super::replay;
+use crate::error::{Attempt, BrokerError};
+use crate::event::BrokerEvent;
+use crate::meta::progress::Progress;
+use crate::names::{self, CHANGE_TOPIC};
+use crate::pipeline::delivery::{first_offset_from, is_before};
+use crate::pipeline::derived::{DerivedState, Occasion};
+use crate::pipeline::writer::Writer;
+
+pub(super) const TOPICS: &str = "config/topics.json";
+const GROUPS: &str = "config/subscriptionGroup.json";
+const SCHEDULES: &str = "config/schedules.json";
+pub(super) const OFFSETS: &str = "config/consumerOffset.json";
+pub(super) const FILES: [&str; 5] = [TOPICS, GROUPS, SCHEDULES, OFFSETS, "config/changeLog.json"];
+
+/// All that the records of the change log change.
+pub(super) struct ChangeLog;
+
+impl DerivedState for ChangeLog {
+    fn needs_log_before(&self, Writer { store, meta, .. }: &Writer, position: i64) -> Result<bool, StoreError> {
+        let Some(saved) = meta.offsets.saved_position().map(|offsets| offsets.min(meta.checkpoint.saved())) else {
+            return Ok(false);
+        };
+        is_before(store, CHANGE_TOPIC, 0, first_offset_from(store, CHANGE_TOPIC, 0, saved)?, position)
+    }
+
+    fn loss(&self, writer: &Writer, file: &str, is_missing: bool) -> Result<Option<&'static str>, StoreError> {
+        let Writer { store, meta, .. } = writer;
+        Ok(match file {
+            _ if !is_missing || store.max_physical_offset() == 0 => None,
+            TOPICS => Some("topics may be unknown until they are created again, with their retention"),
+            GROUPS => Some("consumer groups may have lost their settings"),
+            SCHEDULES if store.max_offset(names::FIRING_TOPIC, 0)? > 0 => Some("schedules may have to be set again"),
+            OFFSETS if meta.groups.has_created() => Some("groups may start as new ones, and repeat or skip messages"),
+            _ => None,
+        })
+    }
+
+    fn reconcile(&self, Writer { store, meta, .. }: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
+        match occasion {
+            Occasion::Start => {}
+            Occasion::Truncation => meta.rewind_change_position(store.max_physical_offset()),
+            // Copying may have deleted queues.
+            Occasion::Promotion => store.deletions().keys().for_each(|topic| meta.topics.forget_queues(topic)),
+        }
+        let mut is_changed = false;
+        let is_local = |topic: &str| meta.topics.contains(topic) && meta.static_topics.mapping(topic).is_none();
+        for (group, topic) in meta.offsets.pairs().filter(|(_, topic)| is_local(topic)) {
+            for (queue_id, offset) in meta.offsets.on_topic(&group, &topic) {
+                let Some(end) = store.max_offset(&topic, queue_id).ok().filter(|end| offset > *end) else { continue };
+                is_changed = true;
+                if group == names::TRANS_CHECK_GROUP {
+                    // Half messages that are checked again need the op messages that ended them.
+                    meta.offsets.commit(&group, &topic, queue_id, 0);
+                    meta.offsets.commit(&group, names::TRANS_OP_TOPIC, queue_id, 0);
+                } else if store.max_physical_offset() > 0 || !meta.offsets.commit(&group, &topic, queue_id, 0) {
+                    meta.offsets.redirect(&group, &topic, queue_id, end);
+                }
+            }
+        }
+        if is_changed {
+            meta.config().events.emit(BrokerEvent::offsets_corrected(OFFSETS));
+        }
+        Ok(())
+    }
+
+    fn share(&self, Writer { store, meta, .. }: &Writer, progress: &mut Progress) {
+        // First: the slave replays the change log from their position over all the rest.
+        progress.offsets = meta.offsets.tables();
+        progress.locks = meta.locks.held();
+        (progress.deletions, progress.cutoffs) = (store.deletions(), Some(store.cutoffs()));
+    }
+
+    fn adopt(&self, writer: &Writer, progress: &mut Progress, durably: bool) -> Attempt {
+        let Writer { store, meta, .. } = writer;
+        debug_assert!(progress.unchanged.is_empty(), "the offsets that the master has left out would be deleted");
+        for (topic, &end) in &progress.deletions {
+            if end > store.min_physical_offset() && !store.is_deleted(topic, end - 1) {
+                store.repeat_deletion(topic, end)?;
+                meta.topics.forget_queues(topic);
+            }
+        }
+        store.continue_expired_queues(&progress.queue_ends)?;
+        store.raise_cutoffs(&progress.cutoffs.take().unwrap_or_default())?;
+        meta.offsets.replace(take(&mut progress.offsets));
+        meta.locks.replace(take(&mut progress.locks));
+        // The records that are newer than this progress. Their users were fetched when they arrived.
+        replay::catch_up(writer).map_err(|refusal| refusal.remark)?;
+        if durably { Ok(store.save_cutoffs()?) } else { Ok(()) }
+    }
+}
