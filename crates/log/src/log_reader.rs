@@ -38,6 +38,13 @@ impl LogReader {
         &self.0.files
     }
 
+    /// Where its first file starts. A log without files starts at its end, which is not 0 if it is about to continue another.
+    pub fn start(&self) -> u64 {
+        // First, because the first append may create a file meanwhile.
+        let end = self.end();
+        self.files().first_offset().unwrap_or(end)
+    }
+
     /// End of what is published.
     pub fn end(&self) -> u64 {
         self.0.end.load(Ordering::Acquire)

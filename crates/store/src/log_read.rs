@@ -25,7 +25,7 @@ pub(crate) fn records_from(
     out: &mut Vec<u8>,
 ) -> Result<LogRead, StoreError> {
     let mut reader = log.cursor();
-    let mut at = u64::try_from(from).unwrap_or(0).max(log.files().first_offset().unwrap_or(0));
+    let mut at = u64::try_from(from).unwrap_or(0).max(log.start());
     let start = out.len();
     let mut count = 0;
     while at < reader.end() && count < max_count {

@@ -193,7 +193,7 @@ impl Loop<'_> {
         if self.result.count == 0 {
             self.result.status = GetStatus::MessageWasRemoving;
         }
-        let log_start = self.log.files().first_offset().unwrap_or(0) as i64;
+        let log_start = self.log.start() as i64;
         if (0..log_start).contains(&unit.physical_offset) {
             if self.result.count > 0 {
                 self.result.next_begin_offset = offset;

@@ -403,7 +403,7 @@ impl MessageStore {
 
     /// Start of the commit log.
     pub fn min_physical_offset(&self) -> i64 {
-        self.commit_log.log.files().first_offset().unwrap_or(0) as i64
+        self.commit_log.log.start() as i64
     }
 
     /// End of the commit log.

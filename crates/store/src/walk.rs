@@ -84,7 +84,7 @@ pub(crate) fn walk(
     let mut wanted = CHUNK_BYTES;
     while *at < stop_at {
         // Files may have been removed from the log's head.
-        *at = log.files().first_offset().unwrap_or(0).max(*at);
+        *at = log.start().max(*at);
         if *at >= reader.end() {
             return Ok(false);
         }

@@ -22,7 +22,7 @@ impl Archive {
         // Of two objects of a topic, the later one has replaced the other.
         for name in names.clone().into_iter().rev() {
             let Name::Object { log_file, number } = name else { continue };
-            if (log.files().first_offset().unwrap_or(0)..log.end()).contains(&log_file.cast_unsigned()) {
+            if (log.start()..log.end()).contains(&log_file.cast_unsigned()) {
                 continue;
             }
             let description = self.folder.description(name)?.filter(|description| description.log_file == log_file);

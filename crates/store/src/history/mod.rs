@@ -144,7 +144,7 @@ impl History {
     }
 
     fn log_start(&self) -> i64 {
-        self.log.files().first_offset().unwrap_or(0) as i64
+        self.log.start() as i64
     }
 
     /// No record before this position is left.

@@ -196,7 +196,7 @@ impl Index {
         // Indexed messages stay searchable even if index writes fail.
         let _ = self.catch_up(QUERY_CATCH_UP_BYTES);
         let max_count = max_count.min(self.max_count);
-        let log_start = self.log.files().first_offset().unwrap_or(0) as i64;
+        let log_start = self.log.start() as i64;
         let hash = key.hash(topic);
         let mut search = Search { hash, begin, end, max_count, log_start, is_match, found: Vec::new() };
         let (last, files) = self.search_active(&mut search)?;

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use rocketmq_codec::message::MessageRecord;
 use rocketmq_env::{FaultFs, VirtualClock};
 use rocketmq_store::{Epoch, EpochFile, MessageStore, StoreConfig, StoreError, common_end};
 
@@ -47,6 +48,21 @@ fn a_log_is_copied_in_pieces_of_any_size_from_any_file_and_can_be_continued() {
         fs.power_cut(1);
         assert_eq!(read_all(&open(&fs), "T", 0).len(), 61 - first);
     }
+}
+
+#[test]
+fn a_copy_that_begins_later_never_claims_to_have_the_start_of_the_log() {
+    let (master, fs) = (open(&FaultFs::new()), FaultFs::new());
+    fill(&master, "a", 60);
+    let (slave, mut bytes, mut starts) = (open(&fs), Vec::new(), Vec::new());
+    master.read_log(8192, 1000, &mut bytes).unwrap();
+    let note_start = |_: &MessageRecord<'_>| {
+        starts.push(slave.min_physical_offset());
+        false
+    };
+    slave.append_copy(8192, &bytes, note_start).unwrap();
+    starts.dedup();
+    assert_eq!(starts, [8192]);
 }
 
 #[test]
