@@ -99,8 +99,7 @@ struct Aged {
 static AGED: LazyLock<Aged> = LazyLock::new(|| {
     let scene = Scene::at(START_MS, 0);
     let disk = scene.first_run();
-    let (earlier, hours) = (disk.fork(), Vec::from_iter((0..24).map(|hour| format!("{hour:02}"))).join(";"));
-    let master = scene.master(1, disk, &format!("fileReservedTime=0 deleteWhen={hours}"));
+    let (earlier, master) = (disk.fork(), scene.master(1, disk, &no_reserved_time()));
     // So much that the indexes write their files.
     (0..17).for_each(|_| assert_eq!(master.send(&"x".repeat(600_000)), SUCCESS));
     until("the log has lost its start", || {
@@ -111,17 +110,40 @@ static AGED: LazyLock<Aged> = LazyLock::new(|| {
     Aged { disk: scene.write_and_stop(master, "second"), earlier, deleted_at_ms }
 });
 
+fn no_reserved_time() -> String {
+    format!("fileReservedTime=0 deleteWhen={}", Vec::from_iter((0..24).map(|hour| format!("{hour:02}"))).join(";"))
+}
+
 fn aged() -> (Scene, Arc<FaultFs>) {
     (Scene::at(AGED.deleted_at_ms + STEP.as_millis() as i64, 2), Arc::new(AGED.disk.fork()))
 }
 
 #[test]
 fn retention_takes_nothing_that_a_state_needs() {
-    assert!(AGED.deleted_at_ms - START_MS >= WINDOW.as_millis() as i64, "an id lost its record within its window");
     let (scene, disk) = aged();
     let master = scene.master(1, disk, "");
     assert_eq!(repairs(&master), [""; 0]);
     scene.check(&master, "retention", |_| false);
+}
+
+#[test]
+fn an_id_keeps_its_log_file_past_its_age_but_not_past_the_limit_on_size() {
+    // With the short step, the test's patience ends before the window does.
+    for (settings, step_ms, is_kept) in
+        [(&*no_reserved_time(), 10_000, true), ("commitLogMaxBytes=2097152", 300, false)]
+    {
+        let scene = Scene::at(START_MS, 0);
+        let master = scene.master(1, Arc::default(), "");
+        probes::create_topics(&mut master.peer());
+        (probe("deduplication").write)(&mut master.peer(), "first");
+        (0..3).for_each(|_| assert_eq!(master.send(&"x".repeat(600_000)), SUCCESS));
+        let master = scene.master(1, master.stop(), settings);
+        until("the log has lost its start", || {
+            scene.clock.advance(Duration::from_millis(step_ms));
+            master.fact("commitLogMinOffset") > 0
+        });
+        assert_eq!(scene.clock.now_ms() - START_MS >= WINDOW.as_millis() as i64, is_kept, "{settings}");
+    }
 }
 
 #[test]
