@@ -52,6 +52,7 @@ export function report(name: string, { scenario, trace, error }: Outcome): strin
     `${name}: ${error instanceof Violation ? error.message : error?.stack}`,
     `settings: ${JSON.stringify(scenario.settings)}`,
     `groups: ${JSON.stringify(scenario.groups)}`,
+    `replica groups: ${scenario.replicaGroups ?? 1}`,
     'steps:',
     ...scenario.steps.map(step => `  ${JSON.stringify(step)},`),
     `trace: ${path}.log`,

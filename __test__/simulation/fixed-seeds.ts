@@ -19,16 +19,19 @@ export function describeSeeds(mode: Mode, seeds: readonly number[], concurrency:
       })
     }
 
-    it(`covers every step, every kind of consumer and colliding names with the ${mode} seeds`, () => {
-      const scenarios = seeds.flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
-      const covered = scenarios.flatMap(({ steps, groups }) => [
-        ...steps.map(([name]) => name),
-        ...groups.flatMap(({ kind, name }) => (name ? [kind, 'collision'] : kind))
-      ])
-      assert.deepEqual(
-        new Set(covered),
-        new Set([...Object.keys(STEPS[mode]), ...PUSH_KINDS, ...PULL_KINDS, 'collision'])
-      )
+    const scenarios = () => seeds.flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
+
+    it(`covers every step with the ${mode} seeds`, () => {
+      const covered = scenarios().flatMap(({ steps }) => steps.map(([name]) => name))
+      assert.deepEqual(new Set(covered), new Set(Object.keys(STEPS[mode])))
+    })
+
+    // A run with up to nine brokers costs too much, so there the soak covers the other kinds.
+    if (mode === 'groups') return
+    it(`covers every kind of consumer and colliding names with the ${mode} seeds`, () => {
+      const groups = scenarios().flatMap(scenario => scenario.groups)
+      const covered = groups.flatMap(({ kind, name }) => (name ? [kind, 'collision'] : kind))
+      assert.deepEqual(new Set(covered), new Set([...PUSH_KINDS, ...PULL_KINDS, 'collision']))
     })
   })
 }

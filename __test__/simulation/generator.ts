@@ -22,7 +22,9 @@ const COLLIDING_GROUPS = fc
   ])
 
 /** A step takes longer with replicas. */
-const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 } }
+const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 }, groups: { min: 10, max: 20 } }
+
+const MOSTLY = fc.constantFrom(true, true, false)
 
 const ingredients = (mode: Mode) =>
   fc.record({
@@ -32,8 +34,9 @@ const ingredients = (mode: Mode) =>
     length: fc.integer(LENGTHS[mode]),
     // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
     kinds: fc.subarray(Object.keys(STEPS[mode]), { minLength: 6 }),
-    lite: fc.constantFrom(true, true, false),
-    schedules: fc.constantFrom(true, true, false)
+    lite: mode === 'groups' ? fc.constant(false) : MOSTLY,
+    schedules: mode === 'groups' ? fc.constant(false) : MOSTLY,
+    replicaGroups: mode === 'groups' ? fc.constantFrom(2, 3) : fc.constant(1)
   })
 
 /** Where shrinking continues: it removes `size` steps that end before `end`. */

@@ -20,6 +20,7 @@ import { bringAllBack, makeWhole } from './steps/outages.js'
 import { drainWorker } from './steps/pop.js'
 import { drain, passTime, settle } from './steps/recovery.js'
 import { send } from './steps/sends.js'
+import { startAllNodes } from './steps/several-groups.js'
 import { createTopic, ensureTopic } from './steps/topics.js'
 import type { Settings } from './system/settings.js'
 import type { Trace } from './trace.js'
@@ -30,6 +31,8 @@ export interface Scenario {
   readonly settings: Settings
   readonly groups: readonly GroupSpec[]
   readonly steps: readonly Step[]
+  /** How many each node runs in the mode `groups`. */
+  readonly replicaGroups?: number
   /** Whether lite topics are used between the steps. */
   readonly lite?: boolean
   /** Whether schedules fire, and are changed between the steps. */
@@ -47,12 +50,13 @@ export const PATIENCE_MS = Number(process.env['SIM_PATIENCE_MS'] ?? 40_000)
 
 /** Runs the steps on a fresh system, and then demands every outstanding message. */
 export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise<Outcome> {
-  const world = new World(scenario.mode, scenario.settings, patienceMs)
+  const world = new World(scenario.mode, scenario.settings, patienceMs, scenario.replicaGroups)
   const commands = scenario.steps.map((step, at) => new StepCommand(step, scenario.steps[at + 1]))
   const outcome = { scenario, trace: world.trace }
   try {
     await world.open()
     if (world.mode === 'replicated') await makeWhole(world)
+    if (world.mode === 'groups') await startAllNodes(world)
     await createTopic(world, FILLER_TOPIC, 1)
     for (const topic of TOPICS) await ensureTopic(world, topic)
     for (const [at, spec] of scenario.groups.entries()) await world.addGroup(spec.name ?? `${spec.kind}${at}`, spec)
@@ -102,6 +106,7 @@ async function finish(world: World): Promise<void> {
   })
   await lagMatches(world, model.subscribers)
   await statusesMatch(world)
+  if (world.mode === 'groups') return startAllNodes(world)
   await drainWorker(world)
   await drainReader(world)
   await world.lite?.drain()

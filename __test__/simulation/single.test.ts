@@ -1,4 +1,4 @@
 import { describeSeeds } from './fixed-seeds.js'
 
-// The last one adds a batch listener.
-describeSeeds('single', [...Array.from({ length: 19 }, (_, at) => at + 1), 41], 4)
+// The last two add the steps and consumers that the others lack.
+describeSeeds('single', [1, 2, 3, 4, 5, 6, 7, 8, 63, 96], 4)

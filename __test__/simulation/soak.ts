@@ -16,7 +16,9 @@ function number(text: string): number {
 const options = new Command('npm run test:soak --')
   .option('--minutes <n>', 'start no run after this time', number, 30)
   .addOption(
-    new Option('--mode <mode>', 'one broker or three replicas (default: each seed runs in both)').choices(MODES)
+    new Option('--mode <mode>', 'one broker, one replica group or several (default: each seed runs in all)').choices(
+      MODES
+    )
   )
   .option('--seed <n>', 'the first seed (default: random)', number)
   .option('--runs <n>', 'stop after so many runs (default: no limit, or 1 with --replay)', number)
@@ -24,7 +26,7 @@ const options = new Command('npm run test:soak --')
   .option('--shrink <seconds>', 'time for shrinking each failure', number, 180)
   .addOption(
     new Option('--without <steps...>', 'leave these steps out, to look past a known fault').choices(
-      Object.keys({ ...STEPS.single, ...STEPS.replicated })
+      Object.keys({ ...STEPS.single, ...STEPS.replicated, ...STEPS.groups })
     )
   )
   .option('--replay <file>', 'run the steps that a failure has saved')

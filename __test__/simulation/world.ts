@@ -17,11 +17,12 @@ import type { Cluster } from './system/cluster.js'
 import { ReplicaGroup } from './system/replica-group.js'
 import type { ServerEvent } from './system/server-process.js'
 import type { Settings } from './system/settings.js'
+import { SeveralGroups } from './system/several-groups.js'
 import { SingleBroker } from './system/single-broker.js'
 import { Trace } from './trace.js'
 import { Waiter } from './waiter.js'
 
-export const MODES = ['single', 'replicated'] as const
+export const MODES = ['single', 'replicated', 'groups'] as const
 export type Mode = (typeof MODES)[number]
 
 interface Client {
@@ -51,22 +52,28 @@ export class World {
   constructor(
     readonly mode: Mode,
     settings: Settings,
-    patienceMs: number
+    patienceMs: number,
+    replicaGroups = 1
   ) {
     const onEvent = this.#onEvent.bind(this)
-    this.cluster =
-      mode === 'single'
-        ? new SingleBroker(settings, this.model.time, onEvent)
-        : new ReplicaGroup(settings, this.model.time, onEvent, join(this.directory, 'controller'))
+    const [{ time }, directory] = [this.model, join(this.directory, 'controller')]
+    if (mode === 'single') this.cluster = new SingleBroker(settings, time, onEvent)
+    else if (mode === 'replicated') this.cluster = new ReplicaGroup(settings, time, onEvent, directory)
+    else this.cluster = new SeveralGroups(settings, time, onEvent, directory, replicaGroups)
     this.wait = new Waiter(this.cluster, patienceMs)
   }
 
   get replicas(): ReplicaGroup {
     if (this.cluster instanceof ReplicaGroup) return this.cluster
-    throw new Error('a single broker has no replicas')
+    throw new Error(`the mode ${this.mode} has no steps for one replica group`)
   }
 
-  /** It stays true when that machine is replaced, because others may have copied from it. */
+  get nodes(): SeveralGroups {
+    if (this.cluster instanceof SeveralGroups) return this.cluster
+    throw new Error(`the mode ${this.mode} has no steps for several replica groups`)
+  }
+
+  /** It stays true when that machine is removed, because others may have copied from it. */
   get hadFullDisk(): boolean {
     return (this.#hadFullDisk ||= this.cluster.machines.some(machine => machine.hadFullDisk))
   }
@@ -83,9 +90,13 @@ export class World {
     await this.wait.retry(`creating group ${group}`, async () => {
       if (!(await this.admin.groups.list()).includes(group)) await this.admin.groups.create(group)
     })
-    const shared = new Subscriber(group, spec)
+    const shared = new Subscriber(group, spec, this.cluster.brokers)
     const first = new Member(this, shared, `${group}-a`)
-    const second = new Member(this, shared.isBroadcast ? new Subscriber(group, spec) : shared, `${group}-b`)
+    const second = new Member(
+      this,
+      shared.isBroadcast ? new Subscriber(group, spec, this.cluster.brokers) : shared,
+      `${group}-b`
+    )
     // Members that assign queues to themselves do not share them.
     this.members.push(first, ...(spec.kind === 'assign' ? [] : [second]))
     this.model.subscribers.push(...new Set([shared, second.subscriber]))

@@ -10,6 +10,7 @@ const INTEROP_CORE = ['native-on-apache', 'java-on-native', 'sdks'].map(name => 
 const SLOW = [
   'simulation/single',
   'simulation/replicated',
+  'simulation/groups',
   'interop/store-directory',
   ...['cli', 'retention', 'admin-commands', 'package', 'retention-replicas', 'restarts', 'store-cli', 'schedules'].map(
     name => `integration/${name}`

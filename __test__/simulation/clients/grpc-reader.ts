@@ -27,7 +27,7 @@ class Reading {
 /** A gRPC consumer that receives only when a step says so, from topics and from the dead letters of other groups. */
 export class GrpcReader {
   readonly readings = new Map<Topic, Reading>()
-  readonly #deadLetters = new Topic(`%DLQ%${GROUP}`)
+  readonly #deadLetters = new Topic(`%DLQ%${GROUP}`, ['broker'])
   readonly #deliveries = new Map<SentMessage, number>()
   /** Each may have used an attempt of any message. */
   #failedReceives = 0

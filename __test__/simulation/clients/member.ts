@@ -41,7 +41,8 @@ export class Member {
         common.onError(error)
         if (REQUEST_ERRORS.some(type => error instanceof type)) subscriber.popLostAt = world.model.next()
         if (!(error instanceof MessagesExpiredError)) return
-        subscriber.expiryReports.add(`${error.messageQueue.topic}:${error.messageQueue.queueId}`)
+        const { topic, brokerName, queueId } = error.messageQueue
+        subscriber.expiryReports.add(`${topic}@${brokerName}:${queueId}`)
       },
       consumerGroup: subscriber.group,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' as const,

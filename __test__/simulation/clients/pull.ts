@@ -47,7 +47,7 @@ export function pullClient({ subscriber, options, listener, world }: Member): Co
       const queues = [...world.model.topics.values()].flatMap(topic => topic.queues)
       if (queues.length === 0 || queues.join() === assigned) continue
       assigned = queues.join()
-      consumer.assign(queues.map(({ topic, id }) => new MessageQueue(topic, 'broker', id)))
+      consumer.assign(queues.map(({ topic, brokerName, id }) => new MessageQueue(topic, brokerName, id)))
     }
   }
 

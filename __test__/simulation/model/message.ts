@@ -1,5 +1,6 @@
 import type { Instant, Timeline } from './time.js'
 import { SECOND } from './time.js'
+import type { QueueName } from './topic.js'
 
 /** How long after its time a waiting message is overdue: a timer slot, and a round of the service. */
 export const DELIVERY_SLACK_MS = 2 * SECOND
@@ -36,7 +37,7 @@ export class SentMessage {
   key?: string
   deduplicationId?: string
   /** Where the broker acknowledged to have stored it, unless it waits. */
-  position?: { readonly queueId: number; readonly offset: number }
+  position?: QueueName & { readonly offset: number }
   /** A range, because the delay of a level can change at a restart. */
   delay?: { minMs: number; maxMs: number; readonly level?: number }
   recallHandle?: string | undefined
@@ -44,6 +45,8 @@ export class SentMessage {
   /** The broker took it between these two. */
   readonly sentAt: Instant
   acknowledgedAt: Instant
+  /** By how much the servers' time has outrun the producer's during the send. */
+  serverLeadMs = 0
   /** How far its store timestamp may be ahead, because the clock had been set back. */
   readonly #stampAheadMs: number
   #lateMs = 0

@@ -98,8 +98,8 @@ export class Model {
       if (withTopics || subscriber.mayHavePopped(message)) progress.retryExcused = true
     }
     if (!withTopics) return
-    subscriber.retries = new Topic(subscriber.retries.name)
-    subscriber.deadLetters = new Topic(subscriber.deadLetters.name)
+    subscriber.retries = new Topic(subscriber.retries.name, subscriber.retries.brokers)
+    subscriber.deadLetters = new Topic(subscriber.deadLetters.name, subscriber.deadLetters.brokers)
   }
 
   /** A message may have arrived in a queue between the last look at it and its removal. */

@@ -51,10 +51,11 @@ export class Subscriber {
 
   constructor(
     readonly group: string,
-    public spec: GroupSpec
+    public spec: GroupSpec,
+    brokers: readonly string[]
   ) {
-    this.retries = new Topic(`%RETRY%${group}`)
-    this.deadLetters = new Topic(`%DLQ%${group}`)
+    this.retries = new Topic(`%RETRY%${group}`, brokers)
+    this.deadLetters = new Topic(`%DLQ%${group}`, brokers)
   }
 
   get isOrderly(): boolean {

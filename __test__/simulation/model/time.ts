@@ -17,8 +17,15 @@ export class Timeline {
   /** What every server's clock is known to have reached, so it is the earliest time of what happens next. */
   reached = this.now
   readonly #steps: [from: number, to: number][] = []
+  #runningMs = 0
+
+  /** Grows while the servers' time runs faster than the clients'. Of a long jump they take all but a second for a pause. */
+  get leadMs(): number {
+    return this.#runningMs - performance.now()
+  }
 
   advance(ms: number): void {
+    this.#runningMs += Math.min(ms, SECOND)
     this.now = { ...this.now, wall: this.now.wall + ms, elapsed: this.now.elapsed + ms }
   }
 

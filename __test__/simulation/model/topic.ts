@@ -1,18 +1,27 @@
 import type { SentMessage } from './message.js'
 import { Retention } from './retention.js'
 
+/** Names a queue within its topic. */
+export interface QueueName {
+  readonly brokerName: string
+  readonly queueId: number
+}
+
+export function isSameQueue(a: QueueName, b: QueueName): boolean {
+  return a.brokerName === b.brokerName && a.queueId === b.queueId
+}
+
 /** A message at its place in a queue. */
-export interface Entry {
+export interface Entry extends QueueName {
   readonly message: SentMessage
   readonly msgId: string
-  readonly queueId: number
   readonly offset: number
   /** Its store timestamp. */
   readonly storedAt: number
 }
 
-export function keyOf({ message, queueId, offset }: Entry): string {
-  return `${message.id}@${queueId}:${offset}`
+export function keyOf({ message, brokerName, queueId, offset }: Entry): string {
+  return `${message.id}@${brokerName}:${queueId}:${offset}`
 }
 
 /** A queue as the audit has read it. Entries stay here when they expire. */
@@ -27,8 +36,13 @@ export class QueueLog {
 
   constructor(
     readonly topic: string,
+    readonly brokerName: string,
     readonly id: number
   ) {}
+
+  is({ brokerName, queueId }: QueueName): boolean {
+    return brokerName === this.brokerName && queueId === this.id
+  }
 
   /** The entries that have not expired. */
   get live(): Entry[] {
@@ -36,7 +50,7 @@ export class QueueLog {
   }
 
   toString(): string {
-    return `${this.topic}:${this.id}`
+    return `${this.topic}@${this.brokerName}:${this.id}`
   }
 }
 
@@ -47,25 +61,38 @@ export class Topic {
   /** Each replica applies retention itself, so another master may have these again, behind a group that has passed them. */
   readonly onceExpired = new Set<SentMessage>()
   readonly retention: Retention
-  readonly #queues: QueueLog[] = []
+  /** By id, and then by broker. */
+  readonly #queues: QueueLog[][] = []
 
   constructor(
     readonly name: string,
+    readonly brokers: readonly string[],
     public readQueues = 1
   ) {
     this.retention = new Retention(name)
   }
 
   get queues(): QueueLog[] {
-    return Array.from({ length: this.readQueues }, (_, id) => (this.#queues[id] ??= new QueueLog(this.name, id)))
+    return Array.from(
+      { length: this.readQueues },
+      (_, id) => (this.#queues[id] ??= this.brokers.map(broker => new QueueLog(this.name, broker, id)))
+    ).flat()
+  }
+
+  queue(name: QueueName): QueueLog | undefined {
+    return this.queues.find(log => log.is(name))
   }
 
   /** Those of removed queues too. */
+  get entries(): Entry[] {
+    return this.#queues.flat().flatMap(({ entries }) => entries)
+  }
+
   get messages(): SentMessage[] {
-    return this.#queues.flatMap(({ entries }) => entries.map(({ message }) => message))
+    return this.entries.map(({ message }) => message)
   }
 
   markStale(): void {
-    for (const queue of this.#queues) queue.stale = true
+    for (const queue of this.#queues.flat()) queue.stale = true
   }
 }

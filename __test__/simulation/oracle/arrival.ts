@@ -18,6 +18,7 @@ export function checkArrival(model: Model, received: MessageExt): Entry {
   return {
     message: checkBody(model, received.body),
     msgId: received.msgId,
+    brokerName: received.brokerName,
     queueId: received.queueId,
     offset: received.queueOffset.toNumber(),
     storedAt: received.storeTimestamp

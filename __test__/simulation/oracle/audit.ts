@@ -1,15 +1,16 @@
-import type { SentMessage } from '../model/message.js'
 import type { Subscriber } from '../model/subscriber.js'
-import { MINUTE } from '../model/time.js'
+import { MINUTE, SECOND } from '../model/time.js'
 import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
 import type { World } from '../world.js'
-import { readTopic } from './read-topic.js'
+import { matchQueues, readTopic } from './read-topic.js'
 import { checkConfirmedChanges } from './replicas.js'
+import { catalogsAgree } from './several-groups.js'
 import { Violation } from './violation.js'
 
 /** Reads what the broker stores, and checks the rules that hold at every moment. */
-export function audit(world: World): Promise<void> {
-  return world.wait.retry('reading the broker', async () => {
+export async function audit(world: World): Promise<void> {
+  if (world.mode === 'groups') await catalogsAgree(world)
+  await world.wait.retry('reading the broker', async () => {
     const { topics, subscribers } = world.model
     if (world.mode === 'replicated') await checkConfirmedChanges(world)
     const existing = await world.admin.topics.list({ all: true })
@@ -44,11 +45,10 @@ async function readOffsets({ admin }: World, subscriber: Subscriber, topic: Topi
   const { queues } = await admin.groups.lag(subscriber.group, { topic: topic.name })
   // As at Apache's broker, a connected group has no lag in a topic that it does not read at the moment.
   if (queues.length === 0 && subscriber.spec.kind === 'assign') return []
-  return topic.queues.map(log => {
-    const reported = queues.find(({ queue }) => queue.topic === topic.name && queue.queueId === log.id)
-    if (reported === undefined) throw new Violation('lag', `the lag of ${subscriber} leaves out queue ${log}`)
-    return [log, reported.consumerOffset.toNumber()]
-  })
+  return matchQueues(topic, queues, `the lag of ${subscriber}`).map(([log, row]) => [
+    log,
+    row.consumerOffset.toNumber()
+  ])
 }
 
 function checkNoneResurrected(topic: Topic): void {
@@ -58,15 +58,23 @@ function checkNoneResurrected(topic: Topic): void {
 
 /** How far back a broker looks for the original of a retry. A send can outlast it only while the servers' clocks jump. */
 const RETRY_WINDOW_MS = 15 * MINUTE
+/** A retry states its age by the client's clock, and the broker looks back by so much more on its own. */
+const RETRY_MARGIN_MS = 2 * SECOND
 
-/** A crash can make the broker deliver a waiting message again. */
+/**
+ * A crash can make the broker deliver a waiting message again. Copies are counted on each broker, because a retry goes to another
+ * one until the producer has learned that the first fails over.
+ */
 function checkStoredOnce({ model }: World, topic: Topic): void {
-  const seen = new Set<SentMessage>()
-  for (const message of topic.messages) {
+  const seen = new Set<string>()
+  for (const { message, brokerName } of topic.entries) {
+    const copy = `${message.id} ${brokerName}`
     const isExcused = (message.delay ?? message.transaction) !== undefined && message.id < model.masterChangedAt
-    const isRetriedTooLate = message.acknowledgedAt.elapsed - message.sentAt.elapsed > RETRY_WINDOW_MS
-    if (seen.has(message) && !isExcused && !isRetriedTooLate) throw new Violation('once', `${message} is stored twice`)
-    seen.add(message)
+    const isRetriedTooLate =
+      message.acknowledgedAt.elapsed - message.sentAt.elapsed > RETRY_WINDOW_MS ||
+      message.serverLeadMs > RETRY_MARGIN_MS
+    if (seen.has(copy) && !isExcused && !isRetriedTooLate) throw new Violation('once', `${message} is stored twice`)
+    seen.add(copy)
   }
 }
 

@@ -51,7 +51,7 @@ export async function expiredMessagesAreGone(world: World): Promise<void> {
 function misplaced({ model }: World, topic: Topic): string[] {
   return model.messagesOf(topic).flatMap(message => {
     const { fate, position } = message
-    const entry = position && topic.queues[position.queueId]?.entries.find(({ offset }) => offset === position.offset)
+    const entry = position && topic.queue(position)?.entries.find(({ offset }) => offset === position.offset)
     return fate === 'required' && entry && entry.message !== message ? `${entry.message} replaced ${message}` : []
   })
 }
@@ -139,7 +139,7 @@ export function lagMatches(world: World, subscribers: readonly Subscriber[]): Pr
         reports.push(...queues.map(({ queue, lag }) => ({ by: 'Admin', queue, lag: lag.toNumber() })))
       }
       for (const { by, queue, lag } of reports) {
-        const log = world.model.topics.get(queue.topic)?.queues[queue.queueId]
+        const log = world.model.topics.get(queue.topic)?.queue(queue)
         if (log === undefined) continue
         const expected = log.end - (subscriber.unfinished(log)[0]?.offset ?? log.end)
         if (lag !== expected) problems.push(`${by} reports lag ${lag} of ${subscriber} in ${log}, not ${expected}`)

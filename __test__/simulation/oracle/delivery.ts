@@ -2,7 +2,7 @@ import type { MessageExt } from '../../../ts/index.js'
 import type { Member } from '../clients/member.js'
 import { priorityOf } from '../model/message.js'
 import { MINUTE } from '../model/time.js'
-import type { Entry } from '../model/topic.js'
+import { type Entry, isSameQueue } from '../model/topic.js'
 import { checkArrival } from './arrival.js'
 import { Violation } from './violation.js'
 
@@ -49,11 +49,11 @@ function holdsLock({ world: { model }, joinedAt, listener }: Member, wanted: Del
   const lockedAt = Math.max(joinedAt.elapsed, model.brokerStart.time.elapsed)
   if (wanted.isRetry || model.time.now.elapsed - lockedAt >= BROKER_LOCK_MS) return false
   return [...listener.inFlight].some(
-    ({ message, queueId, isRetry }) =>
-      !isRetry &&
-      message.id > model.brokerStart.at &&
-      message.fate === 'required' &&
-      message.spec.topic === wanted.message.spec.topic &&
-      queueId === wanted.queueId
+    held =>
+      !held.isRetry &&
+      held.message.id > model.brokerStart.at &&
+      held.message.fate === 'required' &&
+      held.message.spec.topic === wanted.message.spec.topic &&
+      isSameQueue(held, wanted)
   )
 }

@@ -1,4 +1,4 @@
-import type { QueueStats } from '../../../ts/index.js'
+import type { MessageQueue, QueueStats } from '../../../ts/index.js'
 import type { Subscriber } from '../model/subscriber.js'
 import type { Entry, QueueLog, Topic } from '../model/topic.js'
 import type { World } from '../world.js'
@@ -6,12 +6,28 @@ import { checkArrival } from './arrival.js'
 import { checkPurges } from './retention.js'
 import { Violation } from './violation.js'
 
+/** Pairs each queue of a topic with its row in a report, which has to be complete. */
+export function matchQueues<Row extends { queue: MessageQueue }>(
+  topic: Topic,
+  rows: readonly Row[],
+  report: string
+): [QueueLog, Row][] {
+  return topic.queues.flatMap<[QueueLog, Row]>(log => {
+    const row = rows.find(({ queue }) => queue.topic === topic.name && log.is(queue))
+    if (row !== undefined) return [[log, row]]
+    const text = `queue ${log} is missing from ${report}`
+    if (topic.brokers.length === 1) throw new Violation('lag', text)
+    // Each broker creates its own topics for retries and dead letters, when it needs them.
+    if (topic.name.startsWith('%') && log.end === 0) return []
+    // The route may lack a broker for a moment, so this is a violation only if it lasts.
+    throw new Error(text)
+  })
+}
+
 /** Copies a topic from the broker into the model. Its `readers` are excused from what has expired. */
 export async function readTopic(world: World, topic: Topic, readers: readonly Subscriber[]): Promise<void> {
   const stats = await world.admin.topics.stats(topic.name)
-  for (const log of topic.queues) {
-    const queue = stats.queues.find(each => each.queue.queueId === log.id)
-    if (queue === undefined) throw new Violation('lag', `the statistics leave out queue ${log}`)
+  for (const [log, queue] of matchQueues(topic, stats.queues, 'the statistics')) {
     const min = queue.minOffset.toNumber()
     const expired = log.live.filter(({ offset }) => offset < min)
     expire(world, topic, log, expired, readers)
@@ -54,7 +70,7 @@ async function readQueue(
   if (read.length + (mayHaveGaps ? missing.length : 0) !== end - from) {
     throw new Error(`${log} has ${read.length} messages from offset ${from} to ${end}`)
   }
-  if (mode === 'replicated') checkNothingTruncated(log, read, end)
+  if (mode !== 'single') checkNothingTruncated(log, read, end)
   const removed = log.live.filter(({ offset }) => missing.includes(offset))
   expire(world, topic, log, removed, readers)
   // The broker reports a gap to the operator, and a member passes it like filtered messages.

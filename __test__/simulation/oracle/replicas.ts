@@ -1,5 +1,6 @@
 /** The rules of a replica group. */
 import { ResponseBody } from '../../../ts/admin/response-body.js'
+import { MessageQueue } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FILLER_TOPIC } from '../clients/producers.js'
 import type { Replica } from '../system/replica.js'
@@ -15,8 +16,7 @@ export async function followElections(world: World): Promise<Replica[]> {
   const { admin, model, replicas, trace } = world
   const view = await admin.replicas.get('broker')
   for (const replica of replicas.machines) {
-    // An empty node gets a new id at the address of the one that it replaces.
-    replica.id = view.replicas.findLast(({ address }) => address === replica.link.address)?.id
+    replica.id = view.replicas.find(({ address }) => address === replica.link.address)?.id
   }
   const master = replicas.machines.find(({ link }) => link.address === view.master?.address)
   if (master !== undefined && view.masterEpoch !== replicas.epoch) {
@@ -37,7 +37,7 @@ export async function followElections(world: World): Promise<Replica[]> {
 
 /** Throws an ordinary error until the routes name the elected master. */
 export async function checkConfirmedChanges(world: World): Promise<void> {
-  const { admin, model, replicas } = world
+  const { admin, replicas } = world
   await followElections(world)
   const { address } = replicas.master.link
   const [broker] = await admin.brokers.list()
@@ -45,6 +45,12 @@ export async function checkConfirmedChanges(world: World): Promise<void> {
     const named = [...(broker?.brokerAddrs ?? [])].join(' ')
     throw new Error(`the routes do not name ${replicas.master} at ${address} as the master: ${named}`)
   }
+  const problem = await missingChange(world, address)
+  if (problem !== '') throw new Violation('confirmed', `${replicas.master}: ${problem}`)
+}
+
+/** The first confirmed change of a topic or a group that a broker lacks, or an empty text. */
+export async function missingChange({ admin, model }: World, address: string): Promise<string> {
   const found = new Map<string, string>()
   for await (const { topic, readQueueNums, writeQueueNums } of admin.topics.configs(address)) {
     found.set(`topic ${topic}`, JSON.stringify({ readQueueNums, writeQueueNums }))
@@ -54,18 +60,18 @@ export async function checkConfirmedChanges(world: World): Promise<void> {
   }
   for (const [what, settings] of model.confirmed) {
     const [actual, expected] = [found.get(what), settings && JSON.stringify(settings)]
-    if (actual === expected) continue
-    throw new Violation(
-      'confirmed',
-      `${what} is ${actual ?? 'absent'} on ${replicas.master}, not ${expected ?? 'absent'}`
-    )
+    if (actual !== expected) return `${what} is ${actual ?? 'absent'}, not ${expected ?? 'absent'}`
   }
+  return ''
 }
 
-/** The acknowledgement also shows that all that the master wrote before is replicated. */
-export async function sendsAreAccepted({ producers, wait }: World): Promise<void> {
+/** The acknowledgement also shows that all that a master wrote before is replicated. */
+export async function sendsAreAccepted({ cluster, producers, wait }: World): Promise<void> {
   const producer = await producers.plain()
-  await wait.retry('a send', () => producer.send({ topic: FILLER_TOPIC, body: 'probe' }))
+  for (const broker of cluster.serving) {
+    const queue = new MessageQueue(FILLER_TOPIC, broker, 0)
+    await wait.retry(`a send to ${broker}`, () => producer.send({ topic: FILLER_TOPIC, body: 'probe' }, queue))
+  }
 }
 
 /** Needs all replicas to be healthy. */

@@ -41,7 +41,7 @@ function statesOf(subscriber: Subscriber, queue: QueueLog, entry: Entry, mode: M
   const { deadLetters, hasPopped } = subscriber
   const { succeeded, failures, replayedAt, retryExcused } = subscriber.of(message)
   // Delivery is at least once: a lost acknowledgement or a failover can leave a delivery that no member has got yet.
-  const mayRepeat = hasPopped || failures > 0 || mode === 'replicated'
+  const mayRepeat = hasPopped || failures > 0 || mode !== 'single'
   const repeated: MessageState[] = mayRepeat ? ['waiting', 'running', 'retrying'] : []
   if (subscriber.unfinished(queue).includes(entry)) return mayRepeat ? repeated : ['waiting']
   if (replayedAt > 0 || retryExcused) return []

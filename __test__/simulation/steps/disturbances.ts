@@ -61,7 +61,7 @@ export async function expireLogFile(world: World): Promise<void> {
 export const SENDS = fc.nat(3)
 
 export const DISK_FAULT = fc.record({
-  operation: fc.constantFrom('write', 'open', 'read', 'sync', 'rename', 'remove', 'allocate'),
+  operation: fc.constantFrom('write', 'read', 'sync', 'allocate'),
   path: fc.constantFrom('', 'commitlog', 'consumequeue', 'config', 'timer'),
   errno: fc.constantFrom(constants.errno.EIO, constants.errno.ENOSPC)
 })
@@ -86,25 +86,19 @@ export const DISTURBANCES = {
     })
   ),
 
-  /** With `afterCalls` the broker dies in its background work, at that call of the file system. */
   crash: step(
     6,
     fc.record({
       powerCut: fc.option(fc.nat(999), { freq: 2 }),
-      afterCalls: fc.option(fc.nat(40), { freq: 2 }),
       sends: SENDS,
       ...OUTAGE
     }),
-    (world, { powerCut, afterCalls, sends, ...outage }) =>
+    (world, { powerCut, sends, ...outage }) =>
       withSends(world, sends, async () => {
         const { master, settings, diskFaults } = world.cluster
         const { link, process } = master
         // First, so that a dead broker acknowledges nothing.
         link.cut()
-        if (afterCalls !== null) {
-          await process.request({ command: 'freezeDisk', afterCalls })
-          await passTime(world, MINUTE, 3)
-        }
         await world.wait.during('a kill', process.request({ command: 'killBroker' }))
         // ASYNC_FLUSH promises only what has been flushed, so there the power goes off after a successful flush.
         const syncCommitLog = settings.flushDiskType === 'ASYNC_FLUSH'

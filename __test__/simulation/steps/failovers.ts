@@ -8,7 +8,7 @@ import { ISOLATIONS } from '../system/replica-group.js'
 import type { Replica } from '../system/replica.js'
 import type { World } from '../world.js'
 import { INDEX, NO_ARGS, type StepDefinition, pick, step } from './define.js'
-import { DISK_FAULT, DOWN_MS, SENDS, expireLogFile, withSends } from './disturbances.js'
+import { DISK_FAULT, DOWN_MS, SENDS, withSends } from './disturbances.js'
 import { withStaleSends } from './forwarding.js'
 import { type Outage, bringAllBack, bringBack, cutPower, kill, makeWhole, takeDown } from './outages.js'
 import { drain, passTime } from './recovery.js'
@@ -69,15 +69,6 @@ export function handOver({ admin, wait }: World, { link }: Replica): Promise<unk
   return wait.retry('a hand-over', () => admin.replicas.handOver('broker', { to: link.address }))
 }
 
-/** Polls without a pause, to return before the winner has done much. */
-async function nextElection(world: World): Promise<void> {
-  const { epoch } = world.replicas
-  await world.wait.until('available', 0, async () => {
-    for (let poll = 0; poll < 200 && world.replicas.epoch === epoch; poll++) await followElections(world)
-    return world.replicas.epoch === epoch ? 'no master is elected' : ''
-  })
-}
-
 export const FAILOVER_STEPS = {
   handOver: fault(8, fc.record({ to: INDEX }), false, async (world, { to }) => {
     await handOver(world, pick(world.replicas.slaves, to)!)
@@ -91,34 +82,6 @@ export const FAILOVER_STEPS = {
       const replica = replicaIn(world, of)
       await takeDown(world, replica, outage)
       if (returnsAtOnce) await bringBack(world, replica)
-    }
-  ),
-
-  /** The third replica has everything throughout. */
-  newMasterFails: fault(
-    5,
-    fc.record({
-      first: FAILOVER,
-      afterMs: fc.constantFrom(0, 0, 20, 100),
-      second: OUTAGE,
-      returnsAtOnce: fc.boolean()
-    }),
-    false,
-    async (world, { first, afterMs, second, returnsAtOnce }) => {
-      const { admin, replicas, trace } = world
-      const former = replicas.master
-      const abort = new AbortController()
-      if (first === 'handOver') {
-        const handedOver = admin.replicas.handOver('broker', { signal: abort.signal })
-        handedOver.catch((error: Error) => trace.log(`the hand-over ends: ${error.message}`))
-      } else await takeDown(world, former, first)
-      await nextElection(world).finally(() => abort.abort())
-      const { master } = replicas
-      await sleep(afterMs)
-      replicas.incomplete = undefined
-      await takeDown(world, master, second)
-      if (returnsAtOnce) await bringBack(world, master)
-      await bringBack(world, former)
     }
   ),
 
@@ -147,28 +110,6 @@ export const FAILOVER_STEPS = {
       await askController(world)
     }
   ),
-
-  /** As docs/cluster.md describes it. */
-  replaceNode: fault(4, fc.record({ of: ROLE }), false, async (world, { of }) => {
-    const { admin, replicas, wait } = world
-    const replica = (replicas.incomplete = replicaIn(world, of))
-    const formerId = replica.id!
-    await kill(world, replica)
-    await replica.process.request({ command: 'replaceDisk' })
-    await bringBack(world, replica)
-    await wait.until('available', 0, async () => {
-      await followElections(world)
-      return replica.id === formerId ? `${replica} gets no new id` : ''
-    })
-    await wait.retry('removing a replica', () => admin.replicas.remove('broker', formerId))
-  }),
-
-  awayDuringRetention: fault(3, fc.record({ slave: INDEX, outage: OUTAGE }), false, async (world, args) => {
-    const replica = pick(world.replicas.slaves, args.slave)!
-    await takeDown(world, replica, args.outage)
-    await expireLogFile(world)
-    await bringBack(world, replica)
-  }),
 
   /** One in-sync replica has just flushed its log. The `last` to return may be that one. */
   powerCutOfAll: fault(

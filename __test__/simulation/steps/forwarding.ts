@@ -51,7 +51,11 @@ class StaleSender implements Disposable {
     const properties = `UNIQ_KEY\u0001${id}\u0002TAGS\u0001wanted\u0002kind\u0001wanted\u0002`
     const { code, remark, extFields } = await this.#client.send(message.spec.topic, message.body, { i: properties })
     if (code !== 0) return `${code} ${remark}`
-    message.position = { queueId: Number(extFields['queueId']), offset: Number(extFields['queueOffset']) }
+    message.position = {
+      brokerName: 'broker',
+      queueId: Number(extFields['queueId']),
+      offset: Number(extFields['queueOffset'])
+    }
     message.acknowledge()
     this.world.trace.count(
       `acknowledged by ${this.replica === this.world.replicas.master ? 'a master' : 'a slave'}`,

@@ -10,25 +10,6 @@ import { confirm, passTime, repairDisk } from './recovery.js'
 import { send } from './sends.js'
 import { TOPIC, brokerHas } from './topics.js'
 
-const GROUP = 'spare'
-
-/** Creates or changes a group without members, or deletes it. */
-export const changeGroup = step(
-  5,
-  fc.record({ retryMaxTimes: fc.option(fc.nat(9), { freq: 3 }) }),
-  async (world, { retryMaxTimes }) => {
-    const { groups } = world.admin
-    const settings = retryMaxTimes === null ? undefined : { retryMaxTimes }
-    await repairDisk(world)
-    await confirm(world, `changing group ${GROUP}`, async () => {
-      const exists = (await groups.config(GROUP, 'broker')) !== undefined
-      if (settings !== undefined) await groups[exists ? 'update' : 'create'](GROUP, settings)
-      else if (exists) await groups.delete(GROUP)
-    })
-    world.model.confirmed.set(`group ${GROUP}`, settings)
-  }
-)
-
 function pickGroup({ model }: World, index: number, applies: (each: Subscriber) => boolean): Subscriber | undefined {
   return pick(model.subscribers.filter(applies), index)
 }

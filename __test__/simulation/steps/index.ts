@@ -8,7 +8,7 @@ import { DISTURBANCES } from './disturbances.js'
 import { DUPLICATE_STEPS } from './duplicates.js'
 import { FAILOVER_STEPS } from './failovers.js'
 import { FORWARDING_STEPS } from './forwarding.js'
-import { GROUP_STEPS, changeGroup } from './groups.js'
+import { GROUP_STEPS } from './groups.js'
 import { GRPC_STEPS } from './grpc.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
@@ -16,6 +16,7 @@ import { PEER_STEPS } from './peers.js'
 import { POP_STEPS } from './pop.js'
 import { RETENTION_STEPS } from './retention.js'
 import { SEND_STEPS } from './sends.js'
+import { SEVERAL_GROUPS_STEPS } from './several-groups.js'
 import { STALL_STEPS } from './stalls.js'
 import { TOPIC_STEPS } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
@@ -34,13 +35,14 @@ const WORK = {
   ...TOPIC_STEPS
 }
 const { passTime, stepClock, retention, hangNameServer, dropConnections } = DISTURBANCES
+const { join, leave, settle } = MEMBER_STEPS
+const { deleteTopic } = TOPIC_STEPS
 
 export const STEPS = {
   single: { ...WORK, ...DISTURBANCES },
   replicated: {
     ...WORK,
     ...PEER_STEPS,
-    changeGroup,
     passTime,
     stepClock,
     retention,
@@ -48,7 +50,8 @@ export const STEPS = {
     dropConnections,
     ...FORWARDING_STEPS,
     ...FAILOVER_STEPS
-  }
+  },
+  groups: { ...SEND_STEPS, join, leave, settle, deleteTopic, ...SEVERAL_GROUPS_STEPS }
 } satisfies Record<Mode, object>
 
 type StepOf<Table> = {
@@ -56,7 +59,7 @@ type StepOf<Table> = {
 }[keyof Table]
 
 /** Plain data, so that a printed step can be replayed. */
-export type Step = StepOf<typeof STEPS.single> | StepOf<typeof STEPS.replicated>
+export type Step = { [M in Mode]: StepOf<(typeof STEPS)[M]> }[Mode]
 
 function stepsOf(mode: Mode): Record<string, StepDefinition<unknown>> {
   return STEPS[mode]

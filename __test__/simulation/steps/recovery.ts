@@ -25,9 +25,7 @@ export async function startBroker({ cluster, model, mode }: World, machine: Mach
 /** Restarts the broker only after the errors for which docs/failures.md says that it refuses all messages. */
 export async function repairDiskOf(world: World, machine: Machine): Promise<void> {
   const needsRestart = machine.diskFaults.some(
-    // A replica's truncation that could not remove a file is half done, and only recovery completes it.
-    ({ operation, path }) =>
-      operation === 'sync' ? 'commitlog'.includes(path) : operation === 'remove' && world.mode !== 'single'
+    ({ operation, path }) => operation === 'sync' && 'commitlog'.includes(path)
   )
   if (needsRestart) {
     await stopBroker(world, machine)

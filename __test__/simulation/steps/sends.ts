@@ -55,14 +55,21 @@ const SENDS = {
 } satisfies Record<string, Send>
 
 /** Records the outcome of a send. One that failed promises nothing. */
-export async function track({ trace }: World, message: SentMessage, sent: Promise<Outcome>): Promise<void> {
+export async function track(
+  { model: { time }, trace }: World,
+  message: SentMessage,
+  sent: Promise<Outcome>
+): Promise<void> {
+  const { leadMs } = time
   const outcome = await sent.catch((error: Error) => trace.count('unacknowledged', `${message.id}: ${error.message}`))
+  message.serverLeadMs = Math.max(message.serverLeadMs, time.leadMs - leadMs)
   if (outcome === undefined || outcome === 'unknown') return
   if (outcome !== 'stored') {
     if (outcome.sendStatus !== 'SEND_OK') return
     message.recallHandle = outcome.recallHandle
     if (!message.delay && !message.transaction) {
-      message.position = { queueId: outcome.messageQueue.queueId, offset: outcome.queueOffset.toNumber() }
+      const { brokerName, queueId } = outcome.messageQueue
+      message.position = { brokerName, queueId, offset: outcome.queueOffset.toNumber() }
     }
   }
   message.acknowledge()
@@ -109,6 +116,10 @@ export const SEND_STEPS = {
   send: step(
     12,
     fc.record({ how: HOW, count: fc.integer({ min: 1, max: 12 }), message: MESSAGE }),
-    async (world, { how, count, message }) => checkOrder(await send(world, how, count, message), ({ key }) => key)
+    async (world, { how, count, message }) => {
+      const sent = await send(world, how, count, message)
+      // A key moves while its group has no master (docs/replica-groups.md).
+      if (world.mode !== 'groups') checkOrder(sent, ({ key }) => key)
+    }
   )
 }

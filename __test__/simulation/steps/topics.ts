@@ -12,8 +12,11 @@ import { confirm, drain, repairDisk } from './recovery.js'
 export const TOPIC = fc.constantFrom<string>(TOPICS[0], TOPICS[0], ...TOPICS)
 const QUEUES = fc.constantFrom(1, 2, 2, 3, 4)
 
-export async function brokerHas({ admin }: World, name: string): Promise<boolean> {
-  for await (const { topic } of admin.topics.configs('broker')) if (topic === name) return true
+/** Whether any broker that serves has the topic. */
+export async function brokerHas({ admin, cluster }: World, name: string): Promise<boolean> {
+  for (const broker of cluster.serving) {
+    for await (const { topic } of admin.topics.configs(broker)) if (topic === name) return true
+  }
   return false
 }
 
@@ -36,9 +39,22 @@ export async function ensureTopic(world: World, name: string, queues = 3): Promi
   const { topics } = world.model
   if (!topics.has(name)) {
     await createTopic(world, name, queues)
-    topics.set(name, new Topic(name, queues))
+    topics.set(name, new Topic(name, world.cluster.brokers, queues))
   }
   return topics.get(name)!
+}
+
+export async function deleteTopic(world: World, topic: Topic): Promise<void> {
+  const { name } = topic
+  world.model.rebalancedAt = world.model.next()
+  await confirm(world, `deleting topic ${name}`, async () => {
+    if (await brokerHas(world, name)) await world.admin.topics.delete(name)
+  })
+  world.model.topicDeleted(topic)
+  // No broker can delete the offset file of a stopped broadcasting member. That is the operator's job.
+  for (const { isRunning, options } of world.members) {
+    if (!isRunning) rmSync(options.localOffsetStoreDir, { recursive: true, force: true })
+  }
 }
 
 async function update(world: World, topic: Topic, readQueueNums: number, writeQueueNums: number): Promise<void> {
@@ -70,15 +86,7 @@ export const TOPIC_STEPS = {
       await repairDisk(world)
       const topic = await ensureTopic(world, name)
       await dueMessagesAreStored(world)
-      world.model.rebalancedAt = world.model.next()
-      await confirm(world, `deleting topic ${name}`, async () => {
-        if (await brokerHas(world, name)) await world.admin.topics.delete(name)
-      })
-      world.model.topicDeleted(topic)
-      // No broker can delete the offset file of a stopped broadcasting member. That is the operator's job.
-      for (const { isRunning, options } of world.members) {
-        if (!isRunning) rmSync(options.localOffsetStoreDir, { recursive: true, force: true })
-      }
+      await deleteTopic(world, topic)
       if (recreateWith !== undefined) await ensureTopic(world, name, recreateWith)
     }
   )

@@ -7,6 +7,8 @@ import type { Settings } from './settings.js'
 /** The servers of a run. Clients reach two name servers, each behind a link. Only the second is ever disturbed. */
 export abstract class Cluster {
   readonly nameServers = [new Link(), new Link()] as const
+  /** The names of the brokers, or of the replica groups. */
+  readonly brokers: readonly string[] = ['broker']
   /** Those that run a broker. */
   abstract readonly machines: readonly Machine[]
   /** The one that clients use, as far as it is known. */
@@ -21,6 +23,11 @@ export abstract class Cluster {
 
   get namesrvAddr(): string {
     return this.nameServers.map(link => link.address).join(';')
+  }
+
+  /** The brokers that have a master, or will soon. */
+  get serving(): readonly string[] {
+    return this.brokers
   }
 
   get diskFaults(): readonly DiskFault[] {

@@ -2,7 +2,7 @@ import { constants } from 'node:os'
 import { Link } from './link.js'
 import { type DiskFault, type ServerEvent, ServerProcess } from './server-process.js'
 
-/** A disk, a clock and, while it runs, a broker behind a link. */
+/** A disk, a clock and, while it runs, a process whose brokers are each behind a link. */
 export class Machine {
   readonly process: ServerProcess
   readonly diskFaults: DiskFault[] = []
@@ -20,15 +20,14 @@ export class Machine {
     this.process = new ServerProcess(event => onEvent(name, event))
   }
 
-  async startBroker(settings: string, { hasOneClock = false } = {}): Promise<void> {
+  async startBroker(
+    plans: readonly { settings: string; link: Link; isPreferred?: boolean }[],
+    { hasOneClock = false } = {}
+  ): Promise<void> {
     this.hadDiskFault = false
-    const { port } = await this.process.request({
-      command: 'startBroker',
-      settings,
-      advertisedPort: this.link.port,
-      hasOneClock
-    })
-    this.link.forwardTo(port)
+    const brokers = plans.map(({ link, ...plan }) => ({ ...plan, advertisedPort: link.port }))
+    const { ports } = await this.process.request({ command: 'startBroker', brokers, hasOneClock })
+    for (const [at, { link }] of plans.entries()) link.forwardTo(ports[at]!)
     this.isRunning = true
   }
 

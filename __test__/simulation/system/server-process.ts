@@ -3,24 +3,29 @@ import { createInterface } from 'node:readline'
 import { testProgram } from '../../interop/helpers/repository.js'
 
 export interface DiskFault {
-  readonly operation: 'open' | 'read' | 'write' | 'sync' | 'rename' | 'remove' | 'allocate'
+  readonly operation: 'read' | 'write' | 'sync' | 'allocate'
   readonly path: string
   readonly errno: number
 }
 
+interface BrokerPlan {
+  readonly settings: string
+  readonly advertisedPort: number
+  readonly isPreferred?: boolean
+}
+
 /** Documented in `crates/testkit/examples/sim_server/protocol.rs`. */
 type Command =
-  | { command: 'stopBroker' | 'killBroker' | 'fillDisk' | 'healDisk' | 'replaceDisk' | 'readLog' }
+  | { command: 'stopBroker' | 'killBroker' | 'fillDisk' | 'healDisk' | 'readLog' }
   | { command: 'startNameServer'; controller?: { address: string; directory: string } }
-  | { command: 'startBroker'; settings: string; advertisedPort: number; hasOneClock: boolean }
-  | { command: 'freezeDisk'; afterCalls: number }
+  | { command: 'startBroker'; brokers: BrokerPlan[]; hasOneClock: boolean }
   | { command: 'powerCut'; seed: number; syncCommitLog: boolean }
   | ({ command: 'failDisk' } & DiskFault)
   | { command: 'advance' | 'ageConnections' | 'setWallClock'; ms: number }
 
 /** Each command has one of these fields at most. */
 interface Result {
-  readonly port: number
+  readonly ports: number[]
   readonly records: [position: number, size: number, checksum: number][]
 }
 

@@ -36,8 +36,8 @@ export function delayOfLevel({ delayLevels }: Settings, level: number): number {
 export function brokerConf({ delayLevels, ...settings }: Settings, ofMachine: object): string {
   return Object.entries({
     ...settings,
-    ...ofMachine,
     brokerName: 'broker',
+    ...ofMachine,
     messageDelayLevel: DELAY_LEVELS[delayLevels].map(seconds => `${seconds}s`).join(' '),
     grpcPort: 0,
     autoCreateTopicEnable: false,

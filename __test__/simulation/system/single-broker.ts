@@ -15,20 +15,19 @@ export class SingleBroker extends Cluster {
 
   constructor(settings: Settings, time: Timeline, onEvent: (source: string, event: ServerEvent) => void) {
     super(settings, time)
-    this.master = new Machine('broker', onEvent)
+    this.master = new Machine('node', onEvent)
     this.machines = [this.master]
   }
 
   protected async startNameServers(): Promise<void> {
     for (const link of this.nameServers) {
-      link.forwardTo((await this.master.process.request({ command: 'startNameServer' })).port)
+      link.forwardTo((await this.master.process.request({ command: 'startNameServer' })).ports[0]!)
     }
   }
 
   startBroker(machine: Machine): Promise<void> {
     // The shortest period, because a name server that has hung waits for the next registration in real time.
-    return machine.startBroker(
-      brokerConf(this.settings, { namesrvAddr: this.namesrvAddr, registerNameServerPeriod: 10_000 })
-    )
+    const settings = brokerConf(this.settings, { namesrvAddr: this.namesrvAddr, registerNameServerPeriod: 10_000 })
+    return machine.startBroker([{ settings, link: machine.link }])
   }
 }

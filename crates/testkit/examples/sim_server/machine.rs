@@ -8,13 +8,13 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use rocketmq_broker::{Broker, BrokerConfigFile, EventSink};
+use rocketmq_broker::{Broker, BrokerConfigFile, EventSink, Placement};
 use rocketmq_codec::message::{MAGIC_V1, MAGIC_V2, body_crc};
 use rocketmq_env::{Clock, Clocks, DiskSpace, Fault, FaultFs, Fs, OpenMode, SystemClock, VirtualClock};
 use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::EventLoops;
 
-use crate::protocol::{Command, Controller, Output};
+use crate::protocol::{BrokerPlan, Command, Controller, Output};
 
 pub type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -33,7 +33,7 @@ pub struct Machine {
 }
 
 struct BrokerProcess {
-    broker: Broker,
+    brokers: Vec<Broker>,
     /// Its own, so that its tasks and connections end with it.
     loops: Arc<EventLoops>,
     /// Threads of a killed broker run on for a moment. Their events must not count.
@@ -43,7 +43,10 @@ struct BrokerProcess {
 impl Machine {
     pub fn new() -> Result<Self> {
         let clock = Arc::new(VirtualClock::new(0));
-        let disk = empty_disk(&clock);
+        let disk = FaultFs::new();
+        disk.set_clock(clock.clone());
+        // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
+        disk.set_whole_sectors(true);
         let name_server_loops = EventLoops::new(1, "namesrv")?;
         Ok(Self {
             disk,
@@ -57,16 +60,11 @@ impl Machine {
 
     /// Executes a command and sends its response, unless it returns an error.
     pub fn execute(&mut self, id: u64, command: Command) -> Result<()> {
-        let mut port = None;
+        let mut ports = Vec::new();
         match command {
-            Command::StartNameServer { controller } => {
-                port = Some(self.start_name_server(controller)?);
-            }
-            Command::StartBroker { settings, advertised_port, has_one_clock } => {
-                port = Some(self.start_broker(&settings, advertised_port, has_one_clock)?);
-            }
+            Command::StartNameServer { controller } => ports.push(self.start_name_server(controller)?),
+            Command::StartBroker { brokers, has_one_clock } => ports = self.start_broker(&brokers, has_one_clock)?,
             Command::StopBroker => return self.end_broker(id, BrokerProcess::stop),
-            Command::FreezeDisk { after_calls } => self.disk.power_off_at(self.disk.calls() + after_calls),
             Command::KillBroker => {
                 if let Some(process) = &self.broker {
                     process.killed.store(true, Ordering::SeqCst);
@@ -98,7 +96,6 @@ impl Machine {
                 self.disk.set_free_bytes(None);
                 self.disk.set_disk_space(None);
             }
-            Command::ReplaceDisk => self.disk = empty_disk(&self.clock),
             Command::ReadLog => {
                 Output::Log { id, records: self.read_log()? }.send();
                 return Ok(());
@@ -107,7 +104,7 @@ impl Machine {
             Command::AgeConnections { ms } => self.connection_clock.advance(Duration::from_millis(ms)),
             Command::SetWallClock { ms } => self.clock.set_wall_ms(ms),
         }
-        Output::Done { id, port }.send();
+        Output::Done { id, ports }.send();
         Ok(())
     }
 
@@ -123,23 +120,35 @@ impl Machine {
         Ok(port)
     }
 
-    fn start_broker(&mut self, settings: &str, advertised_port: u16, has_one_clock: bool) -> Result<u16> {
-        let mut file = BrokerConfigFile::parse(&format!("listenPort=0\nstorePathRootDir={STORE}\n{settings}"))?;
+    fn start_broker(&mut self, plans: &[BrokerPlan], has_one_clock: bool) -> Result<Vec<u16>> {
+        let mut configs = Vec::new();
+        for (index, BrokerPlan { settings, .. }) in plans.iter().enumerate() {
+            let store = if index == 0 { STORE.to_owned() } else { format!("{STORE}/group-{index}") };
+            configs
+                .push(BrokerConfigFile::parse(&format!("listenPort=0\nstorePathRootDir={store}\n{settings}"))?.config);
+        }
+        let groups: Vec<_> = configs.iter().map(|config| config.broker_name.clone()).collect();
         let killed = Arc::new(AtomicBool::new(false));
-        let muted = Arc::clone(&killed);
-        file.config.advertised_port = Some(advertised_port);
-        file.config.events = EventSink::new(move |event| {
-            if !muted.load(Ordering::SeqCst) {
-                Output::from(event).send();
-            }
-        });
         let loops = EventLoops::new(2, "broker")?;
         let connections = if has_one_clock { &self.clock } else { &self.connection_clock };
         let clocks = Clocks { messages: self.clock.clone(), connections: connections.clone() };
-        let broker = Broker::start(file.config, &loops, self.disk.process(), clocks)?;
-        let port = broker.local_addr().port();
-        self.broker = Some(BrokerProcess { broker, loops, killed });
-        Ok(port)
+        let (fs, mut brokers) = (self.disk.process(), Vec::new());
+        for (mut config, plan) in configs.into_iter().zip(plans) {
+            let (muted, name) = (Arc::clone(&killed), config.broker_name.clone());
+            config.advertised_port = Some(plan.advertised_port);
+            config.events = EventSink::new(move |event| {
+                if !muted.load(Ordering::SeqCst) {
+                    Output::event(&name, event).send();
+                }
+            });
+            if groups.len() > 1 {
+                config.placement = Placement { groups: groups.clone(), is_preferred: plan.is_preferred };
+            }
+            brokers.push(Broker::start_beside(brokers.first(), config, &loops, Arc::clone(&fs), clocks.clone())?);
+        }
+        let ports = brokers.iter().map(|broker| broker.local_addr().port()).collect();
+        self.broker = Some(BrokerProcess { brokers, loops, killed });
+        Ok(ports)
     }
 
     /// In a thread, because the broker may wait for the clock, which the next requests advance.
@@ -149,7 +158,9 @@ impl Machine {
         thread::spawn(move || {
             let outcome = end(process);
             disk.kill_process();
-            outcome.map_or_else(|error| Output::failed(id, &*error), |()| Output::Done { id, port: None }).send();
+            outcome
+                .map_or_else(|error| Output::failed(id, &*error), |()| Output::Done { id, ports: Vec::new() })
+                .send();
         });
         Ok(())
     }
@@ -200,23 +211,19 @@ fn flowing_clock() -> Arc<VirtualClock> {
     clock
 }
 
-fn empty_disk(clock: &Arc<VirtualClock>) -> FaultFs {
-    let disk = FaultFs::new();
-    disk.set_clock(clock.clone());
-    // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
-    disk.set_whole_sectors(true);
-    disk
-}
-
 impl BrokerProcess {
     fn stop(self) -> Result<()> {
-        let Self { broker, loops, .. } = self;
-        let (done, stopped) = mpsc::channel();
-        loops.spawn(async move {
-            // The receiver waits right below.
-            let _ = done.send(broker.shutdown().await);
-        });
-        stopped.recv()??;
+        let Self { brokers, loops, .. } = self;
+        let ((done, stopped), count) = (mpsc::channel(), brokers.len());
+        for (broker, done) in brokers.into_iter().zip(std::iter::repeat(done)) {
+            loops.spawn(async move {
+                // The receiver is gone only after it has reported another error.
+                let _ = done.send(broker.shutdown().await);
+            });
+        }
+        for _ in 0..count {
+            stopped.recv()??;
+        }
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The server of `__test__/simulation`: one machine, with name servers or a broker on [`rocketmq_env::FaultFs`] and a
+//! The server of `__test__/simulation`: one machine, with name servers or brokers on [`rocketmq_env::FaultFs`] and a
 //! virtual clock.
 //!
 //! Reads one JSON request per line from standard input, and writes responses and events to standard output in the same way.

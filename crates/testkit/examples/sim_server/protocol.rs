@@ -19,17 +19,14 @@ pub struct Request {
 pub enum Command {
     /// Responds with the port.
     StartNameServer { controller: Option<Controller> },
-    /// Takes the text of a broker.conf, and responds with the port.
+    /// Starts a process with one broker, or with a replica of each group. Responds with their ports.
     StartBroker {
-        settings: String,
-        advertised_port: u16,
+        brokers: Vec<BrokerPlan>,
         /// Its connections run on the clock of its messages, so that a jump is a pause of the machine.
         has_one_clock: bool,
     },
     /// A clean shutdown. It may wait for the clock, so later requests can overtake it.
     StopBroker,
-    /// The disk takes so many more modifying calls, which places the next kill in the middle of an operation.
-    FreezeDisk { after_calls: u64 },
     /// Ends the broker as SIGKILL does.
     KillBroker,
     /// After a kill: loses a part of what was not synced, chosen by the seed.
@@ -45,8 +42,6 @@ pub enum Command {
     FillDisk,
     /// Calls succeed again.
     HealDisk,
-    /// While no broker runs: puts in an empty disk.
-    ReplaceDisk,
     /// Responds with the position, size and checksum of each record in the commit log.
     ReadLog,
     /// Lets time pass.
@@ -55,6 +50,17 @@ pub enum Command {
     AgeConnections { ms: u64 },
     /// Steps the wall clock, while no time passes.
     SetWallClock { ms: i64 },
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokerPlan {
+    /// The text of a broker.conf.
+    pub settings: String,
+    pub advertised_port: u16,
+    /// Whether the master of its group belongs on this machine.
+    #[serde(default)]
+    pub is_preferred: bool,
 }
 
 /// A controller without peers.
@@ -68,19 +74,16 @@ pub struct Controller {
 #[derive(Deserialize)]
 #[serde(remote = "Operation", rename_all = "camelCase")]
 enum FailingOperation {
-    Open,
     Read,
     Write,
     Sync,
-    Rename,
-    Remove,
     Allocate,
 }
 
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "camelCase")]
 pub enum Output {
-    Done { id: u64, port: Option<u16> },
+    Done { id: u64, ports: Vec<u16> },
     Log { id: u64, records: Vec<(u64, usize, i32)> },
     Failed { id: u64, text: String },
     Event { text: String },
@@ -99,11 +102,9 @@ impl Output {
     pub fn send(&self) {
         println!("{}", serde_json::json!(self));
     }
-}
 
-impl From<BrokerEvent> for Output {
-    fn from(event: BrokerEvent) -> Self {
-        let text = event.to_string();
+    pub fn event(broker_name: &str, event: BrokerEvent) -> Self {
+        let text = format!("{broker_name}: {event}");
         match event {
             BrokerEvent::MessagesDropped { topic, count, .. } => Self::Dropped { text, topic, count },
             BrokerEvent::MessagesRemoved { .. } => Self::Removed { text },
