@@ -152,9 +152,9 @@ describe('the console', () => {
       for (const [path, total] of Object.entries(lists)) {
         // Once is enough: other tests have this machine too.
         await until(`${path} is answered within a second`, async () => {
-          const [start, before] = [performance.now(), process.cpuUsage()]
+          const [start, cpu] = [performance.now(), process.cpuUsage()]
           const { text } = await ask(`${shown.url}/api/${path}`)
-          const { user, system } = process.cpuUsage(before)
+          const { user, system } = process.cpuUsage(cpu)
           // Server and console are in this process, so its CPU time is what an idle machine would need.
           const took = Math.min(performance.now() - start, (user + system) / 1_000)
           assert.equal((JSON.parse(text) as { total?: number }).total, total, path)

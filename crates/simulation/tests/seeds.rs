@@ -1,6 +1,7 @@
 //! The fixed seeds of `npm test`.
 
-#![cfg(all(test, target_os = "linux", target_env = "gnu"))]
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+#![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 
 use std::process::Command;
 
