@@ -108,7 +108,10 @@ describe('retention in a cluster', { concurrency: true }, () => {
       away.reconnect()
       await cluster.ready()
       await until('it deletes again', () => hasDeletedLog(away))
-      await admin.replicas.handOver(cluster.brokerNames[0]!, { to: away.brokerAddress })
+      // So soon after the isolation it may drop out once more, and the controller then refuses it.
+      await until('it takes the role', () =>
+        admin.replicas.handOver(cluster.brokerNames[0]!, { to: away.brokerAddress })
+      )
       assert.equal(await cluster.master(), away)
       assert.deepEqual(await bodiesOf(admin, 'Audit'), ['a'])
     })
