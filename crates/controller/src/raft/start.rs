@@ -126,7 +126,9 @@ impl Consensus {
             match self.next_step(&responses, self.must_recover.swap(false, Ordering::Relaxed)) {
                 Step::Wait(obstacle) => {
                     let problem = self.explain(&obstacle, &responses);
-                    if started.elapsed() >= REPORT_AFTER && reported.replace(obstacle.clone()) != Some(obstacle) {
+                    // A peer that was silent at first may refuse this node later, which is the same obstacle.
+                    let news = (obstacle, refusal_in(&responses).is_some());
+                    if started.elapsed() >= REPORT_AFTER && reported.replace(news.clone()) != Some(news) {
                         (self.on_event)(problem.clone());
                     }
                     self.waiting.send_replace(Some(problem));
@@ -182,9 +184,8 @@ impl Consensus {
             Some(Ok(Greeting { store: Store::Opening, .. })) => format!("{at}, which is opening its store"),
             Some(Ok(_)) => format!("{at}, which does not reach this node at its address in the peers"),
         };
-        let mut faults = responses.values().filter_map(|response| response.as_ref().err());
-        if let Some(fault) = faults.find(|fault| fault.code == Some(CONTROLLER_INVALID_REQUEST)) {
-            return format!("the controller is refused: {}", fault.cause);
+        if let Some(cause) = refusal_in(responses) {
+            return format!("the controller is refused: {cause}");
         }
         let why = match obstacle {
             Obstacle::UnknownPeer(at) => format!(
@@ -220,6 +221,11 @@ impl Consensus {
         };
         format!("the controller waits: {why}")
     }
+}
+
+fn refusal_in(responses: &Responses) -> Option<&str> {
+    let mut faults = responses.values().filter_map(|response| response.as_ref().err());
+    faults.find(|fault| fault.code == Some(CONTROLLER_INVALID_REQUEST)).map(|fault| &*fault.cause)
 }
 
 /// The operator's way out when a majority has lost its data.
