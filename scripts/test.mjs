@@ -6,7 +6,7 @@ import { report, withoutTotals } from './test/report.mjs'
 import { Steps } from './test/steps.mjs'
 import { DEFAULT_SUITES, selectFiles } from './test/suites.mjs'
 
-/** A step that hangs fails by name instead of holding everything up. On two busy cores the simulation takes a quarter of this. */
+/** A step that hangs fails by name instead of holding everything up. */
 const TIMEOUT_MS = 45 * 60_000
 
 function count(text) {

@@ -297,6 +297,14 @@ describe('a retention that is longer than that of the log', () => {
     await untilLater('the files are gone', () => filesIn(directory.path, 'archive').length === 0)
   })
 
+  it('shows them without their queue, and says what a start without config/ sets aside', async () => {
+    await stop()
+    rmSync(join(directory.path, 'consumequeue', 'Audit'), { recursive: true })
+    assert.equal((await runOnStore('cat', '--topic', 'Audit')).trim().split('\n').length, NAMES.length)
+    rmSync(join(directory.path, 'config'), { recursive: true })
+    assert.match(await runOnStore('verify'), /unknown\s+topic\s+are\s+set\s+aside/)
+  })
+
   it('deletes them with their topic', async () => {
     await admin.topics.delete('Audit')
     assert.deepEqual(filesIn(directory.path, 'archive'), [])
@@ -522,4 +530,11 @@ describe('the setting', () => {
     await admin.topics.update('Old', { attributes: { 'reserve.time': undefined } })
     assert.doesNotMatch(await run('doctor'), /reserve\.time/)
   })
+})
+
+it('store verify accepts messages that wait at other delay levels than the default ones', async () => {
+  await start({ ...SMALL_FILES, messageDelayLevel: '1s 1h' })
+  await producer.send({ topic: 'Later', body: 'a', delayTimeLevel: 2 })
+  await stop()
+  assert.match(await runOnStore('verify'), /^faults +none$/m)
 })

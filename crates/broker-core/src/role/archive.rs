@@ -29,8 +29,9 @@ impl DerivedState for Archive {
     fn reconcile(&self, Writer { store, meta, .. }: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
         if occasion == Occasion::Promotion || occasion == Occasion::Start && meta.is_master() {
             let files = store.continue_archived_queues(|topic| meta.topics.contains(topic))?;
-            if !files.is_empty() {
-                meta.config().events.emit(BrokerEvent::StrayFiles { files });
+            for file in files {
+                let cause = format!("the messages of an unknown topic are set aside in {}", file.display());
+                meta.config().events.emit(BrokerEvent::Repaired { files: "archive", cause });
             }
         }
         if occasion == Occasion::Start {

@@ -23,7 +23,7 @@ pub fn verify(
     let mut report = rocketmq_store::verify(config, fs, progress)?;
     let mut faults = damaged_indexes(config, fs);
     // A store that no broker has used has no states.
-    if fs.exists(&config.root.join("config")).unwrap_or(true) {
+    if report.archived_records > 0 || fs.exists(&config.root.join("config")).unwrap_or(true) {
         match try_start(config, fs) {
             Ok(warnings) => report.warnings = warnings,
             Err(error) => {

@@ -402,7 +402,9 @@ impl<'a> Verifier<'a> {
         let tags_code = tags.stored_at(record.store_timestamp);
         let is_its = |unit: Unit| {
             let is_place = unit.physical_offset == record.physical_offset && unit.size == size;
-            is_place && (unit.tags_code == tags_code || is_address(unit.tags_code))
+            // No file says which delay levels the broker had.
+            let is_due_time = matches!(tags, TagsCode::Delay(_)) && unit.tags_code >= record.store_timestamp;
+            is_place && (unit.tags_code == tags_code || is_due_time || is_address(unit.tags_code))
         };
         let unit = queue.at(&**self.fs, index)?;
         if unit.is_some_and(is_its) {

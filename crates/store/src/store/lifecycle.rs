@@ -93,6 +93,7 @@ impl MessageStore {
     ) -> Result<Arc<Self>, StoreError> {
         check_stopped(&*fs, &config)?;
         let store = Self::open(config, Arc::new(OverlayFs::new(fs)), clock)?;
+        store.continue_archived_queues(|_| true)?;
         store.queues.health.end(End::ReadOnly);
         store.background.keeps_files.store(true, Ordering::Release);
         store.background.index.stop();
