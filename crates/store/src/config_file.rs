@@ -140,6 +140,25 @@ impl ConfigFile {
         self.replace(true, |out| out.write_all(bytes))
     }
 
+    /// As [`persist`](Self::persist), for a file whose previous version would undo something: the `.bak` then becomes a copy.
+    pub fn persist_with_copy(&self, bytes: &[u8]) -> io::Result<()> {
+        self.persist(bytes).map(|()| self.try_copy())
+    }
+
+    /// Copies a file that was written only once, and so has no previous version.
+    pub fn ensure_backup(&self) {
+        if self.fs.exists(&self.with_suffix(".bak")).is_ok_and(|exists| !exists) {
+            self.try_copy();
+        }
+    }
+
+    /// The change is on disk, so a failure must not make it look refused. A start that needs the missing copy reports that.
+    fn try_copy(&self) {
+        if let Err(error) = self.copy_to_backup() {
+            tracing::warn!(file = %self.path.display(), cause = %error, "cannot write the .bak of a file");
+        }
+    }
+
     /// Replaces the file by what `fill` writes, unless that fails, and then makes the `.bak` a copy of it. Also returns the length.
     pub fn persist_twice<T>(&self, fill: impl FnOnce(&mut dyn Write) -> io::Result<T>) -> io::Result<(T, u64)> {
         Ok((self.replace(false, fill)?, self.copy_to_backup()?))

@@ -71,7 +71,7 @@ impl Cutoffs {
             return Ok(());
         }
         let bytes = serde_json::to_vec_pretty(&CutoffsFile { topic_table: self.all() }).map_err(io::Error::from);
-        let written = bytes.and_then(|bytes| file.persist(&bytes)).map_err(io_at("write", file.path()));
+        let written = bytes.and_then(|bytes| file.persist_with_copy(&bytes)).map_err(io_at("write", file.path()));
         written.inspect_err(|_| self.is_unsaved.store(true, Ordering::Release))
     }
 }

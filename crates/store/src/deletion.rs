@@ -87,7 +87,7 @@ impl DeletedTopics {
         let mut changed = content.clone();
         change(&mut changed.topic_table);
         let bytes = serde_json::to_vec_pretty(&changed).map_err(io::Error::from);
-        bytes.and_then(|bytes| self.file.persist(&bytes)).map_err(io_at("write", self.file.path()))?;
+        bytes.and_then(|bytes| self.file.persist_with_copy(&bytes)).map_err(io_at("write", self.file.path()))?;
         *content = changed;
         Ok(())
     }

@@ -85,6 +85,11 @@ impl ConfigFile {
         self.note(flushed.and_then(|()| self.file.persist(bytes)))
     }
 
+    /// See [`config_file::ConfigFile::ensure_backup`].
+    pub fn ensure_backup(&self) {
+        self.file.ensure_backup();
+    }
+
     /// As [`ConfigFile::persist`], but writes only `end` from byte `at` on; see
     /// [`config_file::ConfigFile::replace_end`]. Errors are not reported, because the whole file is written next.
     pub fn replace_end(&self, at: u64, end: &[u8]) -> io::Result<()> {

@@ -145,6 +145,7 @@ impl TableFile {
     fn replace(&self, text: &[u8]) -> Result<(), String> {
         *self.table_end.lock() = None;
         self.file.persist(text)?;
+        self.file.ensure_backup();
         *self.table_end.lock() = table_end(text);
         Ok(())
     }

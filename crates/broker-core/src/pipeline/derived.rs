@@ -15,13 +15,23 @@ pub(crate) enum Occasion {
     Promotion,
 }
 
+/// What a start finds of a checkpoint and its `.bak`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Found,
+    /// Neither exists, and perhaps neither ever did: Apache's broker and earlier releases do not record that.
+    Absent,
+    /// Neither exists, although one did.
+    Lost,
+}
+
 /// A state that follows from the commit log.
 pub(crate) trait DerivedState {
     /// Whether retention has to keep the log before a position.
     fn needs_log_before(&self, writer: &Writer, position: i64) -> Result<bool, StoreError>;
 
     /// At the start, for each of its checkpoints: what is lost because that is missing or outdated.
-    fn loss(&self, _: &Writer, _file: &str, _is_missing: bool) -> Result<Option<&'static str>, StoreError> {
+    fn loss(&self, _: &Writer, _file: &str, _: Presence) -> Result<Option<&'static str>, StoreError> {
         Ok(None)
     }
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::{Batch, InnerMessage};
 use super::delivery::{CHUNK, first_offset_from, is_before};
-use super::derived::DerivedState;
+use super::derived::{DerivedState, Presence};
 use super::store_error;
 use super::writer::Writer;
 use crate::error::{Attempt, BrokerError};
@@ -157,7 +157,7 @@ impl DerivedState for Firings {
         is_before(store, FIRING_TOPIC, 0, first_offset_from(store, FIRING_TOPIC, 0, self.file.position())?, position)
     }
 
-    fn loss(&self, writer: &Writer, _: &str, _: bool) -> Result<Option<&'static str>, StoreError> {
+    fn loss(&self, writer: &Writer, _: &str, _: Presence) -> Result<Option<&'static str>, StoreError> {
         let next = if self.file.saved().reach.is_some() { self.confirmed.lock().next_offset } else { Some(0) };
         let has_gap = next.unwrap_or(i64::MAX) < writer.store.min_offset(FIRING_TOPIC, 0)?;
         Ok(has_gap.then_some("a schedule that has not fired since the start of the commit log may repeat times"))

@@ -8,6 +8,7 @@ use parking_lot::RwLock;
 use rocketmq_env::{Fs, Parker, Worker};
 use rocketmq_store::{MessageStore, StoreError};
 
+use super::inventory::Inventory;
 use super::states::states;
 use crate::context::Core;
 use crate::error::{Attempt, BrokerError};
@@ -16,12 +17,13 @@ use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
 use crate::persist::checkpoint::CheckpointFile;
 use crate::persist::follower::{Follower, Install};
-use crate::pipeline::derived::Occasion;
+use crate::pipeline::derived::{Occasion, Presence};
 use crate::services::housekeeping::persist_tables;
 use crate::services::runner::start_service;
 
 pub(super) struct Driver {
     pub(super) core: Arc<Core>,
+    pub(super) inventory: Inventory,
     /// Read-locked during each round, so that none sees a truncation or a snapshot half done.
     rounds: RwLock<()>,
     /// The files may count deliveries that the current master does not have.
@@ -30,9 +32,11 @@ pub(super) struct Driver {
 
 impl Driver {
     /// Reports what the loaded states have lost, and fits them to the log. Only then may retention delete anything.
-    pub(super) fn start(core: Core, fs: &dyn Fs) -> Result<Arc<Self>, BrokerError> {
-        let driver = Self { core: Arc::new(core), rounds: RwLock::default(), has_foreign_progress: true.into() };
-        driver.report_losses(fs)?;
+    pub(super) fn start(core: Core, fs: &Arc<dyn Fs>) -> Result<Arc<Self>, BrokerError> {
+        let inventory = Inventory::load(fs, &core.store.config().root);
+        let driver =
+            Self { core: Arc::new(core), inventory, rounds: RwLock::default(), has_foreign_progress: true.into() };
+        driver.report_losses()?;
         for follower in driver.followers() {
             // A broker has to start on a full disk. The service repeats and reports a failure.
             let _ = driver.rewind(follower, driver.core.store.max_physical_offset());
@@ -43,17 +47,17 @@ impl Driver {
         Ok(Arc::new(driver))
     }
 
-    fn report_losses(&self, fs: &dyn Fs) -> Result<(), StoreError> {
+    fn report_losses(&self) -> Result<(), StoreError> {
         let config = self.core.meta.config();
-        let exists = |file: &str| fs.metadata(&config.store.root.join(file)).is_ok_and(|found| found.len > 0);
         // Nothing is missing from the directory of a plain `MessageStore`.
         let mut files = states(&self.core).flat_map(|(listed, _)| listed.checkpoints);
-        let was_broker = files.any(|file| exists(file)) || self.core.store.min_physical_offset() > 0;
+        let was_broker = files.any(|file| self.inventory.presence(file) != Presence::Absent)
+            || self.core.store.min_physical_offset() > 0;
         for (listed, state) in states(&self.core) {
             let damage = state.follower().and_then(|follower| follower.checkpoint()?.damage.as_deref());
             for &file in listed.checkpoints {
-                let is_missing = was_broker && !exists(file) && !exists(&format!("{file}.bak"));
-                let cause = match (damage, state.loss(&self.core.writer, file, is_missing)?) {
+                let presence = if was_broker { self.inventory.presence(file) } else { Presence::Found };
+                let cause = match (damage, state.loss(&self.core.writer, file, presence)?) {
                     (_, Some(loss)) => format!("{}; {loss}", damage.unwrap_or("it is missing or outdated")),
                     (Some(damage), None) => damage.to_owned(),
                     (None, None) => continue,

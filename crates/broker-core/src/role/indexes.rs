@@ -5,7 +5,7 @@ use rocketmq_store::StoreError;
 use crate::error::Attempt;
 use crate::persist::follower::Follower;
 use crate::pipeline::deduplication::Deduplication;
-use crate::pipeline::derived::DerivedState;
+use crate::pipeline::derived::{DerivedState, Presence};
 use crate::pipeline::lite::Lite;
 use crate::pipeline::writer::Writer;
 
@@ -26,7 +26,7 @@ impl DerivedState for Lite {
         Ok(self.is_unsaved_before(position))
     }
 
-    fn loss(&self, writer: &Writer, _: &str, _: bool) -> Result<Option<&'static str>, StoreError> {
+    fn loss(&self, writer: &Writer, _: &str, _: Presence) -> Result<Option<&'static str>, StoreError> {
         let has_gap = self.is_unsaved_before(writer.store.min_physical_offset());
         Ok(has_gap.then_some("the groups of lite topics may get old messages again"))
     }

@@ -7,6 +7,7 @@ mod foreign;
 pub mod gate;
 mod indexes;
 pub mod inspect;
+mod inventory;
 mod left_over;
 pub mod lite_export;
 mod open;
@@ -60,7 +61,9 @@ impl Runtime {
         let driver = open_core(config, fs, clocks, &table_writer.unparker(), routes)?;
         let core = Arc::clone(&driver.core);
         let Core { meta, stats, writer, clients, .. } = &*core;
-        let offsets = housekeeping::write_offsets(writer.clone(), clients.clone());
+        let (mut write_offsets, of_files) =
+            (housekeeping::write_offsets(writer.clone(), clients.clone()), Arc::clone(&driver));
+        let offsets = move |last| write_offsets(last).inspect(|_| of_files.inventory.update());
         let counters = housekeeping::sample_counters(clock.clone(), meta.clone(), stats.clone());
         let expiry = Parker::new(clock);
         core.waiters.set_alarm(expiry.unparker());
@@ -187,6 +190,7 @@ impl Runtime {
             .filter(|(table, _)| !table.persist())
             .filter_map(|(table, _)| table.unsaved_changes())
             .collect();
+        self.driver.inventory.update();
         change::save_runs(self.core.runs.as_deref(), Some(self.core.writer.replicas.confirm_offset()));
         self.core.store.close()?;
         if unsaved.is_empty() { Ok(()) } else { Err(BrokerError::NotPersisted(unsaved.join("; "))) }

@@ -160,7 +160,7 @@ fn assemble(
         neighbors: Arc::default(),
         catalog_lock: Mutex::default(),
     };
-    let driver = Driver::start(core, &**fs)?;
+    let driver = Driver::start(core, fs)?;
     let Core { store, meta, stats, writer, .. } = &*driver.core;
     left_over::report(store, &**fs, &config);
     for policy in [WritePolicy::OnChange, WritePolicy::Periodic] {

@@ -10,14 +10,16 @@ use crate::event::BrokerEvent;
 use crate::meta::progress::Progress;
 use crate::names::{self, CHANGE_TOPIC};
 use crate::pipeline::delivery::{first_offset_from, is_before};
-use crate::pipeline::derived::{DerivedState, Occasion};
+use crate::pipeline::derived::{DerivedState, Occasion, Presence};
 use crate::pipeline::writer::Writer;
 
 pub(super) const TOPICS: &str = "config/topics.json";
 const GROUPS: &str = "config/subscriptionGroup.json";
 const SCHEDULES: &str = "config/schedules.json";
 pub(super) const OFFSETS: &str = "config/consumerOffset.json";
-pub(super) const FILES: [&str; 5] = [TOPICS, GROUPS, SCHEDULES, OFFSETS, "config/changeLog.json"];
+const CUTOFFS: &str = "config/topicCutoffs.json";
+const DELETIONS: &str = "config/deletedTopics.json";
+pub(super) const FILES: [&str; 7] = [TOPICS, GROUPS, SCHEDULES, OFFSETS, CUTOFFS, DELETIONS, "config/changeLog.json"];
 
 /// All that the records of the change log change.
 pub(super) struct ChangeLog;
@@ -30,14 +32,21 @@ impl DerivedState for ChangeLog {
         is_before(store, CHANGE_TOPIC, 0, first_offset_from(store, CHANGE_TOPIC, 0, saved)?, position)
     }
 
-    fn loss(&self, writer: &Writer, file: &str, is_missing: bool) -> Result<Option<&'static str>, StoreError> {
+    fn loss(&self, writer: &Writer, file: &str, presence: Presence) -> Result<Option<&'static str>, StoreError> {
         let Writer { store, meta, .. } = writer;
+        let is_lost = presence == Presence::Lost;
         Ok(match file {
-            _ if !is_missing || store.max_physical_offset() == 0 => None,
+            _ if presence == Presence::Found || store.max_physical_offset() == 0 => None,
             TOPICS => Some("topics may be unknown until they are created again, with their retention"),
             GROUPS => Some("consumer groups may have lost their settings"),
-            SCHEDULES if store.max_offset(names::FIRING_TOPIC, 0)? > 0 => Some("schedules may have to be set again"),
-            OFFSETS if meta.groups.has_created() => Some("groups may start as new ones, and repeat or skip messages"),
+            SCHEDULES if is_lost || store.max_offset(names::FIRING_TOPIC, 0)? > 0 => {
+                Some("schedules may have to be set again")
+            }
+            OFFSETS if is_lost || meta.groups.has_created() => {
+                Some("groups may start as new ones, and repeat or skip messages")
+            }
+            CUTOFFS if is_lost => Some("purged messages may be readable again until the purge is repeated"),
+            DELETIONS if is_lost => Some("the waiting messages and queues of deleted topics may return"),
             _ => None,
         })
     }

@@ -19,7 +19,7 @@ use crate::names;
 use crate::names::RMQ_SYS_SCHEDULE_TOPIC as TOPIC;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before};
-use crate::pipeline::derived::{DerivedState, Occasion};
+use crate::pipeline::derived::{DerivedState, Occasion, Presence};
 use crate::pipeline::routing::slot_start_ms;
 use crate::pipeline::writer::Writer;
 
@@ -46,8 +46,8 @@ impl DerivedState for DelayLevels {
         })
     }
 
-    fn loss(&self, writer: &Writer, _: &str, is_missing: bool) -> Result<Option<&'static str>, StoreError> {
-        let is_lost = is_missing && !writer.store.queues_of(TOPIC).is_empty();
+    fn loss(&self, writer: &Writer, _: &str, presence: Presence) -> Result<Option<&'static str>, StoreError> {
+        let is_lost = presence != Presence::Found && !writer.store.queues_of(TOPIC).is_empty();
         Ok(is_lost.then_some("the delayed messages and retries in the commit log may be delivered again"))
     }
 

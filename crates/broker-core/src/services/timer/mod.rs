@@ -24,7 +24,7 @@ use super::runner::Attempt;
 use crate::error::BrokerError;
 use crate::meta::progress::Progress;
 use crate::names;
-use crate::pipeline::derived::{DerivedState, Occasion};
+use crate::pipeline::derived::{DerivedState, Occasion, Presence};
 use crate::pipeline::writer::Writer;
 use checkpoint::{CheckpointFile, TimerCheckpoint};
 use dequeue::OpenSlot;
@@ -242,7 +242,7 @@ impl DerivedState for Mutex<Timers> {
         self.try_lock_for(LOCK_TIMEOUT).map_or(Ok(true), |timers| timers.waits_before(position))
     }
 
-    fn loss(&self, writer: &Writer, _: &str, _: bool) -> Result<Option<&'static str>, StoreError> {
+    fn loss(&self, writer: &Writer, _: &str, _: Presence) -> Result<Option<&'static str>, StoreError> {
         let is_lost = self.lock().queue_offset == 0 && writer.store.max_offset(names::TIMER_TOPIC, 0)? > 0;
         Ok(is_lost.then_some("the timer messages in the commit log that are due may be delivered again"))
     }

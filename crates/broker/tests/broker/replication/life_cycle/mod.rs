@@ -177,6 +177,28 @@ fn a_missing_checkpoint_is_restored_or_its_loss_is_reported() {
 }
 
 #[test]
+fn a_table_that_was_written_once_has_a_copy_and_the_loss_of_both_is_reported_once() {
+    for file in ["topicCutoffs.json", "deletedTopics.json", "schedules.json", "consumerOffset.json"] {
+        let scene = Scene::at(START_MS, 0);
+        let master = scene.master(1, Arc::default(), "");
+        probes::create_topics(&mut master.peer());
+        (probe("firing log").write)(&mut master.peer(), "never fired");
+        (probe("tables").write)(&mut master.peer(), "first");
+        let disk = master.stop();
+        let (fs, path) = (disk.process(), format!("/store/config/{file}"));
+        let [own, copy] = [path.clone(), format!("{path}.bak")].map(PathBuf::from);
+        if file != "consumerOffset.json" {
+            assert_eq!(fs.read(&own, u64::MAX).unwrap(), fs.read(&copy, u64::MAX).unwrap(), "{file}");
+        }
+        fs.remove_file(&own).and_then(|()| fs.remove_file(&copy)).unwrap();
+        let master = scene.master(1, disk, "");
+        let reports = repairs(&master);
+        assert!(matches!(&reports[..], [only] if only.contains(file) && only.contains(" may ")), "{reports:?}");
+        assert_eq!(repairs(&scene.master(1, master.stop(), "")), [""; 0], "{file}");
+    }
+}
+
+#[test]
 fn a_cut_checkpoint_is_restored_or_reported() {
     for with_backup in [false, true] {
         damage_each(with_backup, false, |fs, path| fs.open(path, OpenMode::ReadWrite).unwrap().set_len(9).unwrap());

@@ -55,6 +55,9 @@ pub(super) fn create_topics(peer: &mut Peer) {
         let names = [("topic", topic), ("defaultTopic", "TBW102"), ("order", "false"), ("attributes", &attributes)];
         succeeded(&peer.call(UPDATE_AND_CREATE_TOPIC, &[names, queues].concat(), &[]));
     }
+    ["purged", "removed"].iter().for_each(|topic| send(peer, topic, "gone", &[]));
+    succeeded(&peer.call(PURGE_TOPIC, &[("topic", "purged"), ("before", &(START_MS + 1).to_string())], &[]));
+    succeeded(&peer.call(DELETE_TOPIC_IN_BROKER, &[("topic", "removed")], &[]));
 }
 
 /// Whether all that is due a [`STEP`] after a write has happened.
