@@ -181,7 +181,8 @@ it('the gRPC port of a node fails no call while the role moves, and keeps a mess
   for (const next of [second!, third!, first, second!]) {
     const waiting = client.receive('Orders', 'g', WAITS)
     await admin.replicas.handOver('broker-a', { to: next.brokerAddress })
-    assert.equal((await waiting).code, 'MESSAGE_NOT_FOUND')
+    await client.send(message('Orders', 'after the hand-over'))
+    assert.deepEqual((await waiting).bodies, ['after the hand-over'])
   }
   handOvers.areOver = true
   await senders
@@ -191,6 +192,15 @@ it('the gRPC port of a node fails no call while the role moves, and keeps a mess
   await until('the ack is accepted', async () => {
     return (await client.ack('Orders', 'g', handleOf(received))).status.code === 'OK'
   })
+})
+
+it('a receive gets the messages that it has taken, although a slave delays them beyond its wait', async () => {
+  const config = { brokerName: 'a', brokerRole: 'SYNC_MASTER', slaveTimeout: 600 } as const
+  await using master = await startServer({ grpcPort: 0, config })
+  using client = new GrpcClient(master.grpcAddress!)
+  assert.equal((await client.send(message('Orders', 'stored'))).status.code, 'SLAVE_PERSISTENCE_TIMEOUT')
+  const { bodies } = await client.receive('Orders', 'g', { longPollingTimeout: { nanos: 50_000_000 } })
+  assert.deepEqual(bodies, ['stored'])
 })
 
 describe('a forwarded gRPC call', () => {

@@ -41,6 +41,9 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     /// Whether it acts on [`Notification::MembersChanged`].
     fn rebalances(&self) -> bool;
 
+    /// A pop has taken messages for it, which follow when their checkpoint is durable.
+    fn expect_messages(&self) {}
+
     /// Whether the client has so much unread data that it should be sent nothing more for now.
     fn is_congested(&self) -> bool {
         self.outbound_bytes() > CONGESTED_BYTES

@@ -16,3 +16,4 @@ pub mod schedules;
 pub mod send;
 pub mod tickets;
 pub mod traffic;
+pub mod verdict;

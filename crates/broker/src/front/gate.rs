@@ -2,6 +2,7 @@
 
 use rocketmq_auth::{AuditKind, Denied};
 use rocketmq_broker_core::ops::access::authorize;
+use rocketmq_broker_core::ops::verdict::check_role;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
 use rocketmq_codec::{Command, Refusal, request_code};
 use rocketmq_remoting::reply::Handled;
@@ -77,8 +78,13 @@ fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
     if matches!(row.class, Class::Send | Class::Data) && call.core.is_stopping() {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }
-    if !call.core.is_master() && row.needs_master(call.request.code) {
-        return Err(call.core.not_master());
+    if !call.core.is_master() {
+        if row.needs_master(call.request.code) {
+            return Err(call.core.not_master());
+        }
+        if row.needs_role(call.request.code) {
+            check_role(call.core)?;
+        }
     }
     (row.handler)(call)
 }

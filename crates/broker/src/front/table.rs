@@ -55,6 +55,23 @@ impl Row {
         self.class != Class::Control && !local.contains(&code)
     }
 
+    /// Whether a replica without a role refuses it: it reads messages or offsets, and a client acts on what is missing.
+    pub(super) fn needs_role(&self, code: i32) -> bool {
+        use rocketmq_codec::request_code::*;
+        let reads = [
+            QUERY_CONSUMER_OFFSET,
+            SEARCH_OFFSET_BY_TIMESTAMP,
+            GET_MAX_OFFSET,
+            GET_MIN_OFFSET,
+            GET_EARLIEST_MSG_STORETIME,
+            QUERY_MESSAGE,
+            VIEW_MESSAGE_BY_ID,
+            QUERY_MESSAGE_COPIES,
+            GET_DELIVERY_STATE,
+        ];
+        self.class == Class::Data || reads.contains(&code)
+    }
+
     /// Whether a slave passes it on to its master. Without one it refuses those that [need it](Self::needs_master), and keeps
     /// offsets and locks itself.
     pub(super) fn is_forwarded(&self, code: i32) -> bool {

@@ -21,6 +21,8 @@ pub(crate) struct GrpcChannel {
     pub(super) caller: Caller,
     /// Closes the channel of a receive whose call has ended, so that it takes no messages.
     pub(super) is_cancelled: AtomicBool,
+    /// Set while the messages that a receive has taken wait for the disk or for slaves.
+    pub(super) expects_messages: AtomicBool,
     /// That of the call.
     connection: Weak<Connection>,
 }
@@ -29,13 +31,25 @@ impl GrpcChannel {
     pub(super) fn new(call: &Call, client: &Arc<Client>) -> Arc<Self> {
         let caller = Caller { peer: call.peer, identity: call.identity.clone() };
         let connection = Arc::downgrade(&call.connection);
-        Arc::new(Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(false), connection })
+        Arc::new(Self {
+            client: Arc::clone(client),
+            caller,
+            is_cancelled: AtomicBool::new(false),
+            expects_messages: AtomicBool::new(false),
+            connection,
+        })
     }
 
     /// For removing a client from the core, which needs only its id.
     pub(super) fn anonymous(client: &Arc<Client>) -> Self {
         let caller = Caller { peer: SocketAddr::from(([0; 4], 0)), identity: None };
-        Self { client: Arc::clone(client), caller, is_cancelled: AtomicBool::new(true), connection: Weak::new() }
+        Self {
+            client: Arc::clone(client),
+            caller,
+            is_cancelled: AtomicBool::new(true),
+            expects_messages: AtomicBool::new(false),
+            connection: Weak::new(),
+        }
     }
 
     /// `None` for a channel of another front end.
@@ -67,6 +81,10 @@ impl ClientChannel for GrpcChannel {
 
     fn is_congested(&self) -> bool {
         self.client.is_congested() || self.connection.upgrade().is_some_and(|connection| connection.is_congested())
+    }
+
+    fn expect_messages(&self) {
+        self.expects_messages.store(true, Ordering::Release);
     }
 
     fn rebalances(&self) -> bool {

@@ -11,7 +11,9 @@ use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::pop::hold::{OnPopped, pop_or_hold};
 use rocketmq_broker_core::ops::pop::{self, MAX_MESSAGES, PopRequest};
+use rocketmq_broker_core::ops::verdict::check_empty;
 use rocketmq_broker_core::subscription::Subscription;
+use rocketmq_codec::Refusal;
 use rocketmq_codec::body::SubscriptionData;
 use rocketmq_env::sleep;
 use tokio::sync::oneshot;
@@ -26,7 +28,7 @@ use super::leases::{LEASE_MS, MAX_LEASES};
 use super::lite_groups::group_of_receive;
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
-    Code, Content, FilterExpression, FilterType, ReceiveMessageRequest, ReceiveMessageResponse, Status, Timestamp,
+    self, Code, Content, FilterExpression, FilterType, ReceiveMessageRequest, ReceiveMessageResponse, Status, Timestamp,
 };
 use super::route::{may_create, own_topic};
 use super::status::{Outcome, ensure};
@@ -115,9 +117,13 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             is_renewed: false,
             gives_up_at: None,
         };
-        // A former master ends its waiting receives. The next one is forwarded, and SDKs pause after an error.
-        let popped = pop_batch(call, &receiver, pop, is_lite).await;
-        let popped = popped.or_else(|status| if status_is_of_role(call, &status) { Ok(None) } else { Err(status) });
+        let popped = pop_batch(call, &receiver, &channel.0, pop, is_lite).await;
+        if popped.as_ref().is_err_and(|status| status_is_of_role(call, status)) {
+            match from_successor(call, &request, ends_at).await? {
+                Some(response) => return Ok(response),
+                None => continue,
+            }
+        }
         let popped = popped.map_err(|status| {
             // A permission that was revoked during the wait has a status of its own.
             let allowed = call.topic(queue.map_or(&None, |queue| &queue.topic), Actions::SUB);
@@ -142,6 +148,18 @@ async fn from_master(call: &Call, broker: &str, request: &ReceiveMessageRequest)
         client.state.lock().received_from.insert(broker.into());
     }
     forward::streaming(call, broker, request).await
+}
+
+/// Continues a receive whose broker has lost its role, because SDKs pause after an error. `None` if it is the master again.
+async fn from_successor(call: &Call, request: &ReceiveMessageRequest, ends_at: Duration) -> Outcome<Option<Response>> {
+    if call.is_forwarded {
+        // The node that has forwarded the call looks for the next master.
+        return Ok(Some(tonic::Status::unavailable(call.grpc.core.not_master().remark).into_http()));
+    }
+    let left_ms = ends_at.saturating_sub(call.grpc.connection_clock.uptime()).as_millis() as i64;
+    let rest =
+        ReceiveMessageRequest { long_polling_timeout: Some(proto::Duration::from_ms(left_ms)), ..request.clone() };
+    from_master(call, &call.grpc.broker_name, &rest).await
 }
 
 fn status_is_of_role(call: &Call, status: &Status) -> bool {
@@ -216,6 +234,7 @@ impl Drop for CancelOnDrop {
 async fn pop_batch(
     call: &Call,
     receiver: &Arc<Receiver>,
+    channel: &GrpcChannel,
     request: PopRequest,
     is_lite: bool,
 ) -> Outcome<Option<Batch>> {
@@ -228,6 +247,7 @@ async fn pop_batch(
             drop(sender.send(popped.map(|popped| Batch::new(receiver, popped, records.to_vec()))));
         })
     };
+    channel.expects_messages.store(false, Ordering::Release);
     let popped = match is_lite {
         true => lite::pop::pop_or_hold(&call.grpc.core, request, (&call.client.id, false), &mut records, later),
         false => pop_or_hold(&call.grpc.core, request, &mut records, later),
@@ -235,14 +255,40 @@ async fn pop_batch(
     if let Some(popped) = popped? {
         return Ok(Batch::new(Arc::clone(receiver), popped, records));
     }
-    let Some(held) = held else { return Ok(None) };
-    // A pop that does not wait for messages is held only until it is durable, which has a timeout of its own.
-    let limit = if wait.is_zero() { MAX_WAIT } else { wait + TIMER_SLACK };
+    let Some(mut held) = held else { return Ok(None) };
+    // A pop that does not wait for messages is held only for the disk or for slaves.
+    if !wait.is_zero() {
+        if let Some(popped) = within(call, wait + TIMER_SLACK, &mut held).await {
+            return popped;
+        }
+        if !channel.expects_messages.load(Ordering::Acquire) {
+            check_empty(&call.grpc.core, &receiver.topic)?;
+            return Ok(None);
+        }
+    }
+    let limit = call.time_left().map_or(MAX_WAIT, |left| MAX_WAIT.min(left - TIMER_SLACK.min(left / 2)));
+    if let Some(popped) = within(call, limit, &mut held).await {
+        return popped;
+    }
+    let (broker, topic) = (&call.grpc.broker_name, &receiver.topic);
+    let message = format!(
+        "broker {broker} could not finish the receive from topic {topic} before its deadline, because it waits for its slaves or its \
+         disk; retry, and check those if it lasts"
+    );
+    Err(Status::new(Code::HaNotAvailable, message))
+}
+
+/// The result of a held pop; `None` if it has none within `limit`.
+async fn within(
+    call: &Call,
+    limit: Duration,
+    held: &mut oneshot::Receiver<Result<Option<Batch>, Refusal>>,
+) -> Option<Outcome<Option<Batch>>> {
     tokio::select! {
         biased;
         // The core drops the callback of a client that has left.
-        result = held => Ok(result.unwrap_or(Ok(None))?),
-        () = sleep(&call.grpc.connection_clock, limit) => Ok(None),
+        result = held => Some(result.unwrap_or(Ok(None)).map_err(Status::from)),
+        () = sleep(&call.grpc.connection_clock, limit) => None,
     }
 }
 

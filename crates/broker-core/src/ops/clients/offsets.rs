@@ -25,6 +25,10 @@ pub fn query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Res
     if let Some(offset) = core.meta.offsets.query(group, topic, request.queue_id) {
         return Ok(offset);
     }
+    // A slave copies offsets late, and a group that is told it has none starts over or skips to the end.
+    if core.writer.has_controller() && !core.meta.is_master() {
+        return Err(core.not_master());
+    }
     if request.set_zero_if_not_found == Some(false) {
         return not_found("Not found, do not set to zero, maybe this group boot first");
     }

@@ -18,7 +18,7 @@ use crate::meta::order_info::OrderInfo;
 use crate::ops::backlog::recent_from;
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
-use crate::ops::pop::{MAX_BYTES, PopRequest, Popped, PoppedMessage, check_amounts};
+use crate::ops::pop::{MAX_BYTES, PopRequest, Popped, PoppedMessage, check_amounts, vouch_for};
 use crate::pipeline::lite::group::{Batch, Wildcard};
 use crate::pipeline::lite::reading::{Limits, Read, Stop};
 use crate::pipeline::lite::state::{Parent, State};
@@ -48,7 +48,7 @@ pub fn pop_or_hold(
     let outcome = pop.once(core, false, records);
     core.waiters.wake_called(&mut Vec::new());
     let is_old = match outcome? {
-        Outcome::Found(popped) => return Ok(Some(popped)),
+        Outcome::Found(popped) => return vouch_for(core, &pop.request, popped).map(Some),
         Outcome::Nothing if core.waiters.is_full() => {
             return Err(Refusal::new(response_code::POLLING_FULL, "the broker holds too many requests; retry later"));
         }
@@ -239,8 +239,9 @@ impl Request for HeldPop {
         self.pop.once(core, turn.may_block, records)
     }
 
-    fn respond(self, _: &Arc<Core>, result: Result<Option<Popped>, Refusal>, records: &[u8]) {
-        (self.respond)(result.map(Option::unwrap_or_default), records);
+    fn respond(self, core: &Arc<Core>, result: Result<Option<Popped>, Refusal>, records: &[u8]) {
+        let result = result.and_then(|popped| vouch_for(core, &self.pop.request, popped.unwrap_or_default()));
+        (self.respond)(result, records);
     }
 
     /// Waits for a name. If there is one already, it is called at once.

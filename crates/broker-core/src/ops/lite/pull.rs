@@ -16,6 +16,7 @@ use crate::names;
 use crate::ops::backlog::{overload, recent_from};
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pull::check::{Permitted, check_pull};
+use crate::ops::pull::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_confirm};
 use crate::ops::pull::{OnPulled, PullRequest, Pulled, outcome};
 use crate::pipeline::lite::reading::{Limits, Stop};
 use crate::pipeline::lite::topic::Span;
@@ -53,13 +54,18 @@ pub fn pull_or_hold(
     let permitted = check(core, &request)?;
     let found = read(core, (&request, &name, &permitted), Some(max_bytes), records)?;
     let waits = found.pulled.code == response_code::PULL_NOT_FOUND && request.has_flag(pull_sys_flag::SUSPEND);
-    if !waits && found.stop != Stop::Old {
-        return Ok(Some(found.pulled));
+    let is_withheld = matches!(found.stop, Stop::Unconfirmed(_)) && is_withheld(core, &request, &found.pulled);
+    if !waits && !is_withheld && found.stop != Stop::Old {
+        return respond_or_confirm(core, &request, found.pulled, later);
     }
     if core.waiters.is_full() {
         return Err(overload("too many pulls are held"));
     }
-    let hold_ms = if request.has_flag(pull_sys_flag::SUSPEND) { request.header.suspend_timeout_millis } else { 0 };
+    let hold_ms = match (request.has_flag(pull_sys_flag::SUSPEND), is_withheld) {
+        (true, _) => request.header.suspend_timeout_millis,
+        (false, true) => CONFIRMATION_WAIT_MS,
+        (false, false) => 0,
+    };
     let interest = request.interest(permitted.subscription, core.clock.uptime(), hold_ms);
     let (is_old, number) = (found.stop == Stop::Old, core.waiters.next_number());
     let held = Held::new(core, interest, HeldPull { request, name, number, last: found, respond: later() });
@@ -73,7 +79,7 @@ pub fn pull_or_hold(
 }
 
 fn check(core: &Core, request: &PullRequest<'_>) -> Result<Permitted, Refusal> {
-    let permitted = check_pull(core, &request.header, request.is_lite)?;
+    let permitted = check_pull(core, request)?;
     if !permitted.topic.is_lite() {
         let remark =
             format!("topic {} has no lite topics: its attribute message.type is not LITE", request.header.topic);
@@ -184,8 +190,9 @@ impl Request for HeldPull {
         Ok(if self.last.stop == Stop::Old { Outcome::Old } else { Outcome::Nothing })
     }
 
-    fn respond(mut self, _: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {
-        (self.respond)(result.map(|found| found.unwrap_or(self.last.pulled)), records);
+    fn respond(mut self, core: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {
+        let empty = || after_waiting(core, &self.request, self.last.pulled);
+        (self.respond)(result.and_then(|found| found.map_or_else(empty, Ok)), records);
     }
 
     fn enter(held: Box<Held<Self>>, core: &Arc<Core>) {

@@ -9,11 +9,12 @@ use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::check::check_pop;
-use super::{PopRequest, Popped, blocked_for, peek, pop_once};
+use super::{PopRequest, Popped, blocked_for, look, pop_once, vouch_for};
 use crate::context::Core;
 use crate::group::{Returned, retries};
 use crate::ops::backlog::{is_old, is_topic_archived, recent_from};
 use crate::ops::held::{Held, Outcome, Request, Turn};
+use crate::ops::verdict::check_empty;
 use crate::pipeline::store_error;
 use crate::pipeline::waiters::{LineKey, Recheck};
 use crate::pipeline::writer::Ticket;
@@ -41,7 +42,7 @@ pub fn pop_or_hold(
         check_room(core, &request, true)?;
         hold(core, request, Respond::Pop(later())).wait(core);
     } else if ticket.is_ready() {
-        return Ok(Some(popped));
+        return vouch_for(core, &request, popped).map(Some);
     } else {
         deliver(core, &Arc::new(request), popped, ticket, records, later());
     }
@@ -56,8 +57,11 @@ pub fn notify_or_hold(
 ) -> Result<Option<bool>, Refusal> {
     let request = PopRequest { max_messages: 1, ..request };
     let has_messages = has_messages(core, &request, &mut Vec::new())?;
-    if has_messages || request.wait.is_zero() {
-        return Ok(Some(has_messages));
+    if has_messages {
+        return Ok(Some(true));
+    }
+    if request.wait.is_zero() {
+        return check_empty(core, request.topic()).map(|()| Some(false));
     }
     check_room(core, &request, false)?;
     hold(core, request, Respond::Notification(later())).wait(core);
@@ -119,7 +123,7 @@ fn has_messages(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Res
     if !request.orderly && pops_archive(core, request) {
         return Ok(true);
     }
-    let peeked = peek(core, request, records)?;
+    let peeked = look(core, request, records)?;
     // Only a pop can move past a long run of messages that the filter skips.
     Ok(!peeked.messages.is_empty() || peeked.is_incomplete)
 }
@@ -163,8 +167,9 @@ fn deliver(
     respond: OnPopped,
 ) {
     if ticket.is_ready() {
-        return respond(Ok(popped), records);
+        return respond(vouch_for(core, request, popped), records);
     }
+    request.channel.expect_messages();
     let (weak, request, records, bytes) = (Arc::downgrade(core), Arc::clone(request), records.to_vec(), records.len());
     let respond = move |durable: Result<(), Refusal>| {
         let Some(core) = weak.upgrade() else { return };
@@ -266,8 +271,11 @@ impl Request for HeldPop {
     fn respond(self, core: &Arc<Core>, result: Result<Option<Self::Found>, Refusal>, records: &[u8]) {
         match (self.respond, result) {
             (Respond::Pop(then), Ok(Some((popped, ticket)))) => deliver(core, &self.pop, popped, ticket, records, then),
-            (Respond::Pop(then), result) => then(result.map(|_| Popped::default()), &[]),
-            (Respond::Notification(then), result) => then(result.map(|found| found.is_some())),
+            (Respond::Pop(then), result) => {
+                then(result.and_then(|_| vouch_for(core, &self.pop, Popped::default())), &[])
+            }
+            (Respond::Notification(then), Ok(None)) => then(check_empty(core, self.pop.topic()).map(|()| false)),
+            (Respond::Notification(then), result) => then(result.map(|_| true)),
         }
     }
 

@@ -18,6 +18,7 @@ use super::access::authorize_retries;
 use super::clients::offsets::starts_in_memory;
 use super::forbidden_retries::screen;
 use super::pull::check::refuse_unless_filtered_by;
+use super::verdict;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::checkpoints::{SourceName, Taken};
@@ -112,6 +113,18 @@ pub fn subscription(
 
 /// Reads what a pop would get, and changes nothing.
 pub fn peek(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<Popped, Refusal> {
+    vouch_for(core, request, look(core, request, records)?)
+}
+
+/// Refuses the result of a pop if it is empty, and this broker [cannot know](verdict::check_empty) that there is nothing.
+pub(super) fn vouch_for(core: &Core, request: &PopRequest, popped: Popped) -> Result<Popped, Refusal> {
+    if popped.messages.is_empty() && request.max_messages > 0 {
+        verdict::check_empty(core, request.topic())?;
+    }
+    Ok(popped)
+}
+
+fn look(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<Popped, Refusal> {
     let checked = check_pop(core, request)?;
     let mut reading = Reading::new(core, request, &checked, false, records);
     checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rocketmq_codec::header::{PullMessageRequestHeader, pull_sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
+use super::PullRequest;
 use crate::clients::consumers::NoSubscription;
 use crate::context::Core;
 use crate::group::{ReadAccess, forbidden_type, no_permission};
@@ -20,16 +21,17 @@ pub(crate) struct Permitted {
 }
 
 /// The checks before a pull.
-pub(crate) fn check_pull(
-    core: &Core,
-    request: &PullMessageRequestHeader<'_>,
-    is_lite: bool,
-) -> Result<Permitted, Refusal> {
+pub(crate) fn check_pull(core: &Core, pull: &PullRequest<'_>) -> Result<Permitted, Refusal> {
+    let request = &pull.header;
+    // The sender of a probe takes this broker for the master, and would move back if it lacked the message or the topic.
+    if pull.is_probe() && !core.meta.is_master() {
+        return Err(core.not_master());
+    }
     let (group, topic_name) = (&*request.consumer_group, &*request.topic);
     if !core.meta.is_master() && !core.meta.config().replication.slave_read_enable {
         return Err(Refusal::new(response_code::SYSTEM_BUSY, "this broker is a slave with slaveReadEnable=false"));
     }
-    if is_lite && !core.meta.config().lite_pull_message_enable {
+    if pull.is_lite && !core.meta.config().lite_pull_message_enable {
         let remark = format!("the broker[{}] for lite pull consumer is forbidden", core.meta.advertised().host);
         return Err(no_permission(remark, forbidden_type::BROKER));
     }

@@ -7,6 +7,7 @@ use rocketmq_codec::header::pull_sys_flag;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::check::Permitted;
+use super::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_confirm};
 use super::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use crate::context::Core;
 use crate::ops::backlog::{is_old, overload, read_in_background};
@@ -36,24 +37,32 @@ pub fn pull_or_hold(
     }
     let pulled = read_queue(core, &request, &accepted, max_bytes, records)?;
     let Permitted { topic, subscription, .. } = accepted.permitted;
-    if pulled.code != response_code::PULL_NOT_FOUND || !request.has_flag(pull_sys_flag::SUSPEND) {
-        return Ok(Some(pulled));
+    let suspends = pulled.code == response_code::PULL_NOT_FOUND && request.has_flag(pull_sys_flag::SUSPEND);
+    if !suspends && !is_withheld(core, &request, &pulled) {
+        return respond_or_confirm(core, &request, pulled, later);
     }
     let config = core.meta.config();
-    let hold_ms =
-        if config.long_polling_enable { fields.suspend_timeout_millis } else { config.short_polling_time_mills };
+    let hold_ms = match (suspends, config.long_polling_enable) {
+        (false, _) => CONFIRMATION_WAIT_MS,
+        (true, true) => fields.suspend_timeout_millis,
+        (true, false) => config.short_polling_time_mills,
+    };
     let now = core.clock.uptime();
     let queue = topic.queue(&core.store, fields.queue_id).map_err(store_error)?;
     let interest = request.interest(subscription, now, hold_ms);
     // A proxy forwards the flag but only one response. It is not a member of the group.
-    let streams = request.has_flag(pull_sys_flag::STREAM)
+    let streams = suspends
+        && request.has_flag(pull_sys_flag::STREAM)
         && core.meta.is_master()
         && core.clients.consumers.is_member(&fields.consumer_group, &**channel);
     let credit = streams.then(|| Credit { until: now + STREAM_TIME, bytes: core.store.limits().max_transfer_bytes() });
     let held = HeldPull { pull: request.into_owned(), empty: pulled, credit, respond: later() };
     match core.waiters.wait(&core.store, &queue, Held::new(core, interest, held)) {
         Ok(()) => Ok(None),
-        Err((held, NotWaiting::Arrived)) => read_again(core, &held.request.pull, max_bytes, records).map(Some),
+        Err((held, NotWaiting::Arrived)) => {
+            let pull = &held.request.pull;
+            after_waiting(core, pull, read_again(core, pull, max_bytes, records)?).map(Some)
+        }
         Err((_, NotWaiting::Full)) => Err(overload("too many pulls are held")),
     }
 }
@@ -108,8 +117,9 @@ impl Request for HeldPull {
         Ok(Outcome::Nothing)
     }
 
-    fn respond(mut self, _: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {
-        (self.respond)(result.map(|found| found.unwrap_or(self.empty)), records);
+    fn respond(mut self, core: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {
+        let result = result.and_then(|found| found.map_or_else(|| after_waiting(core, &self.pull, self.empty), Ok));
+        (self.respond)(result, records);
     }
 
     fn enter(mut held: Box<Held<Self>>, core: &Arc<Core>) {

@@ -1,6 +1,7 @@
 //! Pulling (`broker/processor/PullMessageProcessor.java`, `DefaultPullMessageResultHandler.java`).
 
 pub(super) mod check;
+pub(super) mod end;
 pub mod hold;
 
 use std::borrow::Cow;
@@ -39,6 +40,12 @@ pub struct PullRequest<'a> {
 impl PullRequest<'_> {
     pub(super) fn has_flag(&self, flag: i32) -> bool {
         self.header.sys_flag & flag != 0
+    }
+
+    /// A pull of at most one byte consumes nothing. With it a consumer asks for resets, and whether the queue still has the last
+    /// message that it has read.
+    pub(super) fn is_probe(&self) -> bool {
+        self.header.max_msg_bytes == Some(1)
     }
 
     /// What it waits for if it is held for `hold_ms` from `now`.
@@ -113,6 +120,9 @@ pub type OnPulled = Box<dyn FnMut(Result<Pulled, Refusal>, &[u8]) + Send>;
 /// A pull with [`pull_sys_flag::CATCH_UP`] may get this many times the usual count. The limit in bytes stays.
 const CATCH_UP_FACTOR: usize = 16;
 
+/// The status of a pull whose reader has to continue elsewhere, whatever the queue has at its offset.
+const OFFSET_RESET: &str = "OFFSET_RESET";
+
 /// A pull that has passed its checks.
 pub(super) struct Accepted {
     pub(super) permitted: Permitted,
@@ -122,7 +132,7 @@ pub(super) struct Accepted {
 /// Checks a new pull, and commits its offset. This happens in the order of the connection's requests, wherever the pull is read.
 pub(super) fn accept(core: &Core, pull: &PullRequest<'_>) -> Result<Accepted, Refusal> {
     let request = &pull.header;
-    let permitted = check_pull(core, request, pull.is_lite)?;
+    let permitted = check_pull(core, pull)?;
     if !pull.has_group {
         return Ok(Accepted { permitted, reset: None });
     }
@@ -143,7 +153,7 @@ pub(super) fn read_again(
     max_bytes: usize,
     records: &mut Vec<u8>,
 ) -> Result<Pulled, Refusal> {
-    let permitted = check_pull(core, &pull.header, pull.is_lite)?;
+    let permitted = check_pull(core, pull)?;
     let reset = if pull.has_group { core.groups.reset_for(pull.queue(), None)? } else { None };
     read_queue(core, pull, &Accepted { permitted, reset }, max_bytes, records)
 }
@@ -171,15 +181,14 @@ pub(super) fn read_queue(
     let (code, status) = if let Some(reset) = *reset {
         records.clear();
         result.next_begin_offset = reset.offset;
-        (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
+        (response_code::PULL_OFFSET_MOVED, OFFSET_RESET)
     } else if offset > result.min_offset && request.after.is_some_and(|after| core.store.is_deleted(topic, after)) {
         records.clear();
         result.next_begin_offset = result.min_offset;
-        (response_code::PULL_OFFSET_MOVED, "OFFSET_RESET")
+        (response_code::PULL_OFFSET_MOVED, OFFSET_RESET)
     } else {
         screen(core, &*pull.channel, (group, topic), (records, 0), &mut result)?;
-        // A pull of at most one byte is a consumer's probe for resets and consumes nothing.
-        if request.max_msg_bytes != Some(1) {
+        if !pull.is_probe() {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
             if result.is_expired()
                 && core.meta.is_master()

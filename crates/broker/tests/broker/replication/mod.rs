@@ -9,6 +9,7 @@ mod pop;
 mod random_faults;
 mod scripted_controller;
 mod unconfirmed;
+mod verdicts;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

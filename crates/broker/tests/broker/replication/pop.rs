@@ -1,7 +1,5 @@
 //! POP across a failover.
 
-use rocketmq_codec::response_code::POLLING_TIMEOUT;
-
 use super::failover::pair;
 use super::scripted_controller::Controller;
 use super::*;
@@ -43,7 +41,7 @@ fn a_message_is_popped_only_once_it_is_confirmed() {
     controller.until_in_sync(&[1, 2]);
     b.stop();
     assert_eq!(a.send("unconfirmed"), SERVICE_NOT_AVAILABLE);
-    assert_eq!(a.call(POP_MESSAGE, &pop_fields(&[])).code, POLLING_TIMEOUT);
+    assert_eq!(a.call(POP_MESSAGE, &pop_fields(&[])).code, SERVICE_NOT_AVAILABLE);
     let mut worker = a.peer();
     worker.hold(POP_MESSAGE, &[("pollTime", "600000")]);
     controller.0.lock().cut_off.clear();
