@@ -36,6 +36,12 @@ describe('a cluster of three replica groups', () => {
     assert.deepEqual(await masters(), [0, 1, 2])
   })
 
+  it('names all groups beside each broker of a route', async () => {
+    await admin.topics.create('Homes')
+    const { replicaGroups } = await admin.topics.route('Homes')
+    assert.deepEqual(replicaGroups, new Map(GROUPS.map(name => [name, GROUPS])))
+  })
+
   it('creates and changes a topic on all groups, whichever is asked', async () => {
     await admin.topics.create('Once', { readQueueNums: 2, writeQueueNums: 2 }, { brokers: ['broker-b'] })
     await onAll('2 queues', async broker => (await admin.topics.config('Once', broker)).writeQueueNums === 2)

@@ -3,7 +3,6 @@ import type { MessageQueue } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { sendMessageV2Fields } from '../remoting/send-header.js'
 import type { SendFields } from '../remoting/types.js'
-import { queueOfOrderingKey } from '../route/ordering-key.js'
 import { TopicPublishInfo } from '../route/topic-publish-info.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
@@ -96,7 +95,7 @@ export class InnerProducer implements ProducerInner {
               ? stays
                 ? info.selectOn(lastBrokerName!)
                 : info.selectOneMessageQueue(lastBrokerName)
-              : queueOfOrderingKey(info.messageQueues, orderingKey)
+              : info.queueOfKey(orderingKey)
         lastBrokerName = mq.brokerName
         return await this.#sendTo(mq, fields, maxReconsumeTimes)
       } catch (thrown) {

@@ -38,6 +38,7 @@ import { LiteTurns } from './send/lite-turns.js'
 import { checkedMessages, isList, toMessage } from './send/content.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
 import { sendList } from './batch/send-list.js'
+import { KeyOrder } from './send/key-order.js'
 import { SendLines } from './send/lines.js'
 import { Sending } from './send/sending.js'
 import { createTopic, fetchPublishQueues } from './topics.js'
@@ -437,6 +438,7 @@ export class Producer<Body = MessageBody> {
       faults: startFaultStrategy(this.#config, instance, table),
       versions: new BrokerVersions(instance, producerGroup),
       lines: new SendLines(),
+      order: new KeyOrder(mq => table.hasReplicas(mq)),
       turns: new LiteTurns(instance.remoting),
       tracer: undefined,
       waiting: new WaitingSends(),

@@ -4,7 +4,9 @@ import { brokerOfId } from './deduplication-id.js'
 import { queueOfLiteTopic } from './lite-topic.js'
 import type { LogicalQueues } from './logical-queues.js'
 import { NO_BROKER, realBroker } from './logical-queues.js'
+import { queueOfOrderingKey } from './ordering-key.js'
 import { queueOfPriority } from './priority.js'
+import { wholeRoute } from './replica-groups.js'
 import type { TopicRouteData } from './topic-route-data.js'
 import { liteQueues, publishQueues, writableBrokers } from './topic-route-data.js'
 
@@ -32,15 +34,23 @@ export class TopicPublishInfo {
   /** The last index used. It starts at random, so that producers do not all begin with the same queue. */
   #index = Math.floor(Math.random() * 0x1_0000_0000) | 0
 
+  /** The replica groups that keep their keys, ids and lite topics however long they are away. */
+  readonly homes: ReadonlySet<string>
+  /** The queues that ordering keys are spread over: `messageQueues`, and those of the `homes` that have no master. */
+  readonly #keyQueues: readonly MessageQueue[]
   /** Sorted, and with those of absent brokers. */
   #liteQueues: readonly MessageQueue[]
-  /** Brokers that have left the route keep their ids and lite topics until these times. */
+  /** Other brokers that have left the route keep their ids and lite topics until these times. */
   readonly #absent = new Map<string, number>()
 
   /** @param before the topic's previous state */
-  constructor(topic: string, route: TopicRouteData, before?: TopicPublishInfo) {
+  constructor(topic: string, found: TopicRouteData, before?: TopicPublishInfo) {
+    const { route, homes } = wholeRoute(topic, found)
     this.topic = topic
-    this.messageQueues = publishQueues(topic, route)
+    this.messageQueues = publishQueues(topic, found)
+    this.homes = homes
+    const keyQueues = homes.size === 0 ? this.messageQueues : publishQueues(topic, route, homes)
+    this.#keyQueues = keyQueues.length === this.messageQueues.length ? this.messageQueues : keyQueues
     this.#logical = route.logicalQueues
     this.#brokerNames = writableBrokers(topic, route)
     this.#liteQueues = liteQueues(topic, route)
@@ -96,6 +106,11 @@ export class TopicPublishInfo {
   brokerOfId(id: string): string | undefined {
     const names = this.#idBrokers()
     return names.length > 1 ? brokerOfId(names, id) : undefined
+  }
+
+  /** The queue of an ordering key. Its broker may be away at the moment. */
+  queueOfKey(key: string): MessageQueue {
+    return queueOfOrderingKey(this.#keyQueues, key)
   }
 
   /** The queue of a lite topic. Its broker may be away at the moment. */

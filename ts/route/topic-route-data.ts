@@ -35,6 +35,8 @@ export interface TopicRouteData {
   readonly brokerDatas: readonly BrokerData[]
   /** The queues of a static topic. They take precedence over `queueDatas`. */
   readonly logicalQueues?: readonly LogicalQueues[] | undefined
+  /** For each broker whose nodes run several replica groups, the names of all those groups. */
+  readonly replicaGroups?: ReadonlyMap<string, readonly string[]> | undefined
 }
 
 /**
@@ -47,10 +49,16 @@ export function parseTopicRouteData(body: Buffer): TopicRouteData {
   const route = record(parseFastJson(body, 'the topic route'), 'the topic route')
   const orderTopicConf = route['orderTopicConf']
   const mappings = Object.values(record(route['topicQueueMappingByBroker'] ?? {}, 'topicQueueMappingByBroker'))
+  const brokerDatas = list(route['brokerDatas'], 'brokerDatas').map(parseBrokerData).sort(byBrokerName)
+  const filterServers = record(route['filterServerTable'] ?? {}, 'filterServerTable')
+  const groups = brokerDatas
+    .map(broker => [broker.brokerName, groupsBeside(broker, filterServers)] as const)
+    .filter(([, names]) => names.length > 0)
   return {
     orderTopicConf: typeof orderTopicConf === 'string' && orderTopicConf !== '' ? orderTopicConf : undefined,
     queueDatas: list(route['queueDatas'], 'queueDatas').map(parseQueueData).sort(byBrokerName),
-    brokerDatas: list(route['brokerDatas'], 'brokerDatas').map(parseBrokerData).sort(byBrokerName),
+    brokerDatas,
+    ...(groups.length === 0 ? {} : { replicaGroups: new Map(groups) }),
     ...(mappings.length === 0 ? {} : { logicalQueues: joinMappings(mappings.map(parseMapping)) })
   }
 }
@@ -104,6 +112,22 @@ function parseBrokerData(value: unknown): BrokerData {
   }
 }
 
+/** Each replica registers the names of all groups of its node as filter servers, which every name server passes on. */
+const GROUP_SCHEME = 'group://'
+
+/**
+ * The groups that all replicas of a broker name. One that is being added counts only once it is on every node.
+ *
+ * @param filterServers the `filterServerTable` of a route
+ */
+function groupsBeside({ brokerAddrs }: BrokerData, filterServers: Readonly<Record<string, unknown>>): string[] {
+  const [first = [], ...others] = [...brokerAddrs.values()].map(address => {
+    const servers = filterServers[address]
+    return Array.isArray(servers) ? servers.map(String).filter(each => each.startsWith(GROUP_SCHEME)) : []
+  })
+  return first.filter(each => others.every(named => named.includes(each))).map(each => each.slice(GROUP_SCHEME.length))
+}
+
 function parseMapping(value: unknown): QueueMapping {
   const what = 'topicQueueMappingByBroker'
   const mapping = record(value, what)
@@ -155,7 +179,7 @@ function comparable(route: TopicRouteData): string {
     brokerAddrs: [...data.brokerAddrs].sort((a, b) => a[0] - b[0])
   }))
   const logical = route.logicalQueues?.map(queues => ({ ...queues, brokers: [...queues.brokers] }))
-  return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical])
+  return JSON.stringify([route.orderTopicConf, route.queueDatas, brokers, logical, [...(route.replicaGroups ?? [])]])
 }
 
 /** The maximum number of queues in a topic: far above real configurations, far below what would crash the process. */
@@ -166,15 +190,18 @@ export const MAX_TOPIC_QUEUES = 100_000
  * topic, else queues 0..writeQueueNums−1 of every broker that allows writing and has a master
  * (`impl/factory/MQClientInstance.java#topicRouteData2TopicPublishInfo`).
  *
+ * @param homes brokers whose queues count without a master too
  * @throws RouteError if there are more than {@link MAX_TOPIC_QUEUES}
  * @throws ProtocolError if the order configuration is malformed
  */
-export function publishQueues(topic: string, route: TopicRouteData): MessageQueue[] {
+export function publishQueues(topic: string, route: TopicRouteData, homes?: ReadonlySet<string>): MessageQueue[] {
   if (route.orderTopicConf !== undefined) return listQueues(topic, orderedCounts(topic, route.orderTopicConf))
   if (route.logicalQueues !== undefined) return listQueues(topic, logicalCounts(route.logicalQueues))
   const brokers = new Map(route.brokerDatas.map(data => [data.brokerName, data.brokerAddrs]))
   const writable = route.queueDatas.filter(
-    ({ perm, brokerName }) => (perm & PermName.WRITE) !== 0 && brokers.get(brokerName)?.has(MASTER_ID) === true
+    ({ perm, brokerName }) =>
+      (perm & PermName.WRITE) !== 0 &&
+      (brokers.get(brokerName)?.has(MASTER_ID) === true || homes?.has(brokerName) === true)
   )
   return listQueues(
     topic,

@@ -11,6 +11,7 @@ const RULES = {
   invisible: 'a popped message stays away while it is invisible, and after its ack',
   limit: 'no pop takes a group beyond its limit of messages in flight, or its rate',
   order: 'order holds where it is promised',
+  home: 'an ordering key keeps its queue while a replica group is away',
   lock: 'one orderly member consumes a queue at a time',
   offset: 'no stored offset passes an unfinished message',
   fenced: 'a member that has lost a queue does not move its offset back',

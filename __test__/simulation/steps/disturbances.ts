@@ -3,13 +3,14 @@ import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { FILLER_TOPIC, toInit } from '../clients/producers.js'
+import type { SentMessage } from '../model/message.js'
 import { DAY, HOUR, MINUTE, SECOND } from '../model/time.js'
 import { LOG_FILE_BYTES, RETENTION_MS, SETTINGS, type Settings, delayOfLevel } from '../system/settings.js'
 import type { World } from '../world.js'
 import { NO_ARGS, step } from './define.js'
 import { passTime, repairDisk, startBroker, stopBroker } from './recovery.js'
 import { sendToNewTopic } from './routes.js'
-import { track } from './sends.js'
+import { checkOrder, track } from './sends.js'
 
 export const DOWN_MS = fc.constantFrom(0, 0, MINUTE, 3 * HOUR, 4 * DAY, 20 * DAY)
 
@@ -44,8 +45,25 @@ export async function withSends(world: World, count: number, disturb: () => Prom
     }
     await sleep(1)
   }
+  // A single broker promises no order across its restart.
+  const [topic] = count > 0 && world.mode !== 'single' ? world.model.topics.keys() : []
+  const keyed = topic === undefined ? undefined : sendInOrder(world, topic)
   await disturb()
-  await world.wait.during('a send', Promise.all(sends))
+  await world.wait.during('a send', Promise.all([...sends, keyed]))
+  checkOrder((await keyed) ?? [], ({ key }) => key)
+}
+
+/** Sends with one key for a while, and awaits none before the next. */
+async function sendInOrder(world: World, topic: string): Promise<SentMessage[]> {
+  const producer = await world.producers.plain()
+  const sends: Promise<SentMessage>[] = []
+  for (const pauseMs of [0, 2, 10, 30, 60, 100]) {
+    await sleep(pauseMs)
+    const message = world.model.createMessage({ topic })
+    message.key = 'key-0'
+    sends.push(track(world, message, producer.send(toInit(message))).then(() => message))
+  }
+  return Promise.all(sends)
 }
 
 /** Fills the current log file and lets it expire. */

@@ -104,7 +104,7 @@ export function checkOrder(
   for (const message of messages) {
     const [key, { position }] = [keyOf(message), message]
     if (key === undefined || position === undefined) continue
-    const lane = `${key} ${position.queueId}`
+    const lane = `${key} ${position.brokerName} ${position.queueId}`
     if (position.offset < (last.get(lane) ?? 0)) throw new Violation('order', `${message} overtook an earlier send`)
     last.set(lane, position.offset)
   }
@@ -117,9 +117,7 @@ export const SEND_STEPS = {
     12,
     fc.record({ how: HOW, count: fc.integer({ min: 1, max: 12 }), message: MESSAGE }),
     async (world, { how, count, message }) => {
-      const sent = await send(world, how, count, message)
-      // A key moves while its group has no master (docs/replica-groups.md).
-      if (world.mode !== 'groups') checkOrder(sent, ({ key }) => key)
+      checkOrder(await send(world, how, count, message), ({ key }) => key)
     }
   )
 }

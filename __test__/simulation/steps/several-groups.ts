@@ -1,14 +1,20 @@
 /** The disturbances of nodes that run several replica groups. */
 import * as fc from 'fast-check'
+import { Producer } from '../../../ts/index.js'
+import { javaStringHash } from '../../../ts/message/java-hash.js'
+import { clientOptions } from '../clients/options.js'
+import { toInit } from '../clients/producers.js'
 import { SECOND } from '../model/time.js'
+import { type Topic, isSameQueue } from '../model/topic.js'
 import { sendsAreAccepted } from '../oracle/replicas.js'
 import { catalogsAgree, groupsAreInSync, routedMaster } from '../oracle/several-groups.js'
+import { Violation } from '../oracle/violation.js'
 import type { Node } from '../system/several-groups.js'
 import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
 import { SENDS, withSends } from './disturbances.js'
 import { confirm, drain, startBroker, stopBroker } from './recovery.js'
-import { send } from './sends.js'
+import { send, track } from './sends.js'
 import { TOPIC, deleteTopic, ensureTopic } from './topics.js'
 
 const HOW = fc.constantFrom('kill', 'kill', 'stop')
@@ -76,6 +82,25 @@ async function messagesFlow(world: World, topic: string): Promise<void> {
   )
 }
 
+/** A producer that has never seen all groups stores a key where the others do, or not at all. */
+async function keysStayHome(world: World, { name, readQueues }: Topic): Promise<void> {
+  const { cluster, model, nodes, trace, wait } = world
+  const options = { ...clientOptions(cluster, trace, 'newcomer'), producerGroup: 'newcomer', sendMsgTimeout: 400 }
+  const producer = await world.start(() => new Producer(options))
+  const queues = nodes.brokers.flatMap(brokerName =>
+    Array.from({ length: readQueues }, (_, queueId) => ({ brokerName, queueId }))
+  )
+  const sends = queues.map(async (_, at) => {
+    const message = model.createMessage({ topic: name })
+    message.key = `home-${at}`
+    await track(world, message, producer.send(toInit(message)))
+    const home = queues[Math.abs(javaStringHash(message.key) % queues.length)]!
+    if (message.position && !isSameQueue(message.position, home)) throw new Violation('home', String(message))
+  })
+  await wait.during('a send', Promise.all(sends))
+  await producer.shutdown()
+}
+
 export const SEVERAL_GROUPS_STEPS = {
   /** The node with a group's master goes down. Unless it `returnsAtOnce`, that lasts until the next disturbance. */
   nodeOutage: step(
@@ -120,7 +145,10 @@ export const SEVERAL_GROUPS_STEPS = {
       await setGroup(world, oldGroup, { retryMaxTimes: 1 })
 
       await takeAway(world, pick(nodes.brokers, which)!, how)
-      if (change !== 'create') await deleteTopic(world, topic)
+      if (change !== 'create') {
+        await keysStayHome(world, topic)
+        await deleteTopic(world, topic)
+      }
       // Another number of queues shows when the group has replaced its topic.
       if (change !== 'delete') await ensureTopic(world, name, topic.readQueues === 2 ? 3 : 2)
       await setGroup(world, oldGroup, undefined)

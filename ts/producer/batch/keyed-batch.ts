@@ -2,7 +2,6 @@ import { RocketMQError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import { idToCheck, priorityOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { queueOfOrderingKey } from '../../route/ordering-key.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { PartialBatchError } from './send-batch.js'
 import type { SendResult } from '../types.js'
@@ -69,7 +68,7 @@ export function hasDestination(message: Message): boolean {
 
 /** A queue, or a key for the messages that can share a request whose queue the send chooses. */
 function destinationOf(message: Message, info: TopicPublishInfo): MessageQueue | string | undefined {
-  if (message.orderingKey !== undefined) return queueOfOrderingKey(info.messageQueues, message.orderingKey)
+  if (message.orderingKey !== undefined) return info.queueOfKey(message.orderingKey)
   const id = idToCheck(message)
   const brokerName = id === undefined ? undefined : info.brokerOfId(id)
   const priority = priorityOf(message)

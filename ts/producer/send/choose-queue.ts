@@ -2,7 +2,6 @@ import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { Message, MessageInit } from '../../message/message.js'
 import { liteTopicOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { queueOfOrderingKey } from '../../route/ordering-key.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ChooseQueue, Sender } from './pending-send.js'
 import type { SendArguments } from './arguments.js'
@@ -56,7 +55,7 @@ export function chooser(
   }
   if (selector === undefined) {
     const key = given === undefined ? message.orderingKey : undefined
-    return key === undefined ? undefined : queues => queueOfOrderingKey(queues, key)
+    return key === undefined ? undefined : (_queues, info) => info.queueOfKey(key)
   }
   return queues => {
     let mq: MessageQueue | undefined
@@ -87,9 +86,9 @@ export function batchChooser(
   if (mq !== undefined || first === undefined) return undefined
   // The caller may change its list while the route is looked up.
   const keys = messages.map(message => message?.orderingKey)
-  return queues => {
-    const chosen = queueOfOrderingKey(queues, first)
-    const other = keys.find(key => key !== undefined && key !== first && queueOfOrderingKey(queues, key) !== chosen)
+  return (_queues, info) => {
+    const chosen = info.queueOfKey(first)
+    const other = keys.find(key => key !== undefined && key !== first && info.queueOfKey(key) !== chosen)
     if (other === undefined) return chosen
     throw new InvalidArgumentError(
       `the ordering keys ${quoted(first)} and ${quoted(other)} belong to different queues, but a batch goes to one queue; ` +

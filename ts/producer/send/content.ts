@@ -56,6 +56,8 @@ export interface SendContent {
   /** Those that the broker has to check; undefined for none. */
   readonly deduplicationIds: readonly string[] | undefined
   readonly liteTopic?: string | undefined
+  /** Of a batch, the first that it has. */
+  readonly orderingKey: string | undefined
   /** The priority that decides the queue, unless the caller or a key does. */
   readonly priority: number | undefined
 }
@@ -144,6 +146,7 @@ export function messageContent(
     compress,
     deduplicationIds: id === undefined ? undefined : [id],
     liteTopic: liteTopicOf(message),
+    orderingKey: message.orderingKey,
     priority: priorityOf(message)
   }
   return inNamespace(content, config)
@@ -194,7 +197,9 @@ export function batchContent(messages: readonly Message[], config: ProducerConfi
   }
   if (ids !== undefined) checkMayHaveId(messages[0]!)
   const outer = new Message({ topic, body, waitStoreMsgOK, orderingKey, priority })
-  return encodedBatchContent(outer, uniqueIds, ids, config, nowMs)
+  const content = encodedBatchContent(outer, uniqueIds, ids, config, nowMs)
+  const keyed = messages.find(message => message.orderingKey !== undefined)
+  return keyed?.orderingKey === orderingKey ? content : { ...content, orderingKey: keyed?.orderingKey }
 }
 
 /**
@@ -220,6 +225,7 @@ export function encodedBatchContent(
     reply: false,
     compress: false,
     deduplicationIds,
+    orderingKey: outer.orderingKey,
     priority: priorityOf(outer)
   }
   return inNamespace({ topic, sysFlag: 0, flag: 0, properties, body, msgId, uniqueId, ...flags }, config)

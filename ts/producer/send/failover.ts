@@ -19,6 +19,22 @@ export function awaitFailover(error: RocketMQError): void {
   duringFailover.add(error)
 }
 
+/** The errors of attempts that the master has stored, although its replicas have not confirmed that. */
+const unconfirmed = new WeakSet<RocketMQError>()
+
+/** Notes that the attempt which failed with this error was stored. */
+export function noteUnconfirmed(error: RocketMQError): void {
+  unconfirmed.add(error)
+}
+
+/**
+ * Whether a failed attempt was stored before any later send that was acknowledged, so that a retry only finds its message. A master
+ * serves a connection in order and refuses at once, so that holds for one whose response is late too.
+ */
+export function precedesLaterSends(error: RocketMQError): boolean {
+  return unconfirmed.has(error) || (error instanceof TimeoutError && !error.outage)
+}
+
 /** Whether a send waits for the broker after this error, until its timeout and without using up its retries. */
 export function waitsForBroker(error: RocketMQError): boolean {
   return error.outage || duringFailover.has(error)

@@ -1,18 +1,17 @@
 import Long from 'long'
-import type { RocketMQError, SendAttempt, SendError } from '../../errors.js'
+import type { NotSupportedError, RocketMQError, SendAttempt, SendError } from '../../errors.js'
 import {
   AbortedError,
   BrokerError,
   ClientStateError,
   ConnectionError,
-  NotSupportedError,
   ProtocolError,
   asRocketMQError
 } from '../../errors.js'
 import type { AbortListener } from '../../abort-listeners.js'
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import type { ClientInstance } from '../../client/client-instance.js'
-import { isRetryable, mayHaveArrived } from '../../client/retry-rule.js'
+import { mayHaveArrived } from '../../client/retry-rule.js'
 import { compressBody } from '../../message/compression.js'
 import { compressBodyAsync } from '../../message/compression-queue.js'
 import { MessageQueue } from '../../message/message-queue.js'
@@ -25,7 +24,7 @@ import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ResultListener } from '../callback.js'
 import type { BrokerVersions, VersionLookup } from './broker-versions.js'
 import { brokerOfIds, nextQueue } from './choose-queue.js'
-import { awaitFailover, suggestsFailover, waitsForBroker } from './failover.js'
+import { awaitFailover, noteUnconfirmed, suggestsFailover, waitsForBroker } from './failover.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { ProducerConfig } from '../options.js'
 import type { HookOwner, ProducerHooks } from '../hooks.js'
@@ -42,8 +41,11 @@ import {
   unknownTypeError,
   unsentError
 } from './failure.js'
+import type { KeyOrder, Place } from './key-order.js'
 import type { HeldSend, SendLines } from './lines.js'
 import type { LiteTurns } from './lite-turns.js'
+import type { RetryState, SendMode } from './retries.js'
+import { attemptTimeoutMs, followsFailover, mayRepeatInOrder, mayRetry } from './retries.js'
 import type { SendTracer, TracedSend } from './tracer.js'
 import type { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
@@ -68,6 +70,7 @@ export interface Sender {
   readonly faults: MQFaultStrategy | undefined
   readonly versions: BrokerVersions
   readonly lines: SendLines
+  readonly order: KeyOrder
   readonly turns: LiteTurns
   /** Set once the message trace has started. */
   tracer: SendTracer | undefined
@@ -86,17 +89,14 @@ export type ChooseQueue = (queues: readonly MessageQueue[], info: TopicPublishIn
  * One send in flight: its request fields, its promise or callback, and its retry state. It is the only allocation per
  * send: there is no closure, timer or list until something fails.
  *
- * An attempt that reaches no broker does not count. Another broker is tried immediately, and one that was already tried
- * is retried when it or the route may be back, until the timeout. Java uses up its attempts within milliseconds in that
- * case.
+ * After an attempt that reached no broker, another broker is tried immediately, and one that was already tried is retried when it or
+ * the route may be back, until the timeout.
  *
- * Retries follow `impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl` for promises and
- * `impl/MQClientAPIImpl.java#onExceptionImpl` for callbacks. There are three differences. Java retries an asynchronous
- * send on another broker with the original queue id; this uses the id of the newly chosen queue. Java chooses among the
- * queues it knew at first; this uses the current ones. Java throws `RemotingTooMuchRequestException` when time runs
- * out; here the SendError lists the attempts.
+ * Retries differ from Java's in three more ways. Java retries an asynchronous send on another broker with the original queue id; this
+ * uses the id of the newly chosen queue. Java chooses among the queues it knew at first; this uses the current ones. Java throws
+ * `RemotingTooMuchRequestException` when time runs out; here the SendError lists the attempts.
  */
-export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSend, AbortListener {
+export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSend, RetryState, AbortListener {
   serial = nextSerial++
   /** Marks the body as compressed in advance; cleared if it is sent uncompressed. */
   sysFlag: number
@@ -114,6 +114,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   traced: TracedSend | undefined = undefined
   /** Set while its topic's type is looked up (`JobFields.undecided`). */
   keepsPriority: Promise<boolean> | undefined = undefined
+  attempts: SendAttempt[] | undefined = undefined
+  readonly mode: SendMode
   readonly #context: Sender
   readonly #topic: string
   readonly #msgId: string
@@ -126,7 +128,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #dropsPriority = false
   /** Topic and lite topic, if it has one. */
   readonly #turn: string | undefined
-  readonly #oneway: boolean
+  readonly #orderingKey: string | undefined
+  /** Set while it is kept in order with the other sends to its queue. */
+  #place: Place | undefined
   readonly #timeoutMs: number
   readonly #signal: AbortSignal | undefined
   readonly #callback: ResultListener<SendResult> | undefined
@@ -148,7 +152,6 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   /** By the monotonic clock, like all durations here. */
   readonly #startMs: number
   #attemptStartMs: number
-  #attempts: SendAttempt[] | undefined
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
   #routeTimer: NodeJS.Timeout | undefined
@@ -180,7 +183,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#ids = content.deduplicationIds
     this.#priority = content.priority
     this.#turn = content.liteTopic === undefined ? undefined : `${content.topic} ${content.liteTopic}`
-    this.#oneway = oneway
+    this.#orderingKey = oneway || this.#turn !== undefined ? undefined : content.orderingKey
+    this.mode = oneway ? 'oneway' : callback === undefined ? 'promise' : 'callback'
     this.#timeoutMs = timeoutMs
     this.#signal = signal
     this.#callback = callback
@@ -229,8 +233,12 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     return !this.#compressing && this.#version?.pending !== true
   }
 
+  get isPinned(): boolean {
+    return this.#info === undefined && this.#ids === undefined
+  }
+
   get lastError(): RocketMQError | undefined {
-    return this.#attempts?.at(-1)?.error
+    return this.attempts?.at(-1)?.error
   }
 
   /** Continues after waiting for its own compression or for earlier sends. */
@@ -293,11 +301,15 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       const address = this.#context.instance.routes.masterAddress(brokerName) ?? brokerName
       const once = this.#ids !== undefined
       const code = sendCodeOf({ batch: this.#batch, reply: this.#reply, once })
+      const error = new BrokerError(response.code, response.remark, address, code)
       // The master has stored it, but its replicas have not confirmed that.
-      if (response.extFields['msgId'] !== undefined) this.#noteArrival()
+      if (response.extFields['msgId'] !== undefined) {
+        this.#noteArrival()
+        noteUnconfirmed(error)
+      }
       const isUnknown = once && response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED
       if (isUnknown) this.fail(noDeduplicationError(brokerName, this.#topic))
-      else this.onFailed(new BrokerError(response.code, response.remark, address, code))
+      else this.onFailed(error)
       return
     }
     const result = readSendResult(response.extFields, sendStatus, this.#mq!, this.#msgId)
@@ -346,10 +358,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const address = instance.routes.masterAddress(this.#brokerName)
     if (address !== undefined) instance.masters.suspect(address)
     table.refresh(this.#topic)
-    // The message may have been stored, so a producer that has turned retries off gets the error.
-    const retries =
-      this.#callback === undefined ? config.retryTimesWhenSendFailed : config.retryTimesWhenSendAsyncFailed
-    if (retries > 0 && instance.masters.failsOver(this.#brokerName)) awaitFailover(error)
+    if (followsFailover(config, this) && instance.masters.failsOver(this.#brokerName)) awaitFailover(error)
   }
 
   /** The broker's master is unknown, and the name server lookup failed. */
@@ -364,11 +373,12 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const brokerName = this.#brokerName
     if (this.#observer !== undefined) this.#observer.attemptEnded(error, undefined)
     timers.clearTimeout(this.#routeTimer)
-    this.#attempts ??= []
+    this.attempts ??= []
     const attempt = { brokerName, queueId, durationMs: nowMs - this.#attemptStartMs, error }
-    addAttempt(this.#attempts, attempt, nowMs - this.#startMs)
-    if (this.#mayRetry(error, nowMs)) this.#retry(nowMs, waitsForBroker(error))
-    else this.#giveUp()
+    addAttempt(this.attempts, attempt, nowMs - this.#startMs)
+    if (this.#leftMs(nowMs) <= 0 || !mayRetry(this.#context.config, this, error)) this.#giveUp()
+    else if (this.#place?.lane.failed(this.#place, error) !== false) this.#retry(nowMs, waitsForBroker(error))
+    else if (this.#place.stage === 'held') this.#limitWait()
   }
 
   /** Completes the send without another attempt. */
@@ -443,7 +453,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   #startAttempt(mq: MessageQueue): void {
     const { instance, table, waiting } = this.#context
-    if (waiting.any && this.#joinsThoseWaiting()) return
+    if (this.#orderingKey !== undefined && !this.#mayGoInOrder(mq)) return
+    if (waiting.any && this.#place === undefined && this.#joinsThoseWaiting()) return
     if (this.#turn !== undefined && !this.#context.turns.take(this.#turn, this, this.#address)) return this.#limitWait()
     if (this.#timer && this.#refuseTimer()) return
     const isLiteHalf = this.#turn !== undefined && (this.sysFlag & MessageSysFlag.TRANSACTION_PREPARED) !== 0
@@ -457,11 +468,22 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
       )
       return
     }
-    if (this.#attempts === undefined && this.#routeTimer === undefined && !this.#late) {
-      this.#hand(mq, address, this.#firstTimeoutMs())
+    if (this.attempts === undefined && this.#routeTimer === undefined && !this.#late) {
+      this.#hand(mq, address, this.#limitToRequest(this.#timeoutMs))
     } else {
       this.#send(mq, address, timers.now())
     }
+  }
+
+  /** Returns false if it has to wait for earlier sends to its queue, or has failed. */
+  #mayGoInOrder(mq: MessageQueue): boolean {
+    this.#place ??= this.#context.order.enter(mq, this, this.#batch ? undefined : this.#orderingKey)
+    const place = this.#place
+    if (place === undefined) return true
+    if (!mayRepeatInOrder(place, this.lastError, this.#context.waiting.isOver)) this.#giveUp()
+    else if (place.lane.admit(place, this.#address)) return true
+    else this.#limitWait()
+    return false
   }
 
   /** Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback. */
@@ -479,7 +501,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   /** A new send to a chosen queue waits behind those that wait for its broker: it would overtake them when the broker is back. */
   #joinsThoseWaiting(): boolean {
-    if (this.#info !== undefined || this.#attempts !== undefined || this.#oneway) return false
+    if (this.#info !== undefined || this.attempts !== undefined || this.mode === 'oneway') return false
     const outage = this.#context.waiting.outageOf(brokerKey(this.#brokerName))
     if (outage !== undefined) this.#attemptFailed(outage, timers.now())
     return outage !== undefined
@@ -513,14 +535,14 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
         this.#version?.isBefore5 === true
           ? { ...this, properties: batchPropertiesFor4x(String(this.properties)) }
           : this
-      if (this.#oneway) instance.remoting.sendOneway(to, template, fields)
+      if (this.mode === 'oneway') instance.remoting.sendOneway(to, template, fields)
       else instance.remoting.send(to, template, fields, timeoutMs, this)
     } catch (error) {
       if (this.#notStoreOk === undefined) this.fail(asRocketMQError(error))
       else this.#succeed(this.#notStoreOk)
       return
     }
-    if (this.#oneway) this.#succeed(undefined)
+    if (this.mode === 'oneway') this.#succeed(undefined)
   }
 
   #endTurn(turn: string): void {
@@ -556,7 +578,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
         ? last
         : this.#byPriority(info, nextQueue(this.#context, info, this.#brokerName, this.#callback === undefined))
     const brokerName = this.#context.table.brokerNameOf(mq)
-    if (!outage || !this.#attempts!.some(attempt => attempt.brokerName === brokerName)) {
+    if (!outage || !this.attempts!.some(attempt => attempt.brokerName === brokerName)) {
       this.#attemptStartMs = nowMs
       this.#attempt(mq)
     } else if (this.#notStoreOk === undefined) {
@@ -577,45 +599,19 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#context.waiting.add(what, this, tryAgain, giveUp)
   }
 
-  #mayRetry(error: RocketMQError, nowMs: number): boolean {
-    if (this.#leftMs(nowMs) <= 0) return false
-    if (waitsForBroker(error)) return !this.#oneway
-    const { retryResponseCodes } = this.#context.config
-    if (this.#counted > this.#retryTimes()) return false
-    // During a rolling upgrade another broker of the topic may have timers.
-    return error instanceof NotSupportedError || isRetryable(error, retryResponseCodes, this.#callback !== undefined)
-  }
-
-  /** The number of attempts that may have reached a broker. */
-  get #counted(): number {
-    return this.#attempts?.filter(({ error }) => !waitsForBroker(error)).length ?? 0
-  }
-
-  /** How many attempts may follow the first. Without a callback or an id a queue chosen by the caller gets one attempt, as in Java. */
-  #retryTimes(): number {
-    const { retryTimesWhenSendFailed, retryTimesWhenSendAsyncFailed } = this.#context.config
-    if (this.#callback !== undefined) return retryTimesWhenSendAsyncFailed
-    return (this.#info === undefined && this.#ids === undefined) || this.#oneway ? 0 : retryTimesWhenSendFailed
-  }
-
   #leftMs(nowMs: number): number {
     return this.#startMs + this.#timeoutMs - nowMs
   }
 
-  #firstTimeoutMs(): number {
-    const { sendMsgMaxTimeoutPerRequest } = this.#context.config
-    return sendMsgMaxTimeoutPerRequest < 0 ? this.#timeoutMs : this.#limitToRequest(this.#timeoutMs)
-  }
-
   #limitToRequest(leftMs: number): number {
-    const { sendMsgMaxTimeoutPerRequest } = this.#context.config
-    const canRetryAgain = this.#counted < this.#retryTimes()
-    return sendMsgMaxTimeoutPerRequest >= 0 && canRetryAgain ? Math.min(leftMs, sendMsgMaxTimeoutPerRequest) : leftMs
+    return attemptTimeoutMs(this.#context.config, this, leftMs)
   }
 
   #noTimeLeft(nowMs: number): void {
-    if (this.#notStoreOk !== undefined) this.#succeed(this.#notStoreOk)
-    else if (this.#attempts !== undefined) this.fail(this.#sendError(nowMs))
+    const cause = this.attempts === undefined ? this.#place?.lane.cause : undefined
+    if (cause !== undefined) this.#attemptFailed(cause, Math.max(nowMs, this.#startMs + this.#timeoutMs + 1))
+    else if (this.#notStoreOk !== undefined) this.#succeed(this.#notStoreOk)
+    else if (this.attempts !== undefined) this.fail(this.#sendError(nowMs))
     else if (this.keepsPriority !== undefined && this.#context.table.get(this.#topic) !== undefined)
       this.fail(unknownTypeError(this.#topic, this.#timeoutMs))
     else if (this.#mq === undefined && this.#routeError !== undefined) this.fail(this.#routeError)
@@ -623,7 +619,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #sendError(nowMs: number): SendError | NotSupportedError {
-    return sendError(this.#topic, this.#attempts!, nowMs - this.#startMs)
+    return sendError(this.#topic, this.attempts!, nowMs - this.#startMs)
   }
 
   #awaitRoute(): void {
@@ -707,6 +703,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const { waiting } = this.#context
     if (waiting.any) this.#leave(waiting, result)
     if (this.#turn !== undefined) this.#endTurn(this.#turn)
+    this.#place?.lane.ended(this.#place, result !== undefined)
     this.#context.sendEnded(this)
   }
 

@@ -37,6 +37,11 @@ export class WaitingSends {
     return this.#waiters.size > 0
   }
 
+  /** Whether waiting is disabled. */
+  get isOver(): boolean {
+    return this.#over
+  }
+
   /**
    * Makes a send wait for `what`. The send enforces its own timeout.
    *

@@ -6,6 +6,7 @@ mod master;
 pub(crate) mod master_location;
 pub(crate) mod node;
 pub(crate) mod registration;
+pub(crate) mod replica_groups;
 pub(crate) mod replication;
 mod route_waiters;
 mod slave;

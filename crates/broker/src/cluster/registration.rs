@@ -22,6 +22,7 @@ use rocketmq_remoting::{Client, FailureKind, OwnedCommand};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::replica_groups;
 use super::route_waiters::RouteWaiters;
 
 /// How long the acknowledgement of a message waits for the route of its new topic. Sends time out after 3 s by default.
@@ -58,7 +59,7 @@ fn finished_round(progress: &BTreeMap<String, Progress>) -> u64 {
 pub(crate) struct Registrar {
     meta: Arc<Meta>,
     broker_addr: String,
-    /// Registered as its only filter server.
+    /// Registered as its first filter server.
     grpc_advertisement: Option<String>,
     client: Arc<Client>,
     clock: Arc<dyn Clock>,
@@ -224,7 +225,12 @@ impl Registrar {
             }
         }
         json::to_vec(&RegisterBrokerBody {
-            filter_server_list: self.grpc_advertisement.iter().cloned().collect(),
+            filter_server_list: self
+                .grpc_advertisement
+                .iter()
+                .cloned()
+                .chain(replica_groups::advertisement(&self.meta.config()))
+                .collect(),
             topic_config_serialize_wrapper: TopicConfigSerializeWrapper {
                 data_version: data_version.clone(),
                 mapping_data_version: Some(Default::default()),

@@ -11,6 +11,7 @@ use parking_lot::RwLock;
 use rocketmq_codec::body::{MASTER_ID, TopicRouteData, perm};
 use smol_str::SmolStr;
 
+use crate::cluster::replica_groups::absent_queues;
 use crate::cluster::topic_routes::TopicRoutes;
 
 pub(super) const SCHEME: &str = "grpc://";
@@ -83,7 +84,7 @@ impl Directory {
         entry.checked_at = Instant::now();
         // A slow lookup must not undo a later one.
         if let Some(route) = route.as_ref().filter(|_| as_of >= entry.as_of) {
-            (entry.targets, entry.as_of) = (self.targets_in(route, &entry.targets), as_of);
+            (entry.targets, entry.as_of) = (self.targets_in(topic, route, &entry.targets), as_of);
             if topic == TOPIC_OF_EVERY_BROKER {
                 self.masters.write().extend(route.broker_datas.iter().map(|broker| {
                     let master = broker.broker_addrs.get(&MASTER_ID).and_then(|master| grpc_address_at(route, master));
@@ -94,7 +95,7 @@ impl Directory {
         route
     }
 
-    fn targets_in(&self, route: &TopicRouteData, before: &[Target]) -> Arc<[Target]> {
+    fn targets_in(&self, topic: &str, route: &TopicRouteData, before: &[Target]) -> Arc<[Target]> {
         let mut targets = BTreeMap::new();
         for target in before {
             let since = target.missing_since.unwrap_or_else(Instant::now);
@@ -113,6 +114,10 @@ impl Directory {
         for data in route.queue_datas.iter().filter(|data| is_reachable(&data.broker_name)) {
             let queues = if data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums };
             targets.insert(&data.broker_name, present(&data.broker_name, queues > 0, queues));
+        }
+        let absent = absent_queues(topic, route, is_reachable);
+        for data in &absent {
+            targets.insert(&data.broker_name, present(&data.broker_name, false, data.write_queue_nums));
         }
         // `broker-a:8;broker-b:8` fixes the shares, whatever becomes of those brokers.
         let fixed = route.order_topic_conf.iter().flat_map(|text| text.split(';'));
