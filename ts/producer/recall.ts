@@ -1,7 +1,7 @@
 import { BrokerError, InvalidArgumentError, NotSupportedError, RouteError, quoted } from '../errors.js'
 import { checkTopic } from '../client/validators.js'
 import { ResponseCode } from '../remoting/request-code.js'
-import type { Sender } from './send/pending-send.js'
+import type { Sender } from './send/sender.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX } from '../message/topics.js'
 
 /** The fields of a recall handle (`common/producer/RecallMessageHandle.java`). */

@@ -3,7 +3,7 @@ import type { ClientInstance } from '../client/client-instance.js'
 import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { MASTER_ID, publishQueues } from '../route/topic-route-data.js'
-import type { Sender } from './send/pending-send.js'
+import type { Sender } from './send/sender.js'
 
 /** The number of attempts to create a topic on each broker (`impl/MQAdminImpl.java#createTopic`). */
 const CREATE_TOPIC_TRIES = 5

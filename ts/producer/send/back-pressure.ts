@@ -1,7 +1,8 @@
 import { BusyError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ProducerConfig } from '../options.js'
-import type { ChooseQueue, PendingSend } from './pending-send.js'
+import type { PendingSend } from './pending-send.js'
+import type { ChooseQueue } from './sender.js'
 import { timers } from '../../timers.js'
 
 /** The arguments of a queued send. */

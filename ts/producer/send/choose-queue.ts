@@ -3,7 +3,7 @@ import type { Message, MessageInit } from '../../message/message.js'
 import { liteTopicOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
-import type { ChooseQueue, Sender } from './pending-send.js'
+import type { ChooseQueue, Sender } from './sender.js'
 import type { SendArguments } from './arguments.js'
 
 /** The error for a message and a queue of another topic. */

@@ -6,7 +6,7 @@ import { jobFieldsOf, liteTopicOf, priorityOf, withoutPriorityField } from '../.
 import { timers } from '../../timers.js'
 import type { SendArguments } from './arguments.js'
 import { unknownTypeError } from './failure.js'
-import type { Sender } from './pending-send.js'
+import type { Sender } from './sender.js'
 import type { TopicKind } from './priority-topics.js'
 import { PriorityTopics } from './priority-topics.js'
 

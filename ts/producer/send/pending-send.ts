@@ -10,7 +10,6 @@ import {
 } from '../../errors.js'
 import type { AbortListener } from '../../abort-listeners.js'
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
-import type { ClientInstance } from '../../client/client-instance.js'
 import { mayHaveArrived } from '../../client/retry-rule.js'
 import { compressBody } from '../../message/compression.js'
 import { compressBodyAsync } from '../../message/compression-queue.js'
@@ -19,16 +18,12 @@ import { MessageConst } from '../../message/properties.js'
 import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
 import { ResponseCode, sendCodeOf } from '../../remoting/request-code.js'
 import type { SendWaiter, RemotingCommand, SendFields } from '../../remoting/types.js'
-import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ResultListener } from '../callback.js'
-import type { BrokerVersions, VersionLookup } from './broker-versions.js'
+import type { VersionLookup } from './broker-versions.js'
 import { brokerOfIds, nextQueue } from './choose-queue.js'
 import { awaitFailover, noteUnconfirmed, suggestsFailover, waitsForBroker } from './failover.js'
 import { noteFailure } from './fault-tolerance.js'
-import type { ProducerConfig } from '../options.js'
-import type { HookOwner, ProducerHooks } from '../hooks.js'
-import type { PublishTable } from '../publish-table.js'
 import { DEFAULT_REGION, readSendResult } from './response.js'
 import type { SendContent } from './content.js'
 import { batchPropertiesFor4x, withoutProperties } from './content.js'
@@ -41,12 +36,12 @@ import {
   unknownTypeError,
   unsentError
 } from './failure.js'
-import type { KeyOrder, Place } from './key-order.js'
-import type { HeldSend, SendLines } from './lines.js'
-import type { LiteTurns } from './lite-turns.js'
+import type { Place } from './key-order.js'
+import type { HeldSend } from './lines.js'
 import type { RetryState, SendMode } from './retries.js'
 import { attemptTimeoutMs, followsFailover, mayRepeatInOrder, mayRetry } from './retries.js'
-import type { SendTracer, TracedSend } from './tracer.js'
+import type { ChooseQueue, Sender } from './sender.js'
+import type { TracedSend } from './tracer.js'
 import type { SendObserver } from './observer.js'
 import type { SendResult } from '../types.js'
 import { SendStatus, sendStatusOf } from '../types.js'
@@ -60,30 +55,6 @@ const MAX_TRANSIT_MS = 10_000
 const MAX_QUICK_BYTES = 32 * 1024
 
 let nextSerial = 0
-
-/** What the sends of a producer share. */
-export interface Sender {
-  readonly instance: ClientInstance
-  readonly config: ProducerConfig
-  readonly table: PublishTable
-  /** Only when `sendLatencyFaultEnable` is on. */
-  readonly faults: MQFaultStrategy | undefined
-  readonly versions: BrokerVersions
-  readonly lines: SendLines
-  readonly order: KeyOrder
-  readonly turns: LiteTurns
-  /** Set once the message trace has started. */
-  tracer: SendTracer | undefined
-  /** Sends that wait for a broker or a route to come back. */
-  readonly waiting: WaitingSends
-  readonly hooks: ProducerHooks
-  readonly hookOwner: HookOwner
-  /** Called at the end of each send. */
-  sendEnded(send: PendingSend): void
-}
-
-/** Chooses among the queues of a topic; throws when it chooses none of them. */
-export type ChooseQueue = (queues: readonly MessageQueue[], info: TopicPublishInfo) => MessageQueue
 
 /**
  * One send in flight: its request fields, its promise or callback, and its retry state. It is the only allocation per

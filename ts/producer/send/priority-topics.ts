@@ -3,7 +3,7 @@ import { ResponseCode, RequestCode } from '../../remoting/request-code.js'
 import { isBefore5 } from '../../remoting/version.js'
 import { parseFastJson } from '../../route/fast-json.js'
 import { timers } from '../../timers.js'
-import type { Sender } from './pending-send.js'
+import type { Sender } from './sender.js'
 
 /** A topic is looked up again after this long, because its type can change. */
 const RECHECK_MS = 5_000

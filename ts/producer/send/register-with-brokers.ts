@@ -1,5 +1,5 @@
 import { asRocketMQError } from '../../errors.js'
-import type { Sender } from './pending-send.js'
+import type { Sender } from './sender.js'
 
 /**
  * Sends a heartbeat to a topic's brokers before a send that makes them contact this client later: a request, or the
