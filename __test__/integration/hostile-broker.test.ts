@@ -99,9 +99,9 @@ describe('a producer whose broker', () => {
   })
 
   it('never answers fails all sends in time, whichever form they have, and the next that is answered succeeds', async () => {
-    await using setting = await setUp({ sendMsgTimeout: 200 })
+    await using setting = await setUp({ sendMsgTimeout: 2_000 })
     const { cluster, producer } = setting
-    // A send whose time runs out before it has a route fails with another error.
+    // A send whose time runs out before it has a route, or before it is dispatched, fails with another error.
     await producer.send(MESSAGE, 20_000)
     cluster.onSend = () => undefined
     const callback = new Promise<never>((_resolve, reject) => {
