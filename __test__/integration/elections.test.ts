@@ -112,4 +112,14 @@ describe('elections', { concurrency: true }, () => {
     await until('the third file is in use', async () => Math.max(...(await sendMany())) > 600, WAIT)
     assert.ok(events.some(line => /elected replica .* cannot write its log/.test(line)))
   })
+
+  it('a master that cannot create a queue hands over', async t => {
+    const events: string[] = []
+    const { cluster, send } = await setUp(t, line => events.push(line))
+    const queues = join((await cluster.master()).dataDir, 'consumequeue')
+    mkdirSync(queues, { recursive: true })
+    writeFileSync(join(queues, topic), '')
+    await until('a send succeeds', async () => (await send()) >= 0, WAIT)
+    assert.ok(events.some(line => /this master cannot create a queue .* hands over/.test(line)))
+  })
 })

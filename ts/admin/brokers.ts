@@ -33,6 +33,8 @@ export interface SlaveStatus {
   /** The replication lag in bytes. */
   readonly diff: Long
   readonly inSync: boolean
+  /** Set while the master leaves it out of the in-sync set because it is much slower than the other slaves. */
+  readonly slow?: true
   readonly transferredByteInSecond: Long
   readonly transferFromWhere: Long
 }
@@ -158,6 +160,7 @@ export class BrokerAdmin {
         slaveAckOffset: slave.long('slaveAckOffset'),
         diff: slave.long('diff'),
         inSync: slave.flag('inSync'),
+        ...(slave.flag('slow') && { slow: true }),
         transferredByteInSecond: slave.long('transferredByteInSecond'),
         transferFromWhere: slave.long('transferFromWhere')
       }))

@@ -37,8 +37,18 @@ async function examineLinks(admin: Admin, { brokerName, brokerAddrs }: BrokerDat
   const [master, slaves] = [brokerAddrs.get(MASTER_ID), brokerAddrs.size - 1]
   if (master === undefined || slaves === 0) return []
   const status = await admin.brokers.haStatus(master).catch(() => undefined)
-  if (status === undefined || status.slaves.length >= slaves) return []
+  if (status === undefined) return []
+  const slow = status.slaves
+    .filter(slave => slave.slow)
+    .map(({ addr }) =>
+      warning(
+        `the slave of broker ${brokerName} that connects from ${addr.replace(/^\//, '')} is much slower than the others, and is left behind`,
+        'check its disk and network; it rejoins the in-sync set by itself'
+      )
+    )
+  if (status.slaves.length >= slaves) return slow
   return [
+    ...slow,
     warning(
       `only ${status.slaves.length} of ${slaves} slaves of broker ${brokerName} are connected to its master`,
       CHECK_LINK

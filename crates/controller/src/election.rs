@@ -230,7 +230,7 @@ impl Election<'_> {
         }
         let impaired = group.master.and_then(|master| Some((master, self.report(master)?.impairment?)));
         impaired.map_or_else(String::new, |(master, impairment)| match impairment {
-            Impairment::CannotWrite => format!("; replica {master} cannot write its log"),
+            Impairment::CannotWrite => format!("; replica {master} cannot write its log or queues, or only slowly"),
             Impairment::NoController => format!("; replica {master} gets no responses from the controller"),
             Impairment::TooFewSlaves => format!("; too few slaves reach replica {master}"),
         })

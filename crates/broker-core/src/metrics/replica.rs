@@ -34,6 +34,9 @@ struct HaConnectionInfo {
     broker_id: Option<i64>,
     diff: i64,
     in_sync: bool,
+    /// Not Apache's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    slow: bool,
     slave_ack_offset: i64,
     transfer_from_where: i64,
     transferred_byte_in_second: i64,
@@ -88,11 +91,13 @@ impl<'a> MasterInfo<'a> {
 pub fn ha_status(core: &Core) -> HaRuntimeInfo {
     let (links, upstream) = (core.writer.replicas.links(), core.writer.replicas.upstream.lock().clone());
     let (master, end) = (core.meta.is_master(), core.store.max_physical_offset());
+    let left_behind = core.writer.replicas.left_behind();
     let connection = |(link, in_sync): (Link, bool)| HaConnectionInfo {
         addr: format!("/{}", link.peer),
         broker_id: link.broker_id,
         diff: end - link.acked,
         in_sync,
+        slow: link.broker_id.is_some_and(|id| left_behind.contains(&id)),
         slave_ack_offset: link.acked,
         transfer_from_where: link.sent,
         transferred_byte_in_second: link.bytes_per_second(core.connection_clock().uptime()),

@@ -271,6 +271,12 @@ impl Writer {
         Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark)
     }
 
+    /// The refusal for a send whose queue cannot be created.
+    pub(crate) fn queue_refused(&self, error: StoreError) -> Refusal {
+        self.replicas.queue_failed(&error);
+        super::store_error(error)
+    }
+
     /// MESSAGE_ILLEGAL with Apache's remark.
     pub(crate) fn message_illegal(&self) -> Refusal {
         let limit = self.store.limits().max_message_bytes();

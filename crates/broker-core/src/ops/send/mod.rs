@@ -275,7 +275,7 @@ impl SendBatch {
             Some((topic, queue_id)) => core.store.queue(topic, queue_id).map(Cow::Owned),
             None => topic.queue(&core.store, queue_id),
         };
-        let (queue, properties) = (queue.map_err(store_error)?, self.properties.as_str());
+        let (queue, properties) = (queue.map_err(|error| core.writer.queue_refused(error))?, self.properties.as_str());
         let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
         let stored_before = self.batch.records.byte_len();
         let index = self.batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
@@ -344,7 +344,7 @@ impl SendBatch {
             return Err(core.writer.message_illegal());
         }
         self.batch.has_lite |= topic.is_lite();
-        let queue = topic.queue(&core.store, queue_id).map_err(store_error)?;
+        let queue = topic.queue(&core.store, queue_id).map_err(|error| core.writer.queue_refused(error))?;
         let (first, stored_before) = (self.batch.records.len(), self.batch.records.byte_len());
         let common = message_to(core, &queue, request, topic);
         for element in batch::iter(request.body) {

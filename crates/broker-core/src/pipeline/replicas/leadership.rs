@@ -1,6 +1,6 @@
 //! What a master may acknowledge and show, and whom it wants in the in-sync set. No I/O, no lock and no clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rocketmq_codec::body::SyncStateSet;
@@ -114,7 +114,49 @@ impl Leadership {
         let link = self.links.get_mut(&key).ok_or(REPLACED)?;
         link.advance(position, at.now);
         link.lag(at.end, at.now);
+        self.time_link(key, at);
         Ok(())
+    }
+
+    /// A slave that is still copying old records has long steps without being slow, so timing begins when sends wait for it.
+    fn time_link(&mut self, key: u64, Moment { end, now }: Moment) {
+        let (Some(set), Some(link)) = (&self.set, self.links.get_mut(&key)) else { return };
+        if link.broker_id.is_some_and(|id| set.contains(id)) || link.confirming.is_slow(now) {
+            link.sending.observe(link.sent, end, now);
+            link.confirming.observe(link.acked, link.sent, now);
+        } else {
+            (link.sending, link.confirming) = Default::default();
+        }
+    }
+
+    /// The links of the in-sync set.
+    fn members(&self) -> impl Iterator<Item = &Link> {
+        self.links
+            .values()
+            .filter(|link| self.set.as_ref().zip(link.broker_id).is_some_and(|(set, id)| set.contains(id)))
+    }
+
+    /// The slaves that are much slower than enough others, with the time of their steps. Sends do not wait for them.
+    pub(super) fn left_behind(&self, now: Duration) -> impl Iterator<Item = (i64, Duration)> {
+        let needed = self.min_in_sync.saturating_sub(1).max(1);
+        let is_dispensable = move |slow: &&Link| {
+            let is_quick = |other: &&Link| other.confirming.is_much_quicker_than(&slow.confirming, now);
+            self.rule == AckRule::InSyncSet
+                && slow.confirming.is_slow(now)
+                && self.members().filter(is_quick).count() >= needed
+        };
+        self.links
+            .values()
+            .filter(is_dispensable)
+            .filter_map(move |link| Some((link.broker_id?, link.confirming.step(now))))
+    }
+
+    /// How long this master takes to send what it has appended, if its slaves are much quicker and enough without it. A slave that
+    /// does not read delays only its own link, so all links have to show it.
+    pub(super) fn own_slowness(&self, now: Duration) -> Option<Duration> {
+        let own = &self.members().min_by_key(|link| link.sending.step(now))?.sending;
+        let quick = self.members().filter(|link| link.confirming.is_much_quicker_than(own, now)).count();
+        ((own.is_slow(now) || own.hangs(now)) && quick >= self.min_in_sync.max(1)).then(|| own.step(now))
     }
 
     /// Records a slave's report that it has the log up to `position`. Returns whether it is about to join the in-sync set. An
@@ -129,7 +171,10 @@ impl Leadership {
         let is_near =
             position >= end || reached.is_some_and(|(_, since)| now - since <= MAX_JOINING_LAG.min(self.max_lag / 2));
         link.lag(end, now);
-        let candidate = self.set.as_mut().zip(link.broker_id.filter(|_| is_near && !link.is_learner));
+        let id = link.broker_id.filter(|_| is_near && !link.is_learner);
+        self.time_link(key, Moment { end, now });
+        let id = id.filter(|id| self.left_behind(now).all(|(slow, _)| slow != *id));
+        let candidate = self.set.as_mut().zip(id);
         Ok(candidate.filter(|(set, id)| !set.contains(*id)).map(|(set, id)| set.joining.insert(id)).is_some())
     }
 
@@ -146,12 +191,17 @@ impl Leadership {
     /// [`proposal_refused`](Self::proposal_refused).
     pub fn propose(&mut self, Moment { end, now }: Moment) -> Option<Proposal> {
         let is_enough = !self.are_too_few();
+        let left_behind: BTreeSet<_> = self.left_behind(now).map(|(id, _)| id).collect();
         let (set, links) = (self.set.as_mut()?, &mut self.links);
+        // A slow slave that is needed again has nothing new to report while sends are refused.
+        let has_all = links.values().filter(|link| link.confirming.is_slow(now) && link.acked >= end);
+        set.joining
+            .extend(has_all.filter_map(|link| link.broker_id).filter(|id| !set.agreed.sync_state_set.contains(id)));
         if now > set.expected.1 + self.max_lag {
             set.expected.0.clear();
         }
         let keeps_up = |link: &mut Link| link.broker_id.filter(|_| link.lag(end, now) <= self.max_lag);
-        let keeping_up = links.values_mut().filter_map(keeps_up).collect();
+        let keeping_up = links.values_mut().filter_map(keeps_up).filter(|id| !left_behind.contains(id)).collect();
         let needed = self.confirmed.min(end).max(self.inherited);
         let is_complete = |id| self.rule != AckRule::InSyncSet || acked_by(links, id) >= needed;
         let is_retry = set.proposed.is_some();
@@ -225,4 +275,115 @@ impl Leadership {
 
 fn acked_by(links: &BTreeMap<u64, Link>, id: i64) -> i64 {
     links.values().find(|link| link.broker_id == Some(id)).map_or(0, |link| link.acked)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Master 1 with slaves 2 and 3, and a controller that agrees at once.
+    struct Scene {
+        leadership: Leadership,
+        at: Moment,
+        members: Vec<i64>,
+    }
+
+    impl Scene {
+        fn new() -> Self {
+            let config =
+                ReplicationConfig { controller_mode: true, min_in_sync_replicas: 2, ..ReplicationConfig::default() };
+            let (set, at) = (
+                SyncStateSet { sync_state_set: [1, 2, 3].into(), ..SyncStateSet::default() },
+                Moment { end: 0, now: Duration::ZERO },
+            );
+            let mut leadership = Leadership::new(&config, Some((1, set)), 0, at);
+            for id in [2, 3] {
+                leadership.open_link(id, Link::new(([127, 0, 0, 1], 1).into(), Some(id as i64), false, 0, 0), at);
+            }
+            Self { leadership, at, members: vec![1, 2, 3] }
+        }
+
+        /// Sends one at a time, for which the three replicas take these milliseconds.
+        fn send(&mut self, count: usize, [own, two, three]: [u64; 3]) {
+            for _ in 0..count {
+                let (before, Self { leadership, at, .. }) = (self.at.end, &mut *self);
+                at.end += 100;
+                for (position, pause) in [(before, own), (at.end, 0)] {
+                    [2, 3].iter().for_each(|key| leadership.sending(*key, position, *at).unwrap());
+                    at.now += Duration::from_millis(pause);
+                }
+                let sent_at = at.now;
+                let mut reports = [(two, 2), (three, 3)];
+                reports.sort_unstable();
+                for (took, key) in reports {
+                    at.now = sent_at + Duration::from_millis(took);
+                    leadership.acked(key, at.end, *at).unwrap();
+                }
+                self.review();
+            }
+        }
+
+        fn review(&mut self) {
+            while let Some(Proposal { mut set, .. }) = self.leadership.propose(self.at) {
+                set.sync_state_set_epoch += 1;
+                self.members = set.sync_state_set.iter().copied().collect();
+                self.leadership.update_set(&set, true);
+            }
+        }
+
+        fn is_master_slow(&self) -> bool {
+            self.leadership.own_slowness(self.at.now).is_some()
+        }
+    }
+
+    #[test]
+    fn a_much_slower_slave_is_left_behind_until_it_has_been_quick_for_a_while() {
+        let mut scene = Scene::new();
+        for (count, took, expected) in [
+            (2, 1_000, &[1, 2, 3][..]),
+            (1, 1_000, &[1, 2]),
+            (60, 1_000, &[1, 2]),
+            (400, 10, &[1, 2]),
+            (100, 10, &[1, 2, 3]),
+        ] {
+            scene.send(count, [1, 10, took]);
+            assert_eq!((&*scene.members, scene.is_master_slow()), (expected, false), "{count} of {took} ms");
+        }
+    }
+
+    #[test]
+    fn a_slow_slave_returns_as_soon_as_it_is_needed() {
+        let mut scene = Scene::new();
+        scene.send(3, [1, 10, 1_000]);
+        scene.leadership.close_link(2);
+        scene.review();
+        assert_eq!(scene.members, [1, 3]);
+    }
+
+    #[test]
+    fn nothing_changes_if_all_are_slow_or_a_slave_is_only_distant_or_pauses() {
+        for (count, took) in [(50, [1_000, 900, 1_200]), (50, [1, 900, 1_200]), (50, [1, 1, 200]), (2, [1, 1, 9_000])] {
+            let mut scene = Scene::new();
+            scene.send(5, [1, 1, 1]);
+            for _ in 0..count {
+                scene.send(1, took);
+                assert_eq!((&*scene.members, scene.is_master_slow()), (&[1, 2, 3][..], false), "{took:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_master_knows_that_it_is_slow_or_hangs() {
+        let mut scene = Scene::new();
+        scene.send(3, [1_000, 10, 10]);
+        assert!(scene.is_master_slow());
+
+        let mut scene = Scene::new();
+        scene.at.end = 100;
+        [2, 3].iter().for_each(|key| scene.leadership.sending(*key, 0, scene.at).unwrap());
+        for (seconds, expected) in [(2, false), (3, true)] {
+            scene.at.now = Duration::from_secs(seconds);
+            assert_eq!(scene.is_master_slow(), expected);
+        }
+    }
 }

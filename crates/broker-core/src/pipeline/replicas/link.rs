@@ -3,6 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use super::pace::Pace;
+
 /// The identity of a link's peer. Each replica has one vote, however many links it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Voter {
@@ -27,6 +29,10 @@ pub struct Link {
     pub(super) start: i64,
     /// A position that the slave lacks, and the uptime at which that was noticed.
     pub(super) behind: Option<(i64, Duration)>,
+    /// From the master's append until it sends the bytes, which with `SYNC_FLUSH` includes its sync.
+    pub(super) sending: Pace,
+    /// From then until the slave's report.
+    pub(super) confirming: Pace,
     /// A second of the uptime, and the bytes sent in it and in the one before.
     rate: (u64, [i64; 2]),
 }
@@ -34,7 +40,19 @@ pub struct Link {
 impl Link {
     /// A link to a slave that has the log up to `acked`, and gets it from `start` on.
     pub fn new(peer: SocketAddr, broker_id: Option<i64>, is_learner: bool, acked: i64, start: i64) -> Self {
-        Self { peer, broker_id, sent: start, acked, is_learner, start, behind: None, rate: (0, [0; 2]) }
+        let (sending, confirming) = Default::default();
+        Self {
+            peer,
+            broker_id,
+            sent: start,
+            acked,
+            is_learner,
+            start,
+            behind: None,
+            sending,
+            confirming,
+            rate: (0, [0; 2]),
+        }
     }
 
     pub(super) fn voter(&self) -> Voter {

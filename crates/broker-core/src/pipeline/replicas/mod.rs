@@ -3,18 +3,20 @@
 mod in_sync;
 mod leadership;
 mod link;
+mod pace;
 mod standing;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Clock;
+use rocketmq_log::with_causes;
 use rocketmq_store::{MessageStore, StoreError};
 use tokio::sync::Notify;
 
@@ -22,10 +24,16 @@ use super::acks::PendingAck;
 use super::waiters::QueueWaiters;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, ReplicationConfig};
+use crate::event::{BrokerEvent, EventSink};
 use leadership::REPLACED;
 pub use leadership::{Leadership, Moment, Proposal};
 pub use link::Link;
 pub use standing::{Assignment, RoleChange, Standing};
+
+/// For how long a replica whose disk made it a poor master is passed over, so that the role does not circle.
+const PASSED_OVER: Duration = Duration::from_secs(60);
+/// A queue that cannot be created for this long is no passing error.
+const QUEUE_PATIENCE: Duration = Duration::from_secs(1);
 
 /// What a slave knows about its master.
 #[derive(Debug, Clone, Default)]
@@ -57,6 +65,7 @@ pub struct Replicas {
     broker_name: String,
     config: ReplicationConfig,
     rule: AckRule,
+    events: EventSink,
     /// That of connections.
     clock: Arc<dyn Clock>,
     store: Arc<MessageStore>,
@@ -66,6 +75,10 @@ pub struct Replicas {
     are_too_few: AtomicBool,
     /// Where the last write that failed would have ended.
     unreached_end: AtomicI64,
+    /// The uptime until which it asks the controller for another master.
+    passed_over: Mutex<Duration>,
+    /// When the first of the recent attempts to create a queue failed.
+    queues_fail_since: Mutex<Option<Duration>>,
     /// When the contact with the others began, and when they were last heard. Real time, because a jump of a virtual clock starts
     /// retention and would also end the contact.
     contact: Mutex<Option<(Instant, Instant)>>,
@@ -77,6 +90,8 @@ struct State {
     /// While this broker is the master.
     leadership: Option<Leadership>,
     last_link: u64,
+    /// The slow slaves that have been reported.
+    left_behind: BTreeSet<i64>,
     /// By the end of their writes.
     waiting: VecDeque<(i64, Arc<PendingAck>)>,
 }
@@ -88,11 +103,23 @@ impl Replicas {
         store: Arc<MessageStore>,
         waiters: Arc<QueueWaiters>,
     ) -> Self {
-        let (broker_name, config) = (config.broker_name.clone(), config.replication.clone());
+        let (broker_name, events, config) =
+            (config.broker_name.clone(), config.events.clone(), config.replication.clone());
         if config.controller_mode {
             waiters.set_confirmed(0);
         }
-        let (changed, review, upstream, term, are_too_few, unreached_end, contact, state) = Default::default();
+        let (
+            changed,
+            review,
+            upstream,
+            term,
+            are_too_few,
+            unreached_end,
+            passed_over,
+            queues_fail_since,
+            contact,
+            state,
+        ) = Default::default();
         Self {
             changed,
             review,
@@ -100,12 +127,15 @@ impl Replicas {
             broker_name,
             rule: config.ack_rule(),
             config,
+            events,
             clock,
             store,
             waiters,
             term,
             are_too_few,
             unreached_end,
+            passed_over,
+            queues_fail_since,
             contact,
             state,
         }
@@ -113,6 +143,7 @@ impl Replicas {
 
     /// Starts a term as master; in controller mode with this broker's id and the in-sync set.
     pub(crate) fn lead(&self, set: Option<(i64, SyncStateSet)>) {
+        *self.passed_over.lock() = Duration::ZERO;
         let mut state = self.state.lock();
         state.leadership = Some(Leadership::new(&self.config, set, self.confirm_offset(), self.moment()));
         self.settle(state);
@@ -177,9 +208,59 @@ impl Replicas {
         }
     }
 
-    /// Whether sends could be stored. A failed write counts until the log has grown as far, since smaller ones may still fit.
+    /// Records that a send's queue could not be created. Other topics may still work, so a growing log proves nothing.
+    pub(crate) fn queue_failed(&self, error: &StoreError) {
+        if !self.config.controller_mode || !matches!(error, StoreError::Log(_) | StoreError::Io { .. }) {
+            return;
+        }
+        let (now, mut since) = (self.clock.uptime(), self.queues_fail_since.lock());
+        since.take_if(|since| now > *since + PASSED_OVER);
+        if now >= *since.get_or_insert(now) + QUEUE_PATIENCE {
+            drop(since);
+            self.step_back(|| format!("this master cannot create a queue ({})", with_causes(error)));
+        }
+    }
+
+    /// Asks the controller to move the role, which it does only if a healthy replica can take it.
+    fn step_back(&self, cause: impl FnOnce() -> String) {
+        let now = self.clock.uptime();
+        if mem::replace(&mut *self.passed_over.lock(), now + PASSED_OVER) <= now {
+            let text = format!("{}, and hands over if another replica is healthy; check its disk", cause());
+            self.events.emit(BrokerEvent::ReplicationProblem { text });
+        }
+    }
+
+    /// Whether sends could be stored, and in time. A failed write counts until the log has grown as far, since smaller ones may still fit.
     pub fn can_write(&self) -> bool {
-        self.store.writable().is_ok() && self.store.max_physical_offset() >= self.unreached_end.load(Ordering::Relaxed)
+        self.store.writable().is_ok()
+            && self.store.max_physical_offset() >= self.unreached_end.load(Ordering::Relaxed)
+            && self.clock.uptime() >= *self.passed_over.lock()
+    }
+
+    /// The ids of the slaves that this master leaves out of the in-sync set because they are slow.
+    pub(crate) fn left_behind(&self) -> BTreeSet<i64> {
+        self.state.lock().left_behind.clone()
+    }
+
+    /// Reports the replicas that have become slow, this one included.
+    fn review_pace(&self) {
+        let (mut state, now) = (self.state.lock(), self.clock.uptime());
+        let Some(leadership) = &state.leadership else { return };
+        let (slow, own): (Vec<_>, _) = (leadership.left_behind(now).collect(), leadership.own_slowness(now));
+        let known = mem::replace(&mut state.left_behind, slow.iter().map(|(id, _)| *id).collect());
+        drop(state);
+        for (id, step) in slow.into_iter().filter(|(id, _)| !known.contains(id)) {
+            let text = format!(
+                "replica {id} takes {} ms to confirm a write, much longer than the others, so sends do not wait for it; check its disk and network",
+                step.as_millis()
+            );
+            self.events.emit(BrokerEvent::ReplicationProblem { text });
+        }
+        if let Some(step) = own {
+            self.step_back(|| {
+                format!("this master takes {} ms to sync a write, much longer than its slaves", step.as_millis())
+            });
+        }
     }
 
     fn moment(&self) -> Moment {
@@ -244,6 +325,7 @@ impl Replicas {
 
     /// See [`Leadership::propose`].
     pub fn propose(&self) -> Option<Proposal> {
+        self.review_pace();
         self.change(|leadership| leadership.propose(self.moment())).flatten()
     }
 
