@@ -169,6 +169,7 @@ impl Broker {
                 outgoing_tls,
                 fs: Arc::clone(fs),
                 loops: Arc::clone(loops),
+                registered_run: Default::default(),
             };
             Replication::start(node, &tasks, Arc::clone(&front.role_hint), registrar.master.subscribe())
         };

@@ -103,7 +103,7 @@ impl Runtime {
         let Core { store, meta, runs, writer, .. } = &*self.core;
         // The controller must not take the new copy for the log that it knows.
         runs.as_deref().map_or(Ok(()), RunFile::start_anew).map_err(|error| with_causes(&error))?;
-        // Register now: a registration that comes after the copy has caught up takes it out of the in-sync set again.
+        // The copy waits for the registration of the new run.
         writer.replicas.review.notify_one();
         let text = format!(
             "copying the master anew: this log ends at {}, and retention has deleted what follows that",

@@ -14,6 +14,7 @@ use rocketmq_env::{Fs, sleep};
 use rocketmq_log::with_causes;
 use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, OwnedCommand, TlsClient};
 use rocketmq_store::FlushDiskType;
+use tokio::sync::watch;
 
 use super::master_location::MasterLocation;
 
@@ -38,6 +39,8 @@ pub(crate) struct Node {
     pub(crate) fs: Arc<dyn Fs>,
     /// The broker's main event loops, which never wait for the disk.
     pub(crate) loops: Arc<EventLoops>,
+    /// The last run that the controller has recorded.
+    pub(crate) registered_run: watch::Sender<Option<u64>>,
 }
 
 impl Node {
@@ -45,6 +48,15 @@ impl Node {
         let options = ChannelOptions { tls: self.outgoing_tls.clone(), ..ChannelOptions::default() };
         Client::new(Arc::clone(&self.loops), Arc::clone(&self.core.connection_clock), options)
             .with_credentials(credentials)
+    }
+
+    /// Waits until the controller knows the current run. A slave that joined the in-sync set with a new log before that would be
+    /// taken out again by its own registration, and could leave the group without a complete replica.
+    pub(super) async fn until_registered(&self) -> Attempt {
+        if let Some(runs) = &self.core.runs {
+            self.registered_run.subscribe().wait_for(|run| *run == runs.ids().pop()).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn is_sync_flush(&self) -> bool {

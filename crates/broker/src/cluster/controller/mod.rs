@@ -154,6 +154,7 @@ impl Member<'_> {
             self.elect(broker_id).await?;
         }
         self.api.standing.lock().registered(runs.last().copied(), core.connection_clock.uptime());
+        self.api.node.registered_run.send_replace(runs.last().copied());
         self.poll_due = Duration::ZERO;
         Ok(broker_id)
     }

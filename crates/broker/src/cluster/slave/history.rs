@@ -31,6 +31,7 @@ pub(super) async fn open_link<'n>(
         if is_passed() && snapshot.is_of_own_log(node) {
             node.runtime.discard_log()?;
         }
+        node.until_registered().await?;
         let tls = node.outgoing_tls.as_ref().filter(|_| api.is_some_and(|api| api.is_native));
         let mut stream = node.in_time(async { Ok(ByteStream::connect(address, tls).await?) }).await?;
         if let Some(api) = api {

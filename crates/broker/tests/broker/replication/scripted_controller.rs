@@ -20,6 +20,9 @@ pub(super) struct State {
     pub(super) cut_off: BTreeSet<i64>,
     /// The next change of the set is applied, but its master is cut off before the response.
     pub(super) loses_response: bool,
+    /// Registrations are refused once this many have been accepted.
+    pub(super) max_registrations: Option<usize>,
+    pub(super) registrations: usize,
 }
 
 #[derive(Default)]
@@ -72,7 +75,13 @@ impl State {
     fn respond(&mut self, id: i64, request: &Received, peer: &mut Peer) {
         match request.code {
             _ if self.cut_off.contains(&id) => {}
-            CONTROLLER_REGISTER_BROKER => drop(self.addresses.insert(id, request.field("brokerAddress").to_owned())),
+            CONTROLLER_REGISTER_BROKER => {
+                self.registrations += 1;
+                if self.max_registrations.is_some_and(|max| self.registrations > max) {
+                    return peer.answer(request, CONTROLLER_NOT_LEADER, &[], &[]);
+                }
+                self.addresses.insert(id, request.field("brokerAddress").to_owned());
+            }
             CONTROLLER_ALTER_SYNC_STATE_SET
                 if request.number("masterEpoch") != self.epoch
                     || parse::<SyncStateSet>(&request.body).sync_state_set_epoch != self.set.sync_state_set_epoch =>

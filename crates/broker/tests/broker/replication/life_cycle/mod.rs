@@ -156,6 +156,29 @@ fn a_new_replica_has_every_state_on_disk_once_it_is_in_sync() {
 }
 
 #[test]
+fn a_slave_that_has_discarded_its_log_copies_only_once_the_controller_knows_that() {
+    let scene = Scene::at(START_MS, 0);
+    let master = scene.master(1, Arc::default(), &no_reserved_time());
+    assert_eq!(master.send("first"), SUCCESS);
+    let disk = scene.slave(2, Arc::default()).stop();
+    scene.controller.until_in_sync(&[1]);
+    (0..3).for_each(|_| assert_eq!(master.send(&"x".repeat(600_000)), SUCCESS));
+    until("the log has lost its start", || {
+        scene.clock.advance(Duration::from_secs(10));
+        master.fact("commitLogMinOffset") > 0
+    });
+    let state = || scene.controller.0.lock();
+    let at_start = state().registrations + 1;
+    state().max_registrations = Some(at_start);
+    let slave = scene.controller.start(2, disk, SETTINGS);
+    slave.until_says("copying the master anew");
+    until("it has tried to register several times", || state().registrations > at_start + 5);
+    assert_eq!(slave.end(), 0);
+    state().max_registrations = None;
+    scene.controller.until_in_sync(&[1, 2]);
+}
+
+#[test]
 fn a_truncation_takes_back_what_its_records_did() {
     let scene = Scene::at(START_MS, 0);
     let one = scene.master(1, scene.first_run(), "");
