@@ -205,7 +205,7 @@ fn a_table_that_was_written_once_has_a_copy_and_the_loss_of_both_is_reported_onc
         let scene = Scene::at(START_MS, 0);
         let master = scene.master(1, Arc::default(), "");
         probes::create_topics(&mut master.peer());
-        (probe("firing log").write)(&mut master.peer(), "never fired");
+        (probe("firing log").write)(&mut master.peer(), "unfired");
         (probe("tables").write)(&mut master.peer(), "first");
         let disk = master.stop();
         let (fs, path) = (disk.process(), format!("/store/config/{file}"));
