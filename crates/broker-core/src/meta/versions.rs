@@ -32,8 +32,9 @@ pub struct Version {
     /// How often it was deleted. Tools send a deletion to every master, and with a count all of them record the same one.
     pub(crate) deletions: u32,
     pub(crate) is_deleted: bool,
-    /// The time of the last change, but later than that of every change it replaced.
-    pub(crate) changed_ms: i64,
+    /// Greater than that of every change it replaced. Earlier releases use the time, under that name.
+    #[serde(rename = "changedMs")]
+    pub(crate) counter: i64,
     /// The time of the last deletion.
     pub(crate) deleted_ms: i64,
     /// The last deletion of a group took its offsets with it.
@@ -45,7 +46,15 @@ pub struct Version {
 impl Version {
     /// The higher rank wins.
     pub(crate) fn rank(&self) -> (u32, bool, i64) {
-        (self.deletions, !self.is_deleted, self.changed_ms)
+        (self.deletions, !self.is_deleted, self.counter)
+    }
+
+    /// The version after a change by the replica group with this index. Changes that two groups make without seeing each other get
+    /// different counters, so that all groups choose the same one.
+    pub(crate) fn changed_by(self, group: usize) -> Self {
+        const STRIDE: i64 = 1_024;
+        let counter = (self.counter / STRIDE + 1).saturating_mul(STRIDE).saturating_add(group as i64 % STRIDE);
+        Self { is_deleted: false, counter, ..self }
     }
 }
 
@@ -123,5 +132,20 @@ impl Table for Versions {
 
     fn unsaved_changes(&self) -> Option<String> {
         self.file.unsaved_changes("versions of topics and groups")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_outranks_the_one_that_it_replaces_and_never_ties_with_that_of_another_group() {
+        let of_earlier_release: Version = serde_json::from_str(r#"{"changedMs":1900000000000}"#).unwrap();
+        for before in [Version::default(), of_earlier_release] {
+            let (first, second) = (before.changed_by(0), before.changed_by(2));
+            assert!(before.rank() < first.rank() && first.rank() < second.rank());
+            assert!(second.rank() < second.changed_by(0).rank());
+        }
     }
 }

@@ -131,7 +131,7 @@ impl<'a> Catalog<'a> {
 
     fn copy_deletion(&self, item: &Item, newest: Version, exists: bool) -> Result<(), Refusal> {
         let core = self.core;
-        let removed = || self.set(item, Some(Version { is_deleted: true, changed_ms: 0, ..newest }));
+        let removed = || self.set(item, Some(Version { is_deleted: true, counter: 0, ..newest }));
         let log = Box::new(|deleted: Result<(), String>| {
             deleted.unwrap_or_else(|cause| {
                 tracing::warn!(cause, "a deletion of another replica group is not finished yet")
@@ -234,10 +234,10 @@ impl<'a> Edit<'a> {
 
     /// Records that the items have their new values.
     pub(super) fn changed(self) {
+        let config = self.catalog.core.meta.config();
+        let group = config.placement.groups.iter().position(|name| *name == config.broker_name).unwrap_or(0);
         for (item, before) in &self.items {
-            let before = before.unwrap_or_default();
-            let changed_ms = self.catalog.now_ms.max(before.changed_ms + 1);
-            self.catalog.set(item, Some(Version { is_deleted: false, changed_ms, ..before }));
+            self.catalog.set(item, Some(before.unwrap_or_default().changed_by(group)));
         }
     }
 
@@ -247,14 +247,8 @@ impl<'a> Edit<'a> {
             let before = before.unwrap_or_default();
             if !before.is_deleted || (cleans_offsets && !before.cleans_offsets) {
                 let (deletions, deleted_ms) = (before.deletions.saturating_add(1), self.catalog.now_ms);
-                let version = Version {
-                    deletions,
-                    is_deleted: true,
-                    changed_ms: 0,
-                    deleted_ms,
-                    cleans_offsets,
-                    is_spreading: true,
-                };
+                let version =
+                    Version { deletions, is_deleted: true, counter: 0, deleted_ms, cleans_offsets, is_spreading: true };
                 self.catalog.set(item, Some(version));
             }
         }
