@@ -7,8 +7,8 @@ export class ScheduleModel {
   isPaused = false
   /** The latest wall clock just after it was created, paused or resumed: every later time is due. */
   dueAfter = Infinity
-  /** The due times after which a pause has left a gap. */
-  readonly #pausedAfter = new Set<number>()
+  /** The gaps that pauses have left. A clock that goes back into one lets its times fire. */
+  readonly #pauses: { readonly from: number; to: number }[] = []
   /** The last time before its creation. */
   readonly #start: number
   #lastDueAt: number
@@ -27,13 +27,14 @@ export class ScheduleModel {
   /** Call it after {@link check} has seen all messages before the pause. */
   paused(): void {
     this.isPaused = true
-    this.#pausedAfter.add(this.#lastDueAt)
+    this.#pauses.push({ from: this.#lastDueAt, to: this.#lastDueAt })
     this.dueAfter = Math.max(this.dueAfter, this.time.now.wall)
   }
 
   resumed(): void {
     this.isPaused = false
     this.dueAfter = Math.max(this.dueAfter, this.time.now.wall)
+    this.#pauses.at(-1)!.to = this.dueAfter
   }
 
   /** The due time that has to be stored by now and is not; undefined if there is none. */
@@ -52,15 +53,23 @@ export class ScheduleModel {
       throw new Violation('scheduled', `${this.name} ${text}; its last times and missed counts: ${all.join(' ')}`)
     }
     const [start, latestWall] = [this.#start, this.time.now.wall + this.time.setBack]
+    const fired = new Set<number>()
     let previous = start
     for (const { schedule, msgId } of messages) {
       const { dueAt, missed } = schedule!
       const [time, skipped] = [dueAt / this.everyMs, (dueAt - previous) / this.everyMs - 1]
       if (!Number.isInteger(time) || dueAt > latestWall) fail(`fired ${time}, which was not due`)
-      if (dueAt <= previous) fail(`fired ${time} again, or out of order`)
+      if (fired.has(dueAt)) fail(`fired ${time} again`)
+      fired.add(dueAt)
+      // The clock is back among the times that were passed over.
+      if (dueAt <= previous && this.time.wentFarBack) continue
+      if (dueAt <= previous) fail(`fired ${time} out of order`)
       // The creation takes time, in which due times may pass.
       const isFirst = previous === start && dueAt - (missed + 1) * this.everyMs <= this.dueAfter
-      const maySkip = isFirst || this.#pausedAfter.has(previous) || log.mayHaveGaps
+      const wasPaused = this.#pauses.some(
+        ({ from, to }) => previous === from || (this.time.wentFarBack && previous > from && previous <= to)
+      )
+      const maySkip = isFirst || wasPaused || log.mayHaveGaps
       if (maySkip ? missed > skipped : missed !== skipped) fail(`skipped ${skipped} before ${time}, not ${missed}`)
       if (this.catchUp === 'all' && missed > 0) fail(`missed times before ${time}`)
       if (this.isPaused && dueAt > this.#lastDueAt) fail(`fired ${time} while it was paused`)

@@ -45,6 +45,11 @@ export class Timeline {
     return Math.min(this.now.elapsed - then.elapsed, this.now.wall - then.wall)
   }
 
+  /** Whether the wall clock was ever so far behind an earlier time that a broker takes that time for wrong. */
+  get wentFarBack(): boolean {
+    return this.#steps.some(([, to], at) => Math.max(...this.#steps.slice(0, at + 1).flat()) - to > MINUTE)
+  }
+
   /** How far the wall clock is behind the latest time that it ever showed. */
   get setBack(): number {
     return Math.max(this.now.wall, ...this.#steps.flat()) - this.now.wall

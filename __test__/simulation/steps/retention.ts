@@ -39,7 +39,10 @@ export const RETENTION_STEPS = {
     const live = topic.queues.flatMap(queue => queue.live)
     const before = pick(live, args.upTo)!.storedAt + 1
     const { retention } = topic
-    retention.purgeRequestedTo = Math.max(retention.purgeRequestedTo, before)
+    // While store times are far ahead of the clock, a purge up to now goes by when the messages really arrived.
+    const { now, setBack } = model.time
+    const reach = setBack > MINUTE / 2 && before <= now.wall + 2 * MINUTE ? now.wall + setBack + MINUTE : before
+    retention.purgeRequestedTo = Math.max(retention.purgeRequestedTo, reach)
     const { messages } = await wait.retry('a purge', () => admin.topics.purge(topic.name, { before }))
     trace.count('purged', `${messages} of ${topic.name}`)
     retention.purgeConfirmed(live.filter(({ storedAt }) => storedAt < before))

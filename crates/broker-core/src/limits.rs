@@ -32,6 +32,8 @@ pub const MAX_SCHEDULE_MESSAGE_BYTES: usize = 16 * 1024;
 pub const MAX_SCHEDULE_TABLE_BYTES: usize = 16 * 1024 * 1024;
 /// Messages that a schedule sends at once for times that have passed.
 pub const MAX_CATCH_UP: usize = 1_000;
+/// A clock that goes back by no more than this is waited for. Such corrections are normal.
+pub(crate) const NOTABLE_STEP_MS: i64 = 60_000;
 /// Above this many queues a response with an entry for each, of at least 96 bytes, does not fit into a frame.
 pub(crate) const MAX_RESPONSE_QUEUES: i64 = (MAX_FRAME_BYTES / 96) as i64;
 

@@ -6,6 +6,7 @@ use rocketmq_codec::Refusal;
 use serde::Serialize;
 
 use crate::context::Core;
+use crate::meta::schedules::progress::Fired;
 use crate::meta::schedules::{CatchUp, Template, Timing};
 use crate::services::scheduler::Plan;
 use crate::stats::page::{Kind, Page};
@@ -41,8 +42,8 @@ fn view(core: &Core, name: &str, plan: &Plan) -> ScheduleView {
         fires_on: definition.fires_on.clone(),
         paused: schedule.is_paused,
         next_due_ms: plan.next_ms,
-        last_due_ms: plan.last.map(|last| last.due_ms),
-        missed: plan.last.map_or(0, |last| last.missed),
+        last_due_ms: plan.last.as_ref().map(Fired::last_ms),
+        missed: plan.last.as_ref().map_or(0, |last| last.missed),
         problem: plan.problem(&core.meta, core.clock.now_ms()),
         message: None,
     }

@@ -8,8 +8,15 @@ use rocketmq_codec::message::MessageRecord;
 use rocketmq_env::Clock;
 use rocketmq_store::MessageStore;
 
+use crate::limits::NOTABLE_STEP_MS;
+
 /// Observations within this many milliseconds are merged, which bounds their number.
 const RESOLUTION_MS: i64 = 250;
+
+/// How far the store timestamps are ahead of the clock, if that is notable.
+pub(crate) fn notable_lead_ms(store: &MessageStore, clock: &dyn Clock) -> Option<i64> {
+    Some(store.last_store_timestamp().saturating_sub(clock.now_ms())).filter(|lead_ms| *lead_ms > NOTABLE_STEP_MS)
+}
 
 /// Log position to a wall time at which everything before it was already stored. Empty unless the clock was set back.
 #[derive(Debug, Default)]
@@ -36,6 +43,16 @@ impl StoreTimes {
         {
             first.remove();
         }
+    }
+
+    /// A position before which everything was stored before a time, although the store timestamps are later; 0 without one.
+    pub(crate) fn position_at(&self, store: &MessageStore, clock: &dyn Clock, before_ms: i64) -> i64 {
+        // A time that is far ahead suggests that this clock is behind, and then its observations are too early.
+        if notable_lead_ms(store, clock).is_none() || before_ms > clock.now_ms().saturating_add(NOTABLE_STEP_MS) {
+            return 0;
+        }
+        self.observe(store, clock);
+        self.0.lock().iter().rfind(|(_, time)| **time < before_ms).map_or(0, |(position, _)| *position)
     }
 
     /// The latest wall time at which the record can have been stored, in milliseconds.

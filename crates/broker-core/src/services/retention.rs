@@ -1,4 +1,4 @@
-//! Lets messages expire by their topic's retention, on masters and slaves, and reports what retention removes early or fails to do.
+//! Lets messages expire by their topic's retention, as far as `role/expiry.rs` allows, and reports what retention removes early or fails to do.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use super::runner::Attempt;
 use crate::event::BrokerEvent;
 use crate::meta::Meta;
 use crate::meta::retention::ignored_attribute;
+use crate::pipeline::store_times;
 use crate::pipeline::writer::Writer;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -30,8 +31,19 @@ pub(crate) fn expire(store: &MessageStore, meta: &Meta) -> Result<(), StoreError
 }
 
 pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
+    let mut was_ahead = false;
     move |_| {
-        let Writer { store, meta, stats, .. } = &*writer;
+        let Writer { store, meta, stats, clock, .. } = &*writer;
+        let lead_ms = store_times::notable_lead_ms(store, &**clock).filter(|_| meta.is_master());
+        if let Some(seconds) = lead_ms.filter(|_| !was_ahead).map(|ms| ms / 1_000) {
+            tracing::warn!(
+                event = "clock_went_back",
+                seconds,
+                "the last store time is {seconds} s ahead of the clock, which was ahead before or is behind now; new messages get \
+                 that store time, and are kept longer by up to that much unless they are purged"
+            );
+        }
+        was_ahead = lead_ms.is_some();
         for ((topic, cause), count) in store.take_removals() {
             stats.health.report_removed(topic, count, cause.to_string());
         }

@@ -9,9 +9,11 @@ use rocketmq_codec::body::perm;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Unparker;
 
+use crate::limits::NOTABLE_STEP_MS;
 use crate::meta::Meta;
 use crate::meta::schedules::Schedule;
-use crate::meta::schedules::progress::Fired;
+use crate::meta::schedules::progress::{BEGINNING_MS, Fired, Gap};
+use crate::meta::schedules::timing::DueTimes;
 use crate::pipeline::firing_log::Firings;
 use crate::pipeline::writer::Writer;
 
@@ -24,28 +26,93 @@ pub(crate) struct Plan {
     pub(crate) next_ms: Option<i64>,
     /// Why the last attempt to fire it failed.
     pub(crate) failure: Option<String>,
+    /// Set while the clock is back in a gap: the rest of that, whose times are due as the clock reaches them.
+    resumed: Option<Gap>,
 }
 
 impl Plan {
     pub(crate) fn new(schedule: Arc<Schedule>, last: Option<Fired>) -> Self {
-        let mut plan = Self { schedule, last, next_ms: None, failure: None };
-        if plan.is_active() {
-            match plan.schedule.definition.timing.parse() {
-                Ok(times) => plan.next_ms = times.next(plan.done_ms()),
+        let mut plan = Self { schedule, last, next_ms: None, failure: None, resumed: None };
+        plan.find_next();
+        plan
+    }
+
+    fn find_next(&mut self) {
+        if self.is_active() {
+            match self.schedule.definition.timing.parse() {
+                Ok(times) => self.next_ms = self.next_of(&times),
                 // The file was edited, or a later release wrote it.
-                Err(cause) => plan.failure = Some(format!("{cause}; set it again")),
+                Err(cause) => self.failure = Some(format!("{cause}; set it again")),
             }
         }
+    }
+
+    fn next_of(&self, times: &DueTimes) -> Option<i64> {
+        let in_gap = self.resumed.and_then(|Gap(from, to)| times.next(from).filter(|next| *next < to));
+        in_gap.or_else(|| times.next(self.highest_ms()))
+    }
+
+    /// Records that a time has fired.
+    pub(crate) fn fired(&mut self, fired: Fired, times: &DueTimes) {
+        self.resumed = self.resumed.zip(fired.resumed_ms).map(|(Gap(_, to), from)| Gap(from, to));
+        self.last = Some(fired);
+        self.next_ms = self.next_of(times);
+    }
+
+    /// Continues in a gap if the clock is far behind the times that are done, and leaves it with the clock. Returns by how much the
+    /// clock is behind if it has just entered one. Call it before [`is_due`](Self::is_due).
+    pub(crate) fn follow_clock(&mut self, now_ms: i64) -> Option<i64> {
+        let is_inside = |&Gap(from, to): &Gap| from - NOTABLE_STEP_MS <= now_ms && now_ms < to;
+        let behind_ms = self.highest_ms().saturating_sub(now_ms);
+        if self.resumed.as_ref().map_or(behind_ms <= NOTABLE_STEP_MS, is_inside) || !self.is_active() {
+            return None;
+        }
+        let fired_ms = self.last.as_ref().and_then(|last| last.resumed_ms);
+        // After a restart, the times since the last firing in the gap are caught up as after any downtime.
+        let rest = |Gap(from, to)| Gap(if fired_ms == Some(from) { from } else { now_ms }, to);
+        let resumed = self.gap_at(now_ms).filter(|_| behind_ms > NOTABLE_STEP_MS).map(rest);
+        if std::mem::replace(&mut self.resumed, resumed) != resumed {
+            self.find_next();
+        }
+        resumed.map(|_| behind_ms)
+    }
+
+    fn gap_at(&self, now_ms: i64) -> Option<Gap> {
+        // It may have been set or resumed while the clock was ahead.
+        let unused = Gap(self.last.as_ref().map_or(BEGINNING_MS, |last| last.due_ms), self.schedule.since_ms + 1);
+        let gaps = self.last.iter().flat_map(|last| &last.gaps).copied();
+        gaps.chain([unused]).find(|Gap(from, to)| (*from..*to).contains(&now_ms))
+    }
+
+    /// The plan for a changed schedule. In a gap too, the times before a pause ends or a timing begins are not due.
+    pub(crate) fn changed_to(self, schedule: Arc<Schedule>, now_ms: i64) -> Self {
+        let is_continued = schedule.is_paused == self.schedule.is_paused
+            && schedule.definition.timing == self.schedule.definition.timing
+            && schedule.definition.fires_on == self.schedule.definition.fires_on;
+        let mut plan = Self::new(schedule, self.last);
+        plan.follow_clock(now_ms);
+        let restarted = plan.resumed.map(|Gap(from, to)| Gap(from.max(now_ms), to));
+        plan.resumed = if is_continued { self.resumed } else { restarted };
+        plan.find_next();
         plan
+    }
+
+    pub(crate) fn is_resumed(&self) -> bool {
+        self.resumed.is_some()
     }
 
     fn is_active(&self) -> bool {
         !self.schedule.is_paused && self.schedule.definition.fires_on.is_none()
     }
 
-    /// No time up to this one fires any more, even if the clock steps back.
+    /// Up to this time, only those in gaps can still fire.
+    fn highest_ms(&self) -> i64 {
+        self.schedule.since_ms.max(self.last.as_ref().map_or(BEGINNING_MS, |last| last.due_ms))
+    }
+
+    /// The times after this one are due as the clock reaches them.
     pub(crate) fn done_ms(&self) -> i64 {
-        self.schedule.since_ms.max(self.last.map_or(i64::MIN, |last| last.due_ms))
+        self.resumed.map_or_else(|| self.highest_ms(), |Gap(from, _)| from)
     }
 
     pub(crate) fn is_due(&self, now_ms: i64) -> bool {
@@ -68,18 +135,16 @@ impl Plan {
 
     /// Why it does not fire although it should.
     pub(crate) fn problem(&self, meta: &Meta, now_ms: i64) -> Option<String> {
-        /// Smaller corrections of a clock are normal.
-        const NOTABLE_STEP_MS: i64 = 60_000;
-        let ahead_ms = self.done_ms().saturating_sub(now_ms);
+        let ahead_ms = self.highest_ms().saturating_sub(now_ms);
         let stepped_back = || {
             let seconds = ahead_ms / 1_000;
             format!(
-                "the broker's clock went back by {seconds} s; wait that long, or delete the schedule and set it again"
+                "the broker's clock went back by {seconds} s, to times that have fired; correct it or wait, or delete the schedule and set it again"
             )
         };
         let found = || {
             let problem = self.obstacle(meta).or_else(|| self.failure.clone());
-            problem.or_else(|| (ahead_ms > NOTABLE_STEP_MS).then(stepped_back))
+            problem.or_else(|| (ahead_ms > NOTABLE_STEP_MS && self.gap_at(now_ms).is_none()).then(stepped_back))
         };
         self.is_active().then(found).flatten()
     }
@@ -131,7 +196,7 @@ impl Scheduler {
         if state.plans.is_none() {
             let progress = self.firings.read_progress()?;
             let plans = writer.meta.schedules.all().into_iter().map(|(name, schedule)| {
-                let last = progress.fired.get(&schedule.id).copied();
+                let last = progress.fired.get(&schedule.id).cloned();
                 (name, Plan::new(schedule, last))
             });
             state.plans = Some(plans.collect());

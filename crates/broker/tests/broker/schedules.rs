@@ -135,6 +135,30 @@ fn a_clock_that_steps_back_repeats_no_time_and_is_reported() {
 }
 
 #[test]
+fn after_a_clock_was_far_ahead_the_times_that_it_passed_over_fire_and_those_that_it_fired_do_not() {
+    let clock = Arc::new(VirtualClock::new(START_MS));
+    let mut server = TestBroker::start_with(clock.clone(), |_| {});
+    set_up(&server);
+    fire_until(&server, &clock, 2);
+    // It catches up the last 1,000 times, so those from minute 3 to 6 are passed over.
+    clock.set_wall_ms(START_MS + 1_006 * MINUTE_MS);
+    server = TestBroker::start_in(server.stop().1, Arc::new(OsFs), clock.clone(), |_| {});
+    fire_until(&server, &clock, 1_006);
+    let count = |server: &TestBroker| server.connect().pull("T", 0, 0, "*").number("maxOffset");
+    assert_eq!(count(&server), 1_002);
+    clock.set_wall_ms(START_MS + 2 * MINUTE_MS + 1);
+    for minute in [3, 5, 6] {
+        server = TestBroker::start_in(server.stop().1, Arc::new(OsFs), clock.clone(), |_| {});
+        until("it has resumed", || state(&mut server.connect())["nextDueMs"].as_i64() < Some(START_MS + 7 * MINUTE_MS));
+        assert_eq!(state(&mut server.connect())["problem"], Value::Null);
+        fire_until(&server, &clock, minute);
+        assert_eq!(count(&server), 1_000 + minute);
+    }
+    fire_until(&server, &clock, 1_007);
+    assert_eq!(count(&server), 1_007);
+}
+
+#[test]
 fn a_message_cannot_have_properties_that_hold_it_back_or_that_the_broker_sets() {
     let server = TestBroker::start();
     let mut peer = server.connect();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
-use rocketmq_store::{Keep, TopicUsage};
+use rocketmq_store::{Keep, StoreError, TopicUsage};
 use serde::Serialize;
 
 use super::background::in_background;
@@ -49,7 +49,7 @@ pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<Topic
     meta.topics.find(topic)?;
     let position = match before_ms {
         Some(before_ms) => {
-            check_purge(core, topic).and_then(|()| store.position_at(topic, before_ms).map_err(store_error))?
+            check_purge(core, topic).and_then(|()| position_at(core, topic, before_ms).map_err(store_error))?
         }
         None => i64::MAX,
     };
@@ -66,6 +66,11 @@ pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<Topic
         messages: store.topic_usage(topic, position).map_err(store_error)?.into(),
         archived_bytes: store.archived_bytes(topic),
     })
+}
+
+/// The position before which the messages of a topic were stored before a time, also after the clock was ahead.
+fn position_at(Core { store, clock, writer, .. }: &Core, topic: &str, before_ms: i64) -> Result<i64, StoreError> {
+    Ok(store.position_at(topic, before_ms)?.max(writer.store_times.position_at(store, &**clock, before_ms)))
 }
 
 fn check_purge(core: &Core, topic: &str) -> Result<(), Refusal> {
@@ -92,8 +97,9 @@ pub fn purge(
     let (role, dropped) = (confirmation.clone(), Arc::new(Mutex::new(Messages::default())));
     let result = Arc::clone(&dropped);
     let then: Written = Box::new(move |outcome| then(outcome.map(|()| std::mem::take(&mut *result.lock()))));
-    let drop_messages = move |Core { store, meta, writer, .. }: &Core| {
-        let position = store.position_at(&topic, before_ms)?.min(log_end);
+    let drop_messages = move |core: &Core| {
+        let Core { store, meta, writer, .. } = core;
+        let position = position_at(core, &topic, before_ms)?.min(log_end);
         *dropped.lock() = store.topic_usage(&topic, position)?.into();
         writer.in_same_role(&role, || {
             store.purge(&topic, position)?;

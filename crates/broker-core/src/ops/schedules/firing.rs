@@ -29,8 +29,8 @@ pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration>
 fn round(core: &Core) -> Attempt<Duration> {
     let Core { scheduler, writer, clock, .. } = core;
     let now_ms = clock.now_ms();
-    let due: Vec<String> =
-        scheduler.lock(writer)?.iter().filter(|(_, plan)| plan.is_due(now_ms)).map(|(name, _)| name.clone()).collect();
+    let due_name = |(name, plan): (&String, &mut Plan)| is_due(name, plan, now_ms).then(|| name.clone());
+    let due: Vec<String> = scheduler.lock(writer)?.iter_mut().filter_map(due_name).collect();
     for name in due.iter().take_while(|_| !core.is_stopping()) {
         // Locked for each, because requests wait for the lock on their event loops.
         if let Some(plan) = scheduler.lock(writer)?.get_mut(name) {
@@ -46,9 +46,21 @@ fn round(core: &Core) -> Attempt<Duration> {
     Ok(Duration::from_millis((wake_ms - clock.now_ms()).clamp(0, POLL_MS).unsigned_abs()))
 }
 
+fn is_due(name: &str, plan: &mut Plan, now_ms: i64) -> bool {
+    if let Some(seconds) = plan.follow_clock(now_ms).map(|behind_ms| behind_ms / 1_000) {
+        tracing::warn!(
+            event = "schedule_resumed",
+            schedule = name,
+            seconds,
+            "the clock has gone back by {seconds} s; the schedule continues from now, and leaves out the times that have fired"
+        );
+    }
+    plan.is_due(now_ms)
+}
+
 /// Fires the times up to `now_ms`. After a failure they stay due, and the plan has the cause.
 pub(super) fn fire_due(core: &Core, name: &str, plan: &mut Plan, now_ms: i64) {
-    if !plan.is_due(now_ms) {
+    if !is_due(name, plan, now_ms) {
         return;
     }
     let failure = try_fire_due(core, name, plan, now_ms).err();
@@ -72,9 +84,10 @@ fn try_fire_due(core: &Core, name: &str, plan: &mut Plan, now_ms: i64) -> Result
     let max = if schedule.definition.catch_up == CatchUp::All { MAX_CATCH_UP } else { 1 };
     let (due, mut missed) = times.latest(plan.done_ms(), now_ms, max);
     for due_ms in due {
-        let fired = Fired { due_ms, missed: plan.last.map_or(0, |last| last.missed) + missed };
-        fire(core, name, &schedule, fired, missed).map_err(|refusal| refusal.remark)?;
-        (plan.last, plan.next_ms) = (Some(fired), times.next(due_ms));
+        let mut fired = Fired::after(plan.last.as_ref(), &times, due_ms, missed);
+        fired.resumed_ms = plan.is_resumed().then_some(due_ms);
+        fire(core, name, &schedule, fired.clone(), missed).map_err(|refusal| refusal.remark)?;
+        plan.fired(fired, &times);
         if missed > 0 {
             core.scheduler.missed.fetch_add(missed, Ordering::Relaxed);
             tracing::warn!(event = "schedule_missed", schedule = name, count = missed, "due times got no message");
@@ -91,7 +104,7 @@ fn fire(core: &Core, schedule_name: &str, schedule: &Schedule, fired: Fired, mis
     let mut text = String::new();
     properties::append(&mut text, name::UNIQ_KEY, &message_id);
     properties::append(&mut text, name::SCHEDULE, schedule_name);
-    properties::append(&mut text, name::SCHEDULE_DUE_MS, &fired.due_ms.to_string());
+    properties::append(&mut text, name::SCHEDULE_DUE_MS, &fired.last_ms().to_string());
     if missed > 0 {
         properties::append(&mut text, name::SCHEDULE_MISSED, &missed.to_string());
     }

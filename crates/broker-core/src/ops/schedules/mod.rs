@@ -148,7 +148,11 @@ fn change(
         if let Some(former) = former.as_ref().filter(|former| former.schedule.since_ms != schedule.since_ms) {
             report_overdue(core, name, former, now_ms);
         }
-        plans.insert(name.to_owned(), Plan::new(schedule, former.and_then(|former| former.last)));
+        let plan = match former {
+            Some(former) => former.changed_to(schedule, now_ms),
+            None => Plan::new(schedule, None),
+        };
+        plans.insert(name.to_owned(), plan);
     }
     drop(plans);
     core.scheduler.wake_service();
