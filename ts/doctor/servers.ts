@@ -181,12 +181,22 @@ function sendsOf(
   return [fault(`${who} ${obstacle.text}`, advice)]
 }
 
-/** A broker does not report its time, only its start time and uptime. */
+/** Our replicas compare their clocks. Otherwise a broker does not report its time, only its start time and uptime. */
 function clockOf(
   who: string,
-  { bootTimestamp, runtime }: Readonly<Record<string, string>>,
+  { bootTimestamp, runtime, clockErrorSeconds }: Readonly<Record<string, string>>,
   [fromMs, toMs]: Examined['period']
 ): Finding[] {
+  const errorMs = Number(clockErrorSeconds ?? 0) * 1_000
+  if (errorMs !== 0) {
+    const side = errorMs > 0 ? 'ahead of' : 'behind'
+    return [
+      fault(
+        `the clock of ${who} is ${span(Math.abs(errorMs))} ${side} the time of its replicas`,
+        'synchronize it with NTP; until then the broker keeps their time, and is the master only if no other replica can be'
+      )
+    ]
+  }
   const [days, hours, minutes, seconds] = (runtime?.match(/\d+/g) ?? []).map(Number)
   if (bootTimestamp === undefined || seconds === undefined) return []
   const theirsMs = Number(bootTimestamp) + (((days! * 24 + hours!) * 60 + minutes!) * 60 + seconds) * 1_000

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
 use rocketmq_env::{Clock, Unparker};
-use rocketmq_store::{EpochFile, MessageStore, RunFile};
+use rocketmq_store::{EpochFile, Expiry, MessageStore, RunFile};
 
 use crate::clients::Clients;
 use crate::config::BrokerConfig;
@@ -16,6 +16,7 @@ use crate::group::Groups;
 use crate::meta::Meta;
 use crate::meta::advertised::Advertised;
 use crate::pipeline::backlog_readers::BacklogReaders;
+use crate::pipeline::cluster_clock::ClusterClock;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
@@ -28,6 +29,10 @@ use crate::stats::BrokerStats;
 pub struct Core {
     /// The time of messages.
     pub(crate) clock: Arc<dyn Clock>,
+    /// The same clock, if it is compared with those of the other replicas.
+    pub(crate) cluster_clock: Option<Arc<ClusterClock>>,
+    /// What the master has let expire, for a broker that is not the master.
+    pub(crate) master_expiry: Mutex<Expiry>,
     /// For reading; every write goes through [`writer`](Self::writer).
     pub(crate) store: Arc<MessageStore>,
     /// Which master wrote which part of the log; `None` unless in controller mode.

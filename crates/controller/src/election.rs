@@ -107,10 +107,11 @@ impl Election<'_> {
     fn best_complete(&self, is_wanted: impl Fn(&Report) -> bool) -> Option<i64> {
         let rank = |&(id, report): &(i64, Report)| {
             let can_write = report.impairment != Some(Impairment::CannotWrite);
+            let is_on_time = report.impairment != Some(Impairment::WrongClock);
             let Report { is_responsive, position, priority, is_preferred, .. } = report;
             // An operator may have moved the role away from the preferred replica in order to stop it.
             let is_welcome = is_preferred != (self.group.is_held == Some(true));
-            (is_listening(&report), can_write, is_responsive, position, priority, is_welcome, Reverse(id))
+            (is_listening(&report), can_write, is_responsive, is_on_time, position, priority, is_welcome, Reverse(id))
         };
         self.alive()
             .filter(|(id, report)| self.group.is_complete(*id) && is_wanted(report))
@@ -152,7 +153,9 @@ impl Election<'_> {
     /// problem, and its end, at different moments, and a slave that has just started needs time to join.
     fn better_than(&self, master: i64) -> Option<i64> {
         self.report(master).filter(|report| report.impairment.is_some() && report.steady_for >= report.timeout / 2)?;
-        let can_copy = |(_, report): &(i64, Report)| matches!(report.impairment, None | Some(Impairment::TooFewSlaves));
+        let can_copy = |(_, report): &(i64, Report)| {
+            matches!(report.impairment, None | Some(Impairment::TooFewSlaves | Impairment::WrongClock))
+        };
         let copies = self.alive().filter(can_copy).count();
         self.best_complete(|report| {
             let is_fit = report.impairment.is_none() && report.is_responsive && report.steady_for >= report.timeout * 2;
@@ -233,6 +236,7 @@ impl Election<'_> {
             Impairment::CannotWrite => format!("; replica {master} cannot write its log or queues, or only slowly"),
             Impairment::NoController => format!("; replica {master} gets no responses from the controller"),
             Impairment::TooFewSlaves => format!("; too few slaves reach replica {master}"),
+            Impairment::WrongClock => format!("; the clock of replica {master} disagrees with the majority"),
         })
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use rocketmq_codec::header::Impairment;
 use rocketmq_codec::request_code::PREPARE_HAND_OVER;
 
 use crate::liveness::Status;
@@ -18,7 +19,8 @@ impl Node {
     pub(crate) async fn prepare_hand_over(&self, broker_name: &str, group: &Group) {
         let is_fit = |id: &i64| {
             let status = self.liveness().status(broker_name, *id);
-            matches!(status, Status::Alive(report) if report.impairment.is_none() && report.is_responsive)
+            let can_serve = |impairment| matches!(impairment, None | Some(Impairment::WrongClock));
+            matches!(status, Status::Alive(report) if can_serve(report.impairment) && report.is_responsive)
         };
         if group.master.as_ref().is_some_and(is_fit) {
             let (client, fit) = (&self.consensus.peers.client, group.replicas.iter().filter(|(id, _)| is_fit(id)));

@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod admission;
+mod clocks;
 mod election;
 #[cfg(test)]
 mod explorer;

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, Impairment};
+use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, ClockReading, ClockVerdict, Impairment};
 
+use crate::clocks::Sample;
 use crate::state::{MAX_GROUPS, MAX_NAME_BYTES, MAX_REPLICAS};
 
 /// Apache's `controllerHeartBeatTimeoutMills`.
@@ -71,6 +72,7 @@ struct Heartbeat {
     connection: Option<u64>,
     at: Duration,
     confirm_offset: i64,
+    clock: Option<Sample>,
     report: Report,
 }
 
@@ -106,15 +108,18 @@ impl Liveness {
             .and_then(|ms| u64::try_from(ms).ok())
             .map_or(DEFAULT_TIMEOUT, Duration::from_millis);
         let group = self.heartbeats.entry(name.to_owned()).or_default();
+        let clock = group.get(&id).filter(|last| last.connection == Some(connection)).and_then(|last| last.clock);
+        let has_wrong_clock = clock.is_some_and(|clock| clock.is_wrong(self.now));
+        let impairment = header.impairment.or(has_wrong_clock.then_some(Impairment::WrongClock));
         let continued = group.get(&id).filter(|last| {
-            last.connection.is_some() && self.now - last.at <= timeout && last.report.impairment == header.impairment
+            last.connection.is_some() && self.now - last.at <= timeout && last.report.impairment == impairment
         });
         let report = Report {
             position: (epoch, header.max_offset.unwrap_or(-1)),
             priority: Reverse(header.election_priority.unwrap_or(i32::MAX)),
             min_in_sync: header.min_in_sync_replicas.and_then(|min| usize::try_from(min).ok()),
             idle_epoch: header.idle_epoch,
-            impairment: header.impairment,
+            impairment,
             steady_for: continued.map_or(Duration::ZERO, |last| last.report.steady_for + (self.now - last.at)),
             timeout,
             is_responsive: true,
@@ -126,11 +131,23 @@ impl Liveness {
         };
         // A broker that acknowledges without all its slaves may lose what it has confirmed in an ordinary failover.
         let confirm_offset = report.min_in_sync.and(header.confirm_offset).unwrap_or(0);
-        group.insert(id, Heartbeat { connection: Some(connection), at: self.now, confirm_offset, report });
+        group.insert(id, Heartbeat { connection: Some(connection), at: self.now, confirm_offset, clock, report });
         if group.len() > MAX_REPLICAS
             && let Some((&oldest, _)) = group.iter().min_by_key(|(_, last)| last.at)
         {
             group.remove(&oldest);
+        }
+    }
+
+    /// Records the clock of a replica, and compares it with those of the others.
+    pub(crate) fn compare_clock(&mut self, broker_name: &str, reading: &ClockReading) -> ClockVerdict {
+        let group = self.heartbeats.get(broker_name).into_iter().flatten();
+        let others = group.filter(|(id, _)| **id != reading.replica_id && self.is_alive(broker_name, **id));
+        let others: Vec<_> = others.map(|(_, last)| last.clock).collect();
+        match self.heartbeats.get_mut(broker_name).and_then(|group| group.get_mut(&reading.replica_id)) {
+            Some(own) => own.clock.insert(Sample::new(reading, own.clock, self.now)).judge(&others),
+            // Its first heartbeat is on its way.
+            None => ClockVerdict::Pending,
         }
     }
 

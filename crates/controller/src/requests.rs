@@ -9,9 +9,10 @@ use rocketmq_codec::body::{
     BrokerMemberGroup, BrokerReplicasInfo, ElectMasterResponseBody, ReplicaIdentity, ReplicasInfo, SyncStateSet,
 };
 use rocketmq_codec::header::{
-    AlterSyncStateSetRequestHeader, ApplyBrokerIdRequestHeader, CLUSTER_ID_FIELD, CONTROLLERS_FIELD,
-    CleanControllerBrokerDataRequestHeader, ElectMasterRequestHeader, GetMetaDataResponseHeader,
-    GetNextBrokerIdResponseHeader, MasterHeader, RegisterBrokerToControllerRequestHeader,
+    AlterSyncStateSetRequestHeader, ApplyBrokerIdRequestHeader, CLOCK_VERDICT_FIELD, CLUSTER_ID_FIELD,
+    CONTROLLERS_FIELD, CleanControllerBrokerDataRequestHeader, ClockReading, ClockVerdict, ElectMasterRequestHeader,
+    GetMetaDataResponseHeader, GetNextBrokerIdResponseHeader, Header, MasterHeader,
+    RegisterBrokerToControllerRequestHeader,
 };
 use rocketmq_codec::response_code::*;
 use rocketmq_codec::{Command, EncodeHeader, Refusal, json, request_code};
@@ -32,12 +33,13 @@ pub(crate) struct Response {
     code: i32,
     remark: Option<&'static str>,
     header: Box<dyn EncodeHeader + Send>,
+    clock: Option<ClockVerdict>,
     body: Vec<u8>,
 }
 
 impl Response {
     fn new(header: impl EncodeHeader + Send + 'static, body: Vec<u8>) -> Self {
-        Self { code: SUCCESS, remark: None, header: Box::new(header), body }
+        Self { code: SUCCESS, remark: None, header: Box::new(header), clock: None, body }
     }
 
     fn of(group: &Group) -> Self {
@@ -52,6 +54,7 @@ impl Response {
     pub(crate) fn send(self, responder: &Responder, cluster: Option<&Consensus>) {
         responder.send(&responder.frame(self.code, self.remark, |frame| {
             self.header.encode(frame);
+            self.clock.inspect(|verdict| frame.ext_str(CLOCK_VERDICT_FIELD, &verdict.to_string()));
             cluster.and_then(|own| own.storage.cluster_id()).inspect(|id| frame.ext_str(CLUSTER_ID_FIELD, id));
             cluster.and_then(Consensus::changed_peers).inspect(|peers| frame.ext_str(CONTROLLERS_FIELD, peers));
             frame.begin_body().extend_from_slice(&self.body);
@@ -96,7 +99,10 @@ pub(crate) fn handle(
             let (address, runs) = (bounded(&header.broker_address)?, parse_runs(&header.runs.unwrap_or_default())?);
             register(node, name()?, header.broker_id, address, runs, header.max_offset).boxed()
         }
-        request_code::CONTROLLER_GET_REPLICA_INFO => replica_info(node, name()?).boxed(),
+        request_code::CONTROLLER_GET_REPLICA_INFO => {
+            let reading = ClockReading::decode(&request.ext).ok().filter(|reading| reading.replica_id > 0);
+            replica_info(node, name()?, reading).boxed()
+        }
         request_code::CONTROLLER_ELECT_MASTER => {
             let header: ElectMasterRequestHeader<'_> = header(request)?;
             elect(node, name()?, header.broker_id, header.designate_elect).boxed()
@@ -229,8 +235,11 @@ async fn existing_group(node: &Node, name: &str, code: i32) -> Result<Group, Ref
     Ok(group)
 }
 
-async fn replica_info(node: Arc<Node>, name: String) -> Responded {
-    Ok(Response::of(&existing_group(&node, &name, CONTROLLER_BROKER_METADATA_NOT_EXIST).await?))
+async fn replica_info(node: Arc<Node>, name: String, reading: Option<ClockReading>) -> Responded {
+    // Before the wait for the other controllers, which would make the reading look late.
+    let verdict = reading.map(|reading| node.liveness().compare_clock(&name, &reading));
+    let group = existing_group(&node, &name, CONTROLLER_BROKER_METADATA_NOT_EXIST).await?;
+    Ok(Response { clock: verdict.filter(|_| group.replicas.len() > 1), ..Response::of(&group) })
 }
 
 async fn elect(node: Arc<Node>, name: String, id: i64, is_designated: bool) -> Responded {

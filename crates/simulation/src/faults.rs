@@ -49,7 +49,7 @@ const REPLACEABLE: [&str; 9] = [
 /// Its name, the runs that it suits, and what it does to a node.
 type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 15] = [
+const KINDS: [Kind; 16] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -65,6 +65,7 @@ const KINDS: [Kind; 15] = [
     ("an isolation", Plan::is_cluster, isolate),
     ("a cut link", Plan::is_cluster, cut_link),
     ("a hand-over", Plan::is_cluster, hand_over),
+    ("a wrong clock", Plan::is_cluster, step_clock),
 ];
 
 struct Faults<'a> {
@@ -74,6 +75,8 @@ struct Faults<'a> {
     /// The nodes whose disks have failed, which the manual says to restart.
     to_restart: BTreeSet<Host>,
     has_failed_sync: BTreeSet<Host>,
+    /// The one node whose clock is wrong, and by how many milliseconds.
+    wrong_clock: Option<(Host, i64)>,
 }
 
 /// Disturbs the cluster several times, and leaves it healed.
@@ -81,7 +84,13 @@ pub(crate) fn disturb(cluster: &mut Cluster) {
     let plan = cluster.plan;
     let suitable: Vec<_> = KINDS.into_iter().filter(|(_, suits, _)| suits(plan)).collect();
     let kinds: Vec<_> = (0..number(2..7)).map(|_| pick(&suitable)).collect();
-    let mut faults = Faults { cluster, victim: None, to_restart: BTreeSet::new(), has_failed_sync: BTreeSet::new() };
+    let mut faults = Faults {
+        cluster,
+        victim: None,
+        to_restart: BTreeSet::new(),
+        has_failed_sync: BTreeSet::new(),
+        wrong_clock: None,
+    };
     for _ in 0..number(2..5) {
         kernel::sleep(millis(100..2_000));
         if plan.expires {
@@ -106,7 +115,12 @@ pub(crate) fn disturb(cluster: &mut Cluster) {
             faults.cluster.settle();
             faults.victim = None;
             faults.has_failed_sync.clear();
+            faults.correct_clock();
         }
+    }
+    if faults.wrong_clock.is_some() {
+        faults.cluster.settle();
+        faults.correct_clock();
     }
 }
 
@@ -115,6 +129,12 @@ impl Faults<'_> {
         trace!("HEAL");
         kernel::with(|kernel| kernel.heal());
         self.cluster.nodes.iter().for_each(|node| node.disk.heal());
+        // A node that starts with a wrong clock learns that only from a majority.
+        let will_start = |node: &&Node| node.pid().is_none() || self.to_restart.contains(&node.host);
+        let starting: Vec<_> = self.cluster.nodes.iter().filter(will_start).map(|node| node.host).collect();
+        if starting.len() > 1 && self.wrong_clock.is_some_and(|(host, _)| starting.contains(&host)) {
+            self.correct_clock();
+        }
         let (mut hosts, gap_ms) = (self.cluster.plan.hosts(), pick(&[1, 1, 4_000]));
         while !hosts.is_empty() {
             let node = self.cluster.node(hosts.remove(index(hosts.len())));
@@ -125,6 +145,13 @@ impl Faults<'_> {
                 node.start();
                 kernel::sleep(millis(0..if hosts.is_empty() { 1 } else { gap_ms }));
             }
+        }
+    }
+
+    fn correct_clock(&mut self) {
+        if let Some((host, error_ms)) = self.wrong_clock.take() {
+            trace!("HEAL the clock of node {host}");
+            kernel::step_clock(host, -error_ms);
         }
     }
 
@@ -279,6 +306,19 @@ fn cut_link(faults: &mut Faults<'_>, host: Host) {
     let (from, to) = pick(&[(host, other), (other, host), (CLIENT_HOST, host)]);
     trace!("host {from} cannot reach host {to}");
     kernel::with(|kernel| kernel.cut(from, to));
+}
+
+/// It lasts through the next faults, so the node may also start with it.
+fn step_clock(faults: &mut Faults<'_>, host: Host) {
+    const HOUR_MS: i64 = 3_600_000;
+    if faults.wrong_clock.is_some() {
+        return;
+    }
+    // The topics keep their messages for a day.
+    let error_ms = pick(&[20_000, 2 * HOUR_MS, 48 * HOUR_MS]) * pick(&[1, 1, -1]);
+    trace!("the clock of node {host} is {error_ms} ms ahead");
+    kernel::step_clock(host, error_ms);
+    faults.wrong_clock = Some((host, error_ms));
 }
 
 fn hand_over(faults: &mut Faults<'_>, host: Host) {

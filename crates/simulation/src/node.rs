@@ -65,7 +65,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(plan: Plan, host: Host) -> Self {
-        kernel::set_clock_error(host, random::millis(0..MAX_CLOCK_ERROR.as_millis() as u64));
+        kernel::step_clock(host, random::number(0..MAX_CLOCK_ERROR.as_millis() as u64) as i64);
         Self { host, disk: Disk::new(), stalled: Arc::default(), plan, process: None }
     }
 

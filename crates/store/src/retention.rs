@@ -13,8 +13,9 @@ use rocketmq_log::with_causes;
 use crate::background::{Background, LOG_FLUSH_TIMEOUT};
 use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
-use crate::history::{Archiving, Progress};
+use crate::history::{Archiving, Expiry, ExpiryLimits, Progress};
 use crate::queue::Queue;
+use crate::record::record_head;
 use crate::{RetentionConfig, StoreError};
 
 /// From the start of the store to the first deletion (`DefaultMessageStore#addScheduleTask`).
@@ -28,6 +29,9 @@ const QUEUES_PER_STEP: usize = 256;
 
 /// On a full disk an archive this many times smaller than the log is spared while the log can shrink: it would free little.
 const SMALL_ARCHIVE: u64 = 10;
+
+/// Store timestamps that are further ahead come from a clock that was wrong, and do not tell a file's age.
+const MAX_STAMP_LEAD_MS: i64 = 60_000;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -193,7 +197,9 @@ impl Retention {
         work: Work,
     ) -> Result<bool, StoreError> {
         let of_log = store.retention.read().file_reserved_time;
-        match self.archiving.step(&store.history, store.clock.now_ms(), of_log, store.lacks_space(usage)) {
+        let (now_ms, log_end) = store.history.expiry().time(&*store.clock);
+        let now_ms = if store.first_file_end() <= log_end { now_ms } else { i64::MIN };
+        match self.archiving.step(&store.history, now_ms, of_log, store.lacks_space(usage)) {
             Ok(Progress::Done) => return Ok(true),
             Ok(Progress::Copying) => self.round = Some((now, work)),
             Err(error) => {
@@ -266,7 +272,16 @@ fn reason_to_delete_first(
 fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, StoreError> {
     let Some(first) = store.commit_log.log.files().segments().into_iter().next() else { return Ok(false) };
     let reserved_ms = i64::try_from(config.file_reserved_time.as_millis()).unwrap_or(i64::MAX);
-    Ok(store.clock.now_ms() >= store.disk.modified_ms(first.path())?.saturating_add(reserved_ms))
+    if store.clock.now_ms() < store.disk.modified_ms(first.path())?.saturating_add(reserved_ms) {
+        return Ok(false);
+    }
+    let Expiry::Limited(ExpiryLimits { now_ms, log_end, log_start }) = store.history.expiry() else { return Ok(true) };
+    let end = store.first_file_end();
+    let Some(now_ms) = now_ms.filter(|_| (log_start + 1..=log_end).contains(&end)) else { return Ok(end <= log_start) };
+    // The time of the file comes from this machine's clock. The record that closed it has the master's.
+    let next = record_head(&mut store.commit_log.log.cursor(), end)?;
+    let closed_ms = next.map_or_else(|| store.commit_log.last_store_timestamp(), |head| head.store_timestamp);
+    Ok(now_ms >= closed_ms.saturating_add(reserved_ms) || closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS))
 }
 
 /// Whether the archive makes room before the log does. Its messages are the oldest, but an expired log file costs none.
@@ -294,6 +309,11 @@ fn is_hour_of(config: &RetentionConfig, store: &Background) -> bool {
 impl Background {
     pub(crate) fn log_bytes(&self) -> u64 {
         self.commit_log.log.files().segments().len() as u64 * self.commit_log.log.files().segment_bytes()
+    }
+
+    fn first_file_end(&self) -> i64 {
+        let files = self.commit_log.log.files();
+        (files.first_offset().unwrap_or_default() + files.segment_bytes()) as i64
     }
 
     /// Whether the disk is so full that messages are removed whatever their age.

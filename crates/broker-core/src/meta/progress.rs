@@ -43,6 +43,9 @@ pub struct Progress {
     /// By topic, the log position before which its messages have expired or were purged; `None` from a master without those.
     #[serde(default)]
     pub cutoffs: Option<BTreeMap<String, i64>>,
+    /// The time by which the master lets messages expire; `None` while it lets none, and from an earlier release.
+    #[serde(default)]
+    pub expiry_ms: Option<i64>,
     /// Topic, queue id and next offset of each queue, if they were requested. No record shows them once all messages have expired.
     pub queue_ends: Vec<(String, i32, i64)>,
     /// The master's disk is above its limit.

@@ -5,7 +5,7 @@ use crate::context::Core;
 use crate::stats::page::Page;
 
 /// Runtime key, metric name, help and value.
-fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 5] {
+fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 6] {
     let Core { meta, store, writer, .. } = core;
     let (links, end) = (writer.replicas.links(), store.max_physical_offset());
     let in_sync = links.iter().filter(|(_, is_in_sync)| *is_in_sync).count() as i64 + i64::from(meta.is_master());
@@ -24,6 +24,12 @@ fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 5] {
             "rocketmq_confirm_offset",
             "Commit log offset up to which consumers can read",
             writer.replicas.confirm_offset(),
+        ),
+        (
+            "clockErrorSeconds",
+            "rocketmq_clock_error_seconds",
+            "How far this machine's clock is ahead of the time that the replicas agree on",
+            core.cluster_clock.as_ref().map_or(0, |clock| clock.error_ms() / 1_000),
         ),
     ]
 }

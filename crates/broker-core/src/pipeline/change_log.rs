@@ -42,6 +42,9 @@ pub(crate) enum Change {
         /// It was removed, and its queues are still to be deleted.
         #[serde(default)]
         is_deleting: bool,
+        /// Its messages before this position have expired, and a longer retention does not bring them back.
+        #[serde(default)]
+        cutoff: i64,
     },
     Group {
         name: String,
@@ -91,11 +94,17 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    pub(super) fn of(key: &Key, meta: &Meta) -> Self {
+    pub(super) fn of(key: &Key, meta: &Meta, store: &MessageStore) -> Self {
         match key.clone() {
             Key::Topic(name) => {
                 let (config, is_deleting) = meta.topics.entry(&name);
-                Self::Topic { config, is_deleting, mapping: meta.static_topics.mapping(&name), name }
+                Self::Topic {
+                    config,
+                    is_deleting,
+                    cutoff: store.cutoff(&name),
+                    mapping: meta.static_topics.mapping(&name),
+                    name,
+                }
             }
             Key::Group(name) => {
                 let config = meta.groups.get(&name).as_deref().cloned();
@@ -118,7 +127,7 @@ impl Change {
                     Item::Group(name) | Item::Ban(name, _) => Key::Group(name),
                     Item::Mode(group, topic) => Key::Mode { group, topic },
                 };
-                Self::Version { item, version, value: Box::new(Self::of(&key, meta)) }
+                Self::Version { item, version, value: Box::new(Self::of(&key, meta, store)) }
             }
         }
     }

@@ -113,7 +113,7 @@ impl Writer {
     fn record_set(&self, keys: &mut VecDeque<Key>) -> Result<Ticket, Refusal> {
         let (mut lines, mut count) = (Vec::new(), 0);
         while let Some(key) = keys.get(count).filter(|_| lines.len() < SET_BYTES) {
-            Change::of(key, &self.meta).write(&mut lines)?;
+            Change::of(key, &self.meta, &self.store).write(&mut lines)?;
             count += 1;
         }
         // A change that changes nothing still needs a body.

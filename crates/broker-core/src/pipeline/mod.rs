@@ -4,6 +4,7 @@ pub(crate) mod acks;
 pub(crate) mod backlog_readers;
 pub(crate) mod batch;
 pub(crate) mod change_log;
+pub mod cluster_clock;
 pub(crate) mod confirm;
 pub(crate) mod deduplication;
 pub(crate) mod delivery;

@@ -12,6 +12,7 @@ use crate::context::Core;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
 use crate::pipeline::derived::Occasion;
+use crate::services::retention;
 
 impl Runtime {
     pub(super) fn take_fixed_role(&self) -> Result<(), BrokerError> {
@@ -41,6 +42,8 @@ impl Runtime {
         }
         self.driver.reconcile(Occasion::Promotion)?;
         writer.replicas.lead(Some((id, set)));
+        // Before the first read, because the former master may have dropped more. The service repeats and reports a failure.
+        let _ = retention::expire(store, meta);
         self.set_writable(true)?;
         meta.publish_role(MASTER_ID, epoch);
         self.announce(format!("replica {id} is the master in epoch {epoch}"));

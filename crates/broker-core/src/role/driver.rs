@@ -8,6 +8,7 @@ use parking_lot::RwLock;
 use rocketmq_env::{Fs, Parker, Worker};
 use rocketmq_store::{MessageStore, StoreError};
 
+use super::expiry;
 use super::inventory::Inventory;
 use super::states::states;
 use crate::context::Core;
@@ -36,6 +37,7 @@ impl Driver {
         let inventory = Inventory::load(fs, &core.store.config().root);
         let driver =
             Self { core: Arc::new(core), inventory, rounds: RwLock::default(), has_foreign_progress: true.into() };
+        expiry::connect(&driver.core);
         driver.report_losses()?;
         for follower in driver.followers() {
             // A broker has to start on a full disk. The service repeats and reports a failure.
@@ -113,6 +115,8 @@ impl Driver {
         let (_no_round, Core { store, waiters, writer, .. }) = (self.rounds.write(), &*self.core);
         debug_assert!(!writer.replicas.is_leading(), "a master truncates its log");
         self.has_foreign_progress.store(true, Ordering::Release);
+        // Other records may take the positions that the master's decision covered.
+        *self.core.master_expiry.lock() = expiry::NOTHING;
         waiters.log_truncated(end);
         self.followers().try_for_each(|follower| self.rewind(follower, end))?;
         cut(store)?;
@@ -133,7 +137,9 @@ impl Driver {
         debug_assert!(progress.log_end <= store.max_physical_offset(), "the progress would skip records");
         // Before this slave can be elected, no crash may bring the progress of another history back.
         let durably = self.has_foreign_progress.load(Ordering::Acquire);
+        let expiry = expiry::of_master(&progress);
         states(&self.core).try_for_each(|(_, state)| state.adopt(writer, &mut progress, durably))?;
+        *self.core.master_expiry.lock() = expiry;
         writer.replicas.upstream.lock().log_start = progress.log_start;
         if durably {
             self.followers().try_for_each(|follower| {

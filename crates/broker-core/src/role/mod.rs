@@ -3,6 +3,7 @@
 pub mod archive;
 mod change;
 mod driver;
+mod expiry;
 mod foreign;
 pub mod gate;
 mod indexes;

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rocketmq_codec::message::message_id::UniqueIdGenerator;
-use rocketmq_env::{Clocks, Fs, Unparker};
+use rocketmq_env::{Clock, Clocks, Fs, Unparker};
 use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use super::change::save_runs;
 use super::driver::Driver;
-use super::{foreign, left_over, replay, single_run, tables};
+use super::{expiry, foreign, left_over, replay, single_run, tables};
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::error::BrokerError;
@@ -23,6 +24,7 @@ use crate::meta::{Meta, WritePolicy};
 use crate::names;
 use crate::persist::config_file::ConfigFile;
 use crate::persist::table_file::TableFile;
+use crate::pipeline::cluster_clock::ClusterClock;
 use crate::pipeline::deduplication::Deduplication;
 use crate::pipeline::firing_log::Firings;
 use crate::pipeline::lite::Lite;
@@ -46,6 +48,11 @@ pub(super) fn open_core(
     if let Some(conflict) = config.replication.conflict(config.broker_id, !config.namesrv_addrs.is_empty()) {
         return Err(BrokerError::Replication(conflict.to_owned()));
     }
+    // A virtual clock shows what its owner has set, and a jump of it has to act at once.
+    let is_compared = config.replication.controller_mode && clocks.messages.instant_at(Duration::ZERO).is_some();
+    let cluster_clock = is_compared.then(|| Arc::new(ClusterClock::new(Arc::clone(&clocks.messages))));
+    let messages = cluster_clock.clone().map_or_else(|| Arc::clone(&clocks.messages), |clock| clock as Arc<dyn Clock>);
+    let clocks = &Clocks { messages, connections: Arc::clone(&clocks.connections) };
     let (clock, events, root) = (&clocks.messages, config.events.clone(), config.store.root.clone());
     foreign::check(&**fs, &config)?;
     let file = |name| ConfigFile::new(fs, clock, &events, &root, name);
@@ -85,7 +92,7 @@ pub(super) fn open_core(
     let stats = BrokerStats::load(&live_config.get(), clock, file);
     Meta::load(live_config, &store, clocks, file, table_writer, routes)
         .and_then(|meta| foreign::adopt_light_offsets(&meta, file).map(|()| meta))
-        .and_then(|meta| assemble(fs, clocks, Arc::clone(&store), Arc::new(meta), Arc::new(stats), runs))
+        .and_then(|meta| assemble(fs, clocks, cluster_clock, Arc::clone(&store), Arc::new(meta), Arc::new(stats), runs))
         .inspect_err(|_| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.
             let _ = store.close();
@@ -95,6 +102,7 @@ pub(super) fn open_core(
 fn assemble(
     fs: &Arc<dyn Fs>,
     clocks: &Clocks,
+    cluster_clock: Option<Arc<ClusterClock>>,
     store: Arc<MessageStore>,
     meta: Arc<Meta>,
     stats: Arc<BrokerStats>,
@@ -124,7 +132,10 @@ fn assemble(
         Writer::new(clocks.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), (deduplication, lite));
     let writer = Arc::new(writer);
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
-    writer.store_times.observe(&store, &*clock);
+    // A clock that has yet to be compared may be behind, and would make delays end early.
+    if cluster_clock.is_none() {
+        writer.store_times.observe(&store, &*clock);
+    }
     replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
     // The change log may have brought the first parent. The service repeats and reports a failure.
     let _ = writer.lite.activate();
@@ -139,6 +150,8 @@ fn assemble(
         epochs: epochs.map(Arc::new),
         runs: runs.map(Arc::new),
         clock,
+        cluster_clock,
+        master_expiry: Mutex::new(expiry::NOTHING),
         store,
         meta,
         clients,

@@ -7,6 +7,7 @@ use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use crate::context::Core;
 use crate::meta::Meta;
+use crate::pipeline::cluster_clock::ClusterClock;
 use crate::pipeline::writer::Writer;
 use crate::stats::BrokerStats;
 
@@ -14,6 +15,8 @@ use crate::stats::BrokerStats;
 pub struct CoreParts {
     /// The time of connections, which links to other servers run on.
     pub connection_clock: Arc<dyn Clock>,
+    /// The time of messages, if it is compared with that of the other replicas.
+    pub cluster_clock: Option<Arc<ClusterClock>>,
     /// For reading; every write goes through the runtime or [`writer`](Self::writer).
     pub store: Arc<MessageStore>,
     /// Which master wrote which part of the log; `None` unless in controller mode.
@@ -29,9 +32,10 @@ pub struct CoreParts {
 }
 
 impl CoreParts {
-    pub(super) fn of(Core { store, epochs, runs, meta, stats, writer, .. }: &Core) -> Self {
+    pub(super) fn of(Core { cluster_clock, store, epochs, runs, meta, stats, writer, .. }: &Core) -> Self {
         Self {
             connection_clock: Arc::clone(&writer.connection_clock),
+            cluster_clock: cluster_clock.clone(),
             store: Arc::clone(store),
             epochs: epochs.clone(),
             runs: runs.clone(),

@@ -76,7 +76,10 @@ pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
 fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Result<(), Refusal> {
     let Writer { store, meta, .. } = writer;
     match change {
-        Change::Topic { name, config, mapping, is_deleting } => {
+        Change::Topic { name, config, mapping, is_deleting, cutoff } => {
+            if cutoff > store.cutoff(&name) {
+                store.raise_cutoffs(&[(name.clone(), cutoff)].into()).map_err(store_error)?;
+            }
             match mapping {
                 Some(mapping) => meta.static_topics.set(mapping),
                 None => meta.static_topics.delete(&name),

@@ -24,7 +24,7 @@ pub(super) const OF_WRITER: &[Service] = &[
         // Before the first pop can arrive. After a failure the service retries, and reports it.
         let _ = core.groups.checkpoints.load(&wake);
         let mut reviver = Reviver::new(core.groups.checkpoints.clone(), wake);
-        Some(Box::new(move |is_last| reviver.round(is_last)))
+        by_clock(core, move |is_last| reviver.round(is_last))
     }),
     ("catalog", |core, wake| {
         let mut round = core.config().has_neighbors().then(|| catalog_copier::service(core))?;
@@ -46,23 +46,23 @@ pub(super) const OF_WRITER: &[Service] = &[
         core.writer.lite.set_server(Some(wake));
         Some(Box::new(lite::upkeep::service(core)))
     }),
-    ("delays", |core, _| Some(Box::new(delay_levels::service(core.writer.clone())))),
+    ("delays", |core, _| by_clock(core, delay_levels::service(core.writer.clone()))),
     ("schedules", |core, wake| {
         core.scheduler.set_service(Some(wake));
-        Some(Box::new(schedules::firing::service(core)))
+        by_clock(core, schedules::firing::service(core))
     }),
     ("transactions", |core, _| {
         let mut check = TransactionCheck::new(core.writer.clone(), core.clients.clone());
-        Some(Box::new(move |is_last| check.round(is_last)))
+        by_clock(core, move |is_last| check.round(is_last))
     }),
     ("deletions", |core, _| on(core, |core, _| Ok(delete::resume(core))).filter(|_| core.writer.has_controller())),
     ("timers", |core, _| {
         let (timers, checkpoints) = (core.timers.clone()?, core.groups.checkpoints.clone());
-        Some(Box::new(move |is_last| {
+        by_clock(core, move |is_last| {
             let outcome = timers.lock().round(is_last);
             checkpoints.timers_advanced();
             outcome
-        }))
+        })
     }),
 ];
 
@@ -76,6 +76,21 @@ const IDLE: Attempt<Duration> = Ok(Duration::MAX);
 fn on(core: &Arc<Core>, round: fn(&Arc<Core>, bool) -> Attempt<Duration>) -> Option<Round> {
     let core = Arc::downgrade(core);
     Some(Box::new(move |is_last| core.upgrade().map_or(IDLE, |core| round(&core, is_last))))
+}
+
+/// A service that acts when a time has come. It waits while the clock may have been wrong since the start.
+fn by_clock(core: &Core, mut round: impl FnMut(bool) -> Attempt<Duration> + Send + 'static) -> Option<Round> {
+    const RECHECK: Duration = Duration::from_millis(100);
+    let (clock, replicas) = (core.cluster_clock.clone(), Arc::clone(&core.writer.replicas));
+    Some(Box::new(move |is_last| match clock.as_deref().filter(|clock| !is_last && clock.is_doubtful()) {
+        Some(clock) if clock.is_disputed() => {
+            Err("the replicas' clocks disagree, and none has a majority; synchronize them, or start another replica"
+                .into())
+        }
+        // No consumer would get its messages before a slave is back, and that brings a second clock.
+        Some(_) if replicas.check_enough().is_err() => Ok(RECHECK),
+        _ => round(is_last),
+    }))
 }
 
 /// All are prepared before the first one runs.

@@ -5,17 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
-use rocketmq_store::{IncomingObject, MessageStore, RunFile, StoreError};
+use rocketmq_store::{Expiry, IncomingObject, MessageStore, RunFile, StoreError};
 
 use super::snapshot::Tables;
-use super::{Runtime, replay};
+use super::{Runtime, expiry, replay};
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
 use crate::names;
 use crate::pipeline::destination::destination;
-use crate::services::retention;
 
 /// What was among the records that a slave has appended.
 #[derive(Debug, Default)]
@@ -145,20 +144,21 @@ impl Runtime {
     /// Undoes what this broker has dropped by a purge that was never confirmed, or by a retention that the master does not have. It
     /// needs the master's tables.
     pub fn lower_cutoffs(&self, of_master: &BTreeMap<String, i64>) -> Result<(), String> {
-        let Core { store, meta, writer, .. } = &*self.core;
+        let Core { store, writer, master_expiry, .. } = &*self.core;
+        // Or what an earlier master has decided would raise them again.
+        *master_expiry.lock() = expiry::NOTHING;
         let own = store.cutoffs();
         // Records in the log are indexed regardless of the cutoff.
         let hidden_before = |parent: &str| {
             let from = store.stored_from(parent).max(of_master.get(parent).copied().unwrap_or(0));
             Some(store.min_physical_offset().min(*own.get(parent)?)).filter(|before| *before > from)
         };
-        writer
-            .lite
-            .restoring(hidden_before, || store.lower_cutoffs(of_master))
-            .map_err(|error| with_causes(&*error))?;
-        // Its own cutoffs may just have been a little ahead. The service repeats and reports a failure.
-        let _ = retention::expire(store, meta);
-        Ok(())
+        writer.lite.restoring(hidden_before, || store.lower_cutoffs(of_master)).map_err(|error| with_causes(&*error))
+    }
+
+    /// For a slave that copies a log without reaching the master's main port, and so never learns what has expired there.
+    pub fn expire_by_own_clock(&self) {
+        *self.core.master_expiry.lock() = Expiry::OwnClock;
     }
 
     /// Durably adds an object of the master's archive. Its messages of lite topics are indexed afterwards.

@@ -6,6 +6,7 @@ use rocketmq_codec::body::{SubscriptionGroupWrapper, TopicConfig, TopicQueueMapp
 use rocketmq_store::StoreError;
 use serde::{Deserialize, Serialize};
 
+use super::expiry;
 use super::states::{STATES, owner_of, states};
 use crate::context::Core;
 use crate::meta::progress::{Digests, Progress};
@@ -93,6 +94,7 @@ fn progress(core: &Core, with_queue_ends: bool, known: &Digests) -> Progress {
     let queues = if with_queue_ends { store.queues() } else { Vec::new() };
     let ends = queues.iter().map(|queue| (queue.topic().to_owned(), queue.queue_id(), store.offsets(queue).1));
     Progress {
+        expiry_ms: expiry::time_for_slaves(core),
         queue_ends: ends.filter(|(.., end)| *end > 0).collect(),
         is_full: matches!(store.writable(), Err(StoreError::DiskFull { .. })),
         log_start: store.min_physical_offset(),

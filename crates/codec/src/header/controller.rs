@@ -19,6 +19,8 @@ pub enum Impairment {
     NoController,
     /// Too few slaves reach it as master, or did when it last was.
     TooFewSlaves,
+    /// Its clock disagrees with those of the other replicas. The controller finds that out, so no broker sends it.
+    WrongClock,
 }
 
 impl Impairment {
@@ -27,6 +29,7 @@ impl Impairment {
             Self::CannotWrite => "CANNOT_WRITE",
             Self::NoController => "NO_CONTROLLER",
             Self::TooFewSlaves => "TOO_FEW_SLAVES",
+            Self::WrongClock => "WRONG_CLOCK",
         }
     }
 }

@@ -9,6 +9,7 @@
 mod claim;
 mod client;
 mod client_call;
+mod clock;
 mod controller;
 mod namesrv;
 mod offset;
@@ -24,6 +25,7 @@ use std::borrow::Cow;
 pub use claim::*;
 pub use client::*;
 pub use client_call::*;
+pub use clock::*;
 pub use controller::*;
 pub use namesrv::*;
 pub use offset::*;

@@ -82,9 +82,11 @@ replace! {
     fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
         let shown = with(|Kernel { scheduler, .. }| {
             scheduler.now += CLOCK_READ;
-            let error = || scheduler.clock_errors.get(&scheduler.host()).copied().unwrap_or_default();
+            let error_ms = scheduler.clock_errors.get(&scheduler.host()).copied().unwrap_or_default();
+            let error = Duration::from_millis(error_ms.unsigned_abs());
+            let wall_start = if error_ms < 0 { WALL_START - error } else { WALL_START + error };
             let is_wall = matches!(clock, libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE);
-            scheduler.now + if is_wall { WALL_START + error() } else { UPTIME_START }
+            scheduler.now + if is_wall { wall_start } else { UPTIME_START }
         });
         *time = timespec { tv_sec: shown.as_secs() as _, tv_nsec: shown.subsec_nanos().into() };
         Ok(0)

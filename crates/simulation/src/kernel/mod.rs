@@ -97,9 +97,9 @@ pub(crate) fn leap(time: Duration) {
     with(|kernel| kernel.scheduler.now += time);
 }
 
-/// Sets how far a machine's wall clock is ahead.
-pub(crate) fn set_clock_error(host: Host, ahead: Duration) {
-    with(|kernel| kernel.scheduler.clock_errors.insert(host, ahead));
+/// Steps a machine's wall clock.
+pub(crate) fn step_clock(host: Host, by_ms: i64) {
+    with(|kernel| *kernel.scheduler.clock_errors.entry(host).or_default() += by_ms);
 }
 
 /// The time since the run began.

@@ -47,7 +47,7 @@ pub(super) struct Thread {
 
 pub(super) struct Scheduler {
     pub(super) now: Duration,
-    pub(super) clock_errors: BTreeMap<Host, Duration>,
+    pub(super) clock_errors: BTreeMap<Host, i64>,
     pub(super) random: Rng,
     pub(super) processes: Vec<Process>,
     pub(super) threads: Vec<Thread>,

@@ -12,6 +12,37 @@ use crate::StoreError;
 /// A start raises the cutoffs again by itself, so the file matters only if the rules or the clock have changed by then.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
+/// What decides that messages and log files have reached their age. Limits of size and a full disk apply regardless.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Expiry {
+    /// The store's clock.
+    #[default]
+    OwnClock,
+    /// The store's owner, such as a replica that follows its master.
+    Limited(ExpiryLimits),
+}
+
+/// How far expiry may go. The default lets nothing expire.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ExpiryLimits {
+    /// The time that store timestamps are compared with.
+    pub now_ms: Option<i64>,
+    /// That time applies only to the records before this position.
+    pub log_end: i64,
+    /// The log files before this position have expired, whatever their store timestamps.
+    pub log_start: i64,
+}
+
+impl Expiry {
+    /// The time by which messages expire, and the position before which it applies. Without one it is a time that precedes all.
+    pub(crate) fn time(self, clock: &dyn Clock) -> (i64, i64) {
+        match self {
+            Self::OwnClock => (clock.now_ms(), i64::MAX),
+            Self::Limited(ExpiryLimits { now_ms, log_end, .. }) => (now_ms.unwrap_or(i64::MIN), log_end),
+        }
+    }
+}
+
 /// The first store timestamp that has not expired.
 pub(super) fn kept_from_ms(now_ms: i64, time: Duration) -> i64 {
     now_ms.saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)).saturating_add(1)
@@ -22,20 +53,25 @@ impl History {
         self.rules.read().as_ref().map(|source| source()).unwrap_or_default()
     }
 
+    pub(crate) fn expiry(&self) -> Expiry {
+        self.expiry.read().as_ref().map(|source| source()).unwrap_or_default()
+    }
+
     /// One round over the topics. An archived topic without a rule has the log's retention, if it `exists`.
     pub(crate) fn expire(
         &self,
         clock: &dyn Clock,
+        expiry: Expiry,
         of_log: Duration,
         exists: impl Fn(&str) -> bool,
     ) -> Result<(), StoreError> {
-        let (rules, now_ms) = (self.rules(), clock.now_ms());
+        let (rules, (now_ms, log_end)) = (self.rules(), expiry.time(clock));
         let exact = rules.iter().filter(|(_, keep)| matches!(keep, Keep::Exactly(_))).map(|(topic, _)| topic.clone());
         let topics: BTreeSet<_> = exact.chain(self.archived_topics().into_iter().filter(|it| exists(it))).collect();
         let mut outcome = Ok(());
         for topic in &topics {
             let keep = rules.get(topic).copied().unwrap_or(Keep::AtLeast(of_log));
-            let limit = if matches!(keep, Keep::Exactly(_)) { i64::MAX } else { self.log_start() };
+            let limit = if matches!(keep, Keep::Exactly(_)) { log_end } else { self.log_start().min(log_end) };
             // One topic's failure must not hold up the others.
             let expired =
                 self.expire_topic(&mut self.state.lock(), topic, kept_from_ms(now_ms, keep.time(of_log)), limit);
@@ -49,13 +85,17 @@ impl History {
             }
         }
         let now = clock.uptime();
-        let is_recent =
-            state.saved.as_ref().is_some_and(|(at, then)| now < *at + SAVE_INTERVAL && Arc::ptr_eq(then, &rules));
+        // A clock that has jumped ahead is likely to be set back, and a start would then not drop the same messages.
+        let is_recent = state.saved.as_ref().is_some_and(|(at, at_ms, then)| {
+            now < *at + SAVE_INTERVAL
+                && kept_from_ms(now_ms, SAVE_INTERVAL) <= at_ms.saturating_add(1)
+                && Arc::ptr_eq(then, &rules)
+        });
         drop(state);
         outcome = outcome.and(self.archive.tidy());
         if !is_recent {
             self.cutoffs.save()?;
-            self.state.lock().saved = Some((now, rules));
+            self.state.lock().saved = Some((now, now_ms, rules));
         }
         outcome
     }

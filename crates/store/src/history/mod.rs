@@ -20,6 +20,7 @@ use crate::deletion::DeletedTopics;
 use crate::queue::Queue;
 use crate::queues::Queues;
 pub(crate) use archiving::{Archiving, Progress};
+pub use expiry::{Expiry, ExpiryLimits};
 pub use read::TopicUsage;
 
 /// How long a topic's messages are kept after they were stored.
@@ -44,7 +45,7 @@ impl Keep {
 /// The topics that have a retention of their own.
 pub type RetentionRules = Arc<BTreeMap<String, Keep>>;
 
-type RuleSource = Box<dyn Fn() -> RetentionRules + Send + Sync>;
+type Source<T> = RwLock<Option<Box<dyn Fn() -> T + Send + Sync>>>;
 
 /// Why messages were removed before their topic's retention had ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +77,8 @@ pub(crate) struct History {
     pub(crate) cutoffs: Arc<Cutoffs>,
     /// Held during every change. It is taken after the locks of deletion and of housekeeping.
     state: Mutex<State>,
-    pub(crate) rules: RwLock<Option<RuleSource>>,
+    pub(crate) rules: Source<RetentionRules>,
+    pub(crate) expiry: Source<Expiry>,
     /// Counts that the store's owner has not taken yet.
     pub(crate) removals: Mutex<BTreeMap<(String, RemovalCause), i64>>,
     /// The topics with objects that no manifest listed at the start.
@@ -89,8 +91,8 @@ struct State {
     oldest_ms: HashMap<String, i64>,
     /// How often the log was truncated.
     truncations: u64,
-    /// The uptime at which expiry last saved the cutoffs, and its rules then.
-    saved: Option<(Duration, RetentionRules)>,
+    /// The uptime at which expiry last saved the cutoffs, with its time and its rules then.
+    saved: Option<(Duration, i64, RetentionRules)>,
 }
 
 impl std::fmt::Debug for History {
@@ -111,8 +113,9 @@ impl History {
     ) -> Result<Self, StoreError> {
         let cutoffs = Arc::new(Cutoffs::load(Arc::clone(fs), root, log.end() as i64)?);
         let (archive, mut findings) = Archive::load(fs, root, &log, &queues)?;
-        let (state, rules, removals, rescued) = Default::default();
-        let mut history = Self { log, queues, deleted_topics, archive, cutoffs, state, rules, removals, rescued };
+        let (state, rules, expiry, removals, rescued) = Default::default();
+        let mut history =
+            Self { log, queues, deleted_topics, archive, cutoffs, state, rules, expiry, removals, rescued };
         strays.append(&mut findings.strays);
         strays.append(&mut findings.damaged);
         for (path, Listed { number, description }) in findings.foreign {

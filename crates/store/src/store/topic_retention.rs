@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::MessageStore;
 use crate::StoreError;
-use crate::history::{History, RemovalCause, RetentionRules, TopicUsage};
+use crate::history::{Expiry, History, RemovalCause, RetentionRules, TopicUsage};
 
 impl MessageStore {
     /// Sets where the topics' own retention comes from. Before a log file is deleted, the messages in it that have not expired by
@@ -14,11 +14,17 @@ impl MessageStore {
         *self.history.rules.write() = Some(Box::new(rules));
     }
 
+    /// Sets what decides which messages and log files have reached their age. It is asked before each step.
+    pub fn set_expiry(&self, expiry: impl Fn() -> Expiry + Send + Sync + 'static) {
+        *self.history.expiry.write() = Some(Box::new(expiry));
+    }
+
     /// Drops the messages that have reached the end of their topic's own retention. Archived messages of other topics have that of
     /// the log, but stay while their topic is not known to `exist`. Blocks.
     pub fn expire_messages(&self, exists: impl Fn(&str) -> bool) -> Result<(), StoreError> {
         let of_log = self.background.retention.read().file_reserved_time;
-        self.change_history(|history| history.expire(&*self.background.clock, of_log, exists))
+        let expiry = self.history.expiry();
+        self.change_history(|history| history.expire(&*self.background.clock, expiry, of_log, exists))
     }
 
     /// The position for [`purge`](Self::purge) that drops the messages of a topic that were stored before a time.
@@ -46,6 +52,11 @@ impl MessageStore {
     /// By topic: the position of the commit log before which its messages have expired or were purged.
     pub fn cutoffs(&self) -> BTreeMap<String, i64> {
         self.history.cutoffs.all()
+    }
+
+    /// One topic's entry of [`cutoffs`](Self::cutoffs); 0 without one.
+    pub fn cutoff(&self, topic: &str) -> i64 {
+        self.history.cutoffs.of(topic)
     }
 
     /// A position of the commit log before which neither the log nor the archive has a record of a topic.

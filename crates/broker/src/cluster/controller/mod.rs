@@ -1,6 +1,7 @@
 //! A broker in controller mode: takes the role that the controller assigns, and as master maintains the in-sync set (`ReplicasManager`).
 
 pub(super) mod api;
+mod clock;
 mod identity;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use tokio::sync::{Notify, watch};
 use super::node::{Attempt, Node, Retry, parsed, successful};
 use super::slave::follow;
 use api::ControllerApi;
+use clock::ClockCheck;
 
 const MAX_RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// After a hint, a request in flight gets this long: its controller may be the machine that failed.
@@ -34,6 +36,7 @@ const ACKS_ALONE: &str = "until a slave has copied its log, this master acknowle
 struct Member<'a> {
     api: &'a ControllerApi,
     poll_due: Duration,
+    clock: ClockCheck<'a>,
     /// This replica's id and the master to copy from.
     upstream: watch::Sender<Option<(i64, String)>>,
 }
@@ -41,7 +44,7 @@ struct Member<'a> {
 /// Runs until it is dropped. `hint` is notified when the role may have changed.
 pub(super) async fn take_roles(api: Arc<ControllerApi>, hint: Arc<Notify>) {
     let (upstream, mut assigned) = watch::channel(None);
-    let member = Member { api: &api, poll_due: Duration::ZERO, upstream };
+    let member = Member { api: &api, poll_due: Duration::ZERO, clock: ClockCheck::new(&api.node), upstream };
     let copying = async {
         loop {
             let master = assigned.borrow_and_update().clone();
@@ -84,10 +87,11 @@ impl Member<'_> {
                 Some(Err(cause)) if !is_hinted => retry.failed(cause).await,
                 Some(Ok(())) if !is_hinted => {
                     retry.succeeded();
+                    let pause = self.clock.pause(config.lag_check_interval.min(config.role_poll_interval));
                     tokio::select! {
                         () = hint.notified() => {}
                         () = core.writer.replicas.review.notified() => continue,
-                        () = sleep(&core.connection_clock, config.lag_check_interval.min(config.role_poll_interval)) => continue,
+                        () = sleep(&core.connection_clock, pause) => continue,
                     }
                 }
                 _ => {}
@@ -113,7 +117,7 @@ impl Member<'_> {
                     return Err(format!("there is no master; start a member of the in-sync set ({refusal})").into());
                 }
             }
-            self.poll_due = core.connection_clock.uptime() + config.role_poll_interval;
+            self.poll_due = core.connection_clock.uptime() + self.clock.pause(config.role_poll_interval);
         }
         while let Some(proposal) = core.writer.replicas.propose() {
             self.alter_set(id, &proposal).await?;
@@ -181,11 +185,13 @@ impl Member<'_> {
 
     /// Queries the current master and acts on the result. Returns whether there is one.
     async fn poll(&mut self, id: i64) -> Attempt<bool> {
-        let response = self.api.call(CONTROLLER_GET_REPLICA_INFO, &self.api.group(), &[]).await?;
+        let poll = self.clock.poll(self.api.group(), id);
+        let response = self.api.call(CONTROLLER_GET_REPLICA_INFO, &poll, &[]).await?;
         if response.code == response_code::CONTROLLER_BROKER_METADATA_NOT_EXIST {
             self.api.standing.lock().registered(None, self.api.node.core.connection_clock.uptime());
         }
         let response = successful(CONTROLLER_GET_REPLICA_INFO, response)?;
+        self.clock.adopt(&poll, &response);
         let (epoch, master) = (parsed(&response, "masterEpoch").unwrap_or(0), master_in(&response));
         let assigned = Assignment { epoch, master, set: json::from_slice(&response.body)? };
         let (Node { core, runtime, .. }, standing) = (&*self.api.node, &self.api.standing);
@@ -193,6 +199,7 @@ impl Member<'_> {
         match change {
             RoleChange::Register => return Err("the controller does not know yet that the log was discarded".into()),
             RoleChange::Keep => _ = self.update_set(&assigned.set, false),
+            RoleChange::Lead if self.clock.is_awaited() => return Ok(true),
             RoleChange::Lead => {
                 self.upstream.send_replace(None);
                 let promoted = runtime.promote(id, epoch, assigned.set.clone());

@@ -84,8 +84,9 @@ impl<'a> TableCopy<'a> {
             node.runtime.lower_cutoffs(cutoffs)?;
         }
         let copy = Self { node, api, polling, progress: progress.into(), has_users: false.into() };
-        if let Ok(api) = api {
-            copy.refresh(api).await?;
+        match api {
+            Ok(api) => copy.refresh(api).await?,
+            Err(_) => node.runtime.expire_by_own_clock(),
         }
         copy.follow(Copied { has_changes: true, ..Copied::default() }).await?;
         Ok(copy)

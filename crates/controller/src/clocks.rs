@@ -1,0 +1,131 @@
+//! Compares the wall clocks of a group's replicas. The controller's own wall clock has no part in it.
+
+use std::time::Duration;
+
+use rocketmq_codec::header::{ClockReading, ClockVerdict, MAX_CLOCK_SKEW_MS};
+
+/// A request that was held up looks like a clock that is behind. So a clock counts against another only if its readings have been
+/// consistent for this long.
+const STEADY_AFTER: Duration = Duration::from_millis(500);
+/// How long a replica waits for the readings of the others.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// More than two of Apache's `syncBrokerMetadataPeriod`.
+const MAX_AGE: Duration = Duration::from_secs(12);
+
+/// What the readings of one replica have shown. Times are the controller's uptime.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sample {
+    /// Its wall clock minus the controller's uptime.
+    offset_ms: i64,
+    is_confirmed: bool,
+    /// The first reading after its last step.
+    since: Duration,
+    at: Duration,
+    /// By its last verdict.
+    is_wrong: bool,
+}
+
+impl Sample {
+    pub(crate) fn new(reading: &ClockReading, before: Option<Self>, now: Duration) -> Self {
+        let offset_ms = reading.wall_ms.saturating_sub(now.as_millis() as i64);
+        let new = Self { offset_ms, is_confirmed: reading.is_confirmed, since: now, at: now, is_wrong: false };
+        let continued = before.filter(|before| before.is_current(now) && before.agrees(&new));
+        continued.map_or(new, |Self { since, is_wrong, .. }| Self { since, is_wrong, ..new })
+    }
+
+    pub(crate) fn is_wrong(&self, now: Duration) -> bool {
+        self.is_wrong && self.is_current(now)
+    }
+
+    fn is_current(&self, now: Duration) -> bool {
+        now - self.at <= MAX_AGE
+    }
+
+    fn agrees(&self, other: &Self) -> bool {
+        self.offset_ms.abs_diff(other.offset_ms) <= MAX_CLOCK_SKEW_MS.unsigned_abs()
+    }
+
+    fn is_steady(&self) -> bool {
+        self.at - self.since >= STEADY_AFTER
+    }
+
+    /// Between two clocks, one that was confirmed wins. Two that agree win over it.
+    fn weight(&self) -> u32 {
+        2 + u32::from(self.is_confirmed)
+    }
+
+    /// Judges the latest reading. `others` has an entry for each other replica that is alive.
+    pub(crate) fn judge(&mut self, others: &[Option<Self>]) -> ClockVerdict {
+        let known: Vec<_> = others.iter().flatten().filter(|other| other.is_current(self.at)).collect();
+        let all = || known.iter().copied().chain([&*self]);
+        let has_majority = |clock: &Self| {
+            let agreeing: u32 = all().filter(|other| other.agrees(clock)).map(Self::weight).sum();
+            2 * agreeing > all().map(Self::weight).sum()
+        };
+        // An older reading may precede a step of all clocks, or a pause of this controller.
+        let is_witness = |other: &Self| other.is_steady() && other.at >= self.since && !other.agrees(self);
+        let is_patient = self.at - self.since < PATIENCE;
+        let verdict = if known.iter().any(|other| other.agrees(self)) && has_majority(self) {
+            ClockVerdict::Agreed
+        } else if let Some(right) = known.iter().find(|it| self.is_steady() && is_witness(it) && has_majority(it)) {
+            ClockVerdict::Ahead(self.offset_ms.saturating_sub(right.offset_ms))
+        } else if is_patient {
+            ClockVerdict::Pending
+        } else if others.is_empty() {
+            ClockVerdict::Alone
+        } else if known.is_empty() {
+            ClockVerdict::Uncompared
+        } else {
+            ClockVerdict::Disputed
+        };
+        match verdict {
+            ClockVerdict::Agreed => self.is_wrong = false,
+            ClockVerdict::Ahead(_) => self.is_wrong = true,
+            _ => {}
+        }
+        verdict
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ClockVerdict::{Agreed, Ahead, Alone, Disputed, Pending, Uncompared};
+
+    use super::*;
+
+    const HOUR_MS: i64 = 3_600_000;
+
+    /// A clock with this error, as read in these seconds.
+    fn read(error_ms: i64, is_confirmed: bool, seconds: &[u32]) -> Option<Sample> {
+        seconds.iter().fold(None, |before, second| {
+            let reading = ClockReading { replica_id: 1, wall_ms: i64::from(*second) * 1_000 + error_ms, is_confirmed };
+            Some(Sample::new(&reading, before, Duration::from_secs((*second).into())))
+        })
+    }
+
+    #[test]
+    fn a_clock_is_wrong_only_against_a_majority_that_was_read_after_its_step() {
+        let right = [read(0, true, &[1, 2, 3]); 2];
+        assert_eq!(read(900, false, &[3]).unwrap().judge(&right), Agreed);
+        assert_eq!(read(HOUR_MS, false, &[3]).unwrap().judge(&right), Pending);
+        assert_eq!(read(HOUR_MS, false, &[3, 4]).unwrap().judge(&right), Ahead(HOUR_MS));
+        assert_eq!(read(-HOUR_MS, false, &[3, 4]).unwrap().judge(&right), Ahead(-HOUR_MS));
+        assert_eq!(read(HOUR_MS, false, &[4, 5]).unwrap().judge(&right), Pending);
+    }
+
+    #[test]
+    fn a_confirmed_clock_wins_against_one_other_but_not_against_two() {
+        let ahead = read(HOUR_MS, false, &[1, 4]);
+        assert_eq!(ahead.unwrap().judge(&[read(0, true, &[1, 4])]), Ahead(HOUR_MS));
+        assert_eq!(ahead.unwrap().judge(&[read(0, false, &[1, 4])]), Disputed);
+        assert_eq!(read(0, true, &[1, 4]).unwrap().judge(&[ahead]), Disputed);
+        assert_eq!(read(0, true, &[1, 4]).unwrap().judge(&[ahead, ahead]), Ahead(-HOUR_MS));
+    }
+
+    #[test]
+    fn replicas_that_send_no_readings_are_awaited_only_briefly() {
+        assert_eq!(read(0, false, &[1]).unwrap().judge(&[None]), Pending);
+        assert_eq!(read(0, false, &[1, 3]).unwrap().judge(&[None]), Uncompared);
+        assert_eq!(read(0, false, &[1, 3]).unwrap().judge(&[]), Alone);
+    }
+}
