@@ -16,7 +16,7 @@ use rocketmq_env::Clock;
 use rocketmq_remoting::reply::{
     Handled, Refusal, field, header, json_body, respond, succeed, succeed_empty, succeed_with_body, succeed_with_json,
 };
-use rocketmq_remoting::{Acceptance, Burst, Connection, Service};
+use rocketmq_remoting::{Acceptance, Burst, Connection, Identity, Service};
 use serde::Serialize;
 use tokio::sync::{Mutex, Semaphore};
 
@@ -68,6 +68,12 @@ impl Service for NameServerService {
             let _ = respond(&request, burst.reply, |out| self.process(connection, &request, out));
         }
         burst.pause();
+    }
+
+    fn identity(&self) -> Option<Identity> {
+        let Some(controller) = &self.config.controller else { return Some(Identity::default()) };
+        let own = controller.peers.get(controller.index).and_then(|address| address.rsplit_once(':'));
+        Some(Identity { host: own.map(|(host, _)| host.to_owned()), peers: controller.peers.clone() })
     }
 
     fn acceptance(&self, change: Acceptance) {

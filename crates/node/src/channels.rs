@@ -276,6 +276,7 @@ impl NativeChannels {
             max_pending_requests: options.max_pending_requests as usize,
             max_pending_bytes: options.max_pending_bytes as usize,
             tls: options.tls.as_ref().map(tls_client).transpose()?,
+            ..ChannelOptions::default()
         };
         let serialize_type = if options.json_headers { SerializeType::Json } else { SerializeType::RocketMq };
         let channels = Mutex::new(Some(Channels::new(Arc::clone(&handler), loops, clock, channel_options)));

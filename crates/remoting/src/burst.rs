@@ -60,6 +60,11 @@ impl<'a> Burst<'a> {
         (self.consumed, self.is_paused) = (self.last, true);
     }
 
+    /// Makes the last command the next one.
+    pub(crate) fn put_back(&mut self) {
+        self.consumed = self.last;
+    }
+
     /// The bytes of the last command.
     pub fn last_frame(&self) -> &'a [u8] {
         self.bytes.get(self.last..self.consumed).unwrap_or_default()

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::{io, mem};
 
+use rocketmq_codec::Command;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use crate::admission::{Admission, Reservation};
+use crate::identity::NameCheck;
+use crate::resolver::{Dialed, Resolver};
 use crate::tls::{TlsClient, TlsSession};
 
 const MIN_READ_BYTES: usize = 16 * 1024;
@@ -27,18 +30,41 @@ pub struct ByteStream {
     sent: usize,
     moved: usize,
     reservation: Option<Reservation>,
+    check: Option<NameCheck>,
 }
 
 impl ByteStream {
     fn new(socket: TcpStream, tls: Option<TlsSession>, reservation: Option<Reservation>) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         let (input, output, encrypted_input, sending) = Default::default();
-        Ok(Self { input, output, socket, tls, encrypted_input, sending, sent: 0, moved: 0, reservation })
+        Ok(Self { input, output, socket, tls, encrypted_input, sending, sent: 0, moved: 0, reservation, check: None })
     }
 
     /// Connects to `host:port`. Has no timeout of its own.
     pub async fn connect(address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
-        let socket = TcpStream::connect(address).await?;
+        Self::over(Resolver::system().connect(address).await?.socket, address, tls).await
+    }
+
+    /// As [`connect`](Self::connect), for the remoting protocol: it asks the server whether the host name is its own. The first
+    /// response has to pass [`take_verdict`](Self::take_verdict).
+    pub async fn connect_checked(address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
+        let resolver = Resolver::system();
+        let Dialed { socket, needs_own_name } = resolver.connect(address).await?;
+        let check = NameCheck::new(&resolver, address, socket.peer_addr()?.ip());
+        let mut stream = Self::over(socket, address, tls).await?;
+        if let Some(check) = &check {
+            check.greet(needs_own_name, &mut stream.output).map_err(io::Error::other)?;
+        }
+        Ok(Self { check, ..stream })
+    }
+
+    /// Whether `response` only says that the server accepts the name. It is an error if the name is another server's.
+    pub fn take_verdict(&self, response: &Command<'_>) -> io::Result<bool> {
+        let verdict = self.check.as_ref().and_then(|check| check.verdict(response));
+        Ok(verdict.transpose().map_err(io::Error::other)?.is_some())
+    }
+
+    async fn over(socket: TcpStream, address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
         let tls = match tls {
             Some(client) => Some(TlsSession::connect(client, address, &socket).await.map_err(io::Error::other)?),
             None => None,

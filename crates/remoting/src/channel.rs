@@ -4,22 +4,25 @@
 //! completes exactly once: with a response, a timeout or the loss of the connection. A [`ChannelHandler`] receives the
 //! outcome: the addon packs completions for JavaScript, and [`crate::Client`] wakes futures.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_codec::FrameError;
 use rocketmq_codec::response_code::GO_AWAY;
+use rocketmq_codec::{Command, FrameError};
 use rocketmq_env::panics::injection_point;
 use rocketmq_env::sleep;
-use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 
 use crate::burst::Burst;
 use crate::channel_handler::{ChannelHandler, Failure, FailureKind};
 use crate::channels::Shared;
 use crate::connection::{Connection, PEER_CLOSED_UNHEARD, Service, uptime_ms};
+use crate::identity::{Accepted, NameCheck};
 use crate::pending::{Entry, PendingTable};
+use crate::resolver::Dialed;
 use crate::tls::TlsSession;
 
 /// The connection's event loop writes a submission of this size, so that the caller can prepare the next requests
@@ -242,8 +245,8 @@ impl<H: ChannelHandler> Channel<H> {
                 Err(format!("no connection within {} ms", shared.options.connect_timeout.as_millis()))
             }
         };
-        let connection = match connected {
-            Ok(connection) => connection,
+        let (connection, check) = match connected {
+            Ok(connected) => connected,
             Err(cause) => {
                 return self.end(FailureKind::ConnectFailed, &format!("cannot connect to {}: {cause}", self.address));
             }
@@ -257,19 +260,46 @@ impl<H: ChannelHandler> Channel<H> {
             // Under the lock, so that nothing submitted later overtakes the backlog.
             connection.send(&backlog);
         }
-        let service = Arc::new(ChannelService { channel: self });
-        connection.run(service, shared.options.limits).await;
+        let (accept, accepted) = oneshot::channel();
+        let service =
+            ChannelService { channel: Arc::clone(&self), check: check.clone(), accept: Mutex::new(Some(accept)) };
+        let mut run = pin!(Arc::clone(&connection).run(Arc::new(service), shared.options.limits));
+        let Some(check) = check else { return run.await };
+        let moved = async {
+            match accepted.await {
+                Ok(accepted) => check.moved(accepted, &shared.clock).await,
+                Err(_refused) => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            () = &mut run => return,
+            () = moved => {}
+        }
+        self.leave_connection(&connection, "its name leads to another address now");
+        self.close_left();
+        shared.handler.batch_ended();
+        run.await;
     }
 
     /// Connects, including the TLS handshake if enabled. The error text follows "cannot connect to address: ".
-    async fn dial(&self) -> Result<Arc<Connection>, String> {
+    async fn dial(&self) -> Result<(Arc<Connection>, Option<NameCheck>), String> {
         injection_point("connect");
-        let stream = TcpStream::connect(self.address.as_str()).await.map_err(|error| error.to_string())?;
+        let resolver = &self.shared.options.resolver;
+        let Dialed { socket: stream, needs_own_name } =
+            resolver.connect(&self.address).await.map_err(|error| error.to_string())?;
         let tls = match &self.shared.options.tls {
             Some(client) => Some(TlsSession::connect(client, &self.address, &stream).await?),
             None => None,
         };
-        Connection::new(stream, tls, Arc::clone(&self.shared.clock)).map_err(|error| error.to_string())
+        let connection =
+            Connection::new(stream, tls, Arc::clone(&self.shared.clock)).map_err(|error| error.to_string())?;
+        let check = NameCheck::new(resolver, &self.address, connection.peer().ip());
+        if let Some(check) = &check {
+            let mut greeting = Vec::new();
+            check.greet(needs_own_name, &mut greeting).map_err(|error| error.to_string())?;
+            connection.send(&greeting);
+        }
+        Ok((connection, check))
     }
 
     /// Disconnects the channel and fails pending requests. The handler is notified if a connection is closed here;
@@ -404,6 +434,26 @@ impl<H: ChannelHandler> Channel<H> {
 /// handler.
 struct ChannelService<H: ChannelHandler> {
     channel: Arc<Channel<H>>,
+    /// `None` for an IP address.
+    check: Option<NameCheck>,
+    accept: Mutex<Option<oneshot::Sender<Accepted>>>,
+}
+
+impl<H: ChannelHandler> ChannelService<H> {
+    /// Acts on a response that matches no request, if it is the server's verdict on the name.
+    fn take_verdict(&self, connection: &Arc<Connection>, response: &Command<'_>) {
+        let channel = &self.channel;
+        match self.check.as_ref().and_then(|check| check.verdict(response)) {
+            Some(Ok(accepted)) => drop(self.accept.lock().take().map(|accept| accept.send(accepted))),
+            Some(Err(cause)) => {
+                channel.leave_connection(connection, &cause);
+                let message = format!("cannot connect to {}: {cause}", channel.address);
+                channel.fail(channel.take_left(connection), FailureKind::ConnectFailed, &message);
+                connection.close(&cause);
+            }
+            None => {}
+        }
+    }
 }
 
 impl<H: ChannelHandler> Service for ChannelService<H> {
@@ -432,8 +482,11 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
                 any_left |= !state.left.is_empty();
                 state.pending.take(command.opaque)
             };
-            // The request has already timed out.
-            let Some(entry) = entry else { continue };
+            let Some(entry) = entry else {
+                // Otherwise its request has already timed out.
+                self.take_verdict(connection, &command);
+                continue;
+            };
             shared.pending_requests.fetch_sub(1, Ordering::Relaxed);
             shared.handler.completed(entry.pending, &command);
         }

@@ -8,6 +8,7 @@ use rocketmq_codec::Command;
 
 use crate::channel::Channel;
 use crate::connection::{Connection, Limits};
+use crate::resolver::Resolver;
 use crate::tls::TlsClient;
 
 /// Receives the outcomes of a channel's requests. Called on event loops (or on the submitter's thread for immediate
@@ -86,6 +87,8 @@ pub struct ChannelOptions {
     pub max_pending_bytes: usize,
     /// Connect with TLS. Default: plain TCP.
     pub tls: Option<TlsClient>,
+    /// Looks up host names. Default: [`Resolver::system`].
+    pub resolver: Arc<Resolver>,
 }
 
 impl Default for ChannelOptions {
@@ -96,6 +99,7 @@ impl Default for ChannelOptions {
             max_pending_requests: 65_535,
             max_pending_bytes: 128 * 1024 * 1024,
             tls: None,
+            resolver: Resolver::system(),
         }
     }
 }

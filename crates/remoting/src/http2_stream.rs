@@ -16,6 +16,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::admission::{Admission, Reservation};
 use crate::http2_authority::AuthorityMask;
+use crate::resolver::Resolver;
 use crate::tls::{TlsClient, explain_to_server};
 
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -84,7 +85,7 @@ impl Http2Stream {
 
     /// Connects to `host:port`, unless that takes a file that is kept for the store. Has no timeout of its own.
     pub async fn connect(address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
-        let socket = TcpStream::connect(address).await?;
+        let socket = Resolver::system().connect(address).await?.socket;
         takes_a_file(&socket).map_or(Ok(()), |cause| Err(io::Error::other(cause)))?;
         socket.set_nodelay(true)?;
         let socket: Box<dyn Socket> = match tls {

@@ -21,6 +21,7 @@ use crate::burst::Burst;
 use crate::close::CloseKind;
 use crate::connection::{Connection, Limits, Service, uptime_ms};
 use crate::event_loops::EventLoops;
+use crate::identity::is_greeting;
 
 /// [`Limits::busy_poll`] of servers. It is just long enough for the next request of a sender that waits for each
 /// response, which then needs no wake-up.
@@ -109,6 +110,20 @@ struct Tracked<S> {
 }
 
 impl<S: Service> Tracked<S> {
+    /// Responds to the first frame of a connection if it is a [greeting](crate::identity).
+    fn receive(&self, burst: &mut Burst<'_>) -> Reception {
+        let Some(first) = burst.next_command() else { return Reception::Pending };
+        if !is_greeting(&first) {
+            burst.put_back();
+            return Reception::Served;
+        }
+        match self.service.identity().map(|identity| identity.judge(&first, burst.reply)) {
+            Some(Ok(false)) => Reception::Misdirected,
+            // A verdict that does not fit a frame is none.
+            None | Some(Ok(true) | Err(_)) => Reception::Served,
+        }
+    }
+
     /// Records a refused connection.
     fn refused(&self, cause: String) {
         if self.shared.refusals.add() {
@@ -117,15 +132,33 @@ impl<S: Service> Tracked<S> {
     }
 }
 
-impl<S: Service> Service for Tracked<S> {
-    type Session = S::Session;
+/// Whether a connection's peer meant this server.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Reception {
+    /// Its first frame has not arrived.
+    #[default]
+    Pending,
+    Served,
+    /// Its requests are dropped until it closes the connection. Closing it here would reset it, and could lose the verdict.
+    Misdirected,
+}
 
-    fn serve(&self, connection: &Arc<Connection>, session: &mut S::Session, burst: &mut Burst<'_>) {
+impl<S: Service> Service for Tracked<S> {
+    type Session = (Reception, S::Session);
+
+    fn serve(&self, connection: &Arc<Connection>, (reception, session): &mut Self::Session, burst: &mut Burst<'_>) {
         injection_point("request");
-        self.service.serve(connection, session, burst);
+        if *reception == Reception::Pending {
+            *reception = self.receive(burst);
+        }
+        match reception {
+            Reception::Pending => {}
+            Reception::Served => self.service.serve(connection, session, burst),
+            Reception::Misdirected => while burst.next_command().is_some() {},
+        }
     }
 
-    fn after_burst(&self, connection: &Arc<Connection>, session: &mut S::Session) {
+    fn after_burst(&self, connection: &Arc<Connection>, (_, session): &mut Self::Session) {
         self.service.after_burst(connection, session);
     }
 

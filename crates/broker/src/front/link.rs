@@ -157,7 +157,7 @@ impl Shared {
     }
 
     async fn connect(&self, outgoing: &Outgoing) -> Attempt<ByteStream> {
-        let mut stream = ByteStream::connect(&self.address, outgoing.tls.as_ref()).await?;
+        let mut stream = ByteStream::connect_checked(&self.address, outgoing.tls.as_ref()).await?;
         stream.takes_a_file().map_or(Ok(()), Err)?;
         let head = Head::request(request_code::FORWARD_FOR_CLIENT, 0);
         let mut greeting = FrameWriter::begin(&mut stream.output, SerializeType::Json, head);
@@ -168,8 +168,14 @@ impl Shared {
         greeting.finish()?;
         // Nothing is sent before the response, or the master might take it for this node's own request.
         loop {
-            stream.exchange().await?;
-            let Some((response, length)) = first_frame(&stream.input)? else { continue };
+            let Some((response, length)) = first_frame(&stream.input)? else {
+                stream.exchange().await?;
+                continue;
+            };
+            if stream.take_verdict(&response)? {
+                stream.input.drain(..length);
+                continue;
+            }
             if response.code != response_code::SUCCESS {
                 return Err(format!("it refused this node: {}", response.remark.unwrap_or_default()).into());
             }

@@ -9,7 +9,7 @@ use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_broker_core::ops::traffic::{self, RequestTimer, ResponseMode, Served};
 use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_remoting::reply::Handled;
-use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Service, coalescing};
+use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Identity, Service, coalescing};
 
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, Session};
@@ -82,6 +82,11 @@ impl Service for Front {
 
     fn after_burst(&self, _: &Arc<Connection>, session: &mut Session) {
         coalescing(|| wake_consumers(&self.core, &mut session.records));
+    }
+
+    fn identity(&self) -> Option<Identity> {
+        let config = self.core.config();
+        Some(Identity { host: Some(config.advertised_host()), peers: config.replication.controllers.clone() })
     }
 
     fn acceptance(&self, change: Acceptance) {

@@ -19,6 +19,7 @@ use tokio::sync::Notify;
 use crate::acceptance::Acceptance;
 use crate::burst::Burst;
 use crate::close::{CloseKind, CloseReason};
+use crate::identity::Identity;
 use crate::input::KEEP_BYTES;
 use crate::tls::TlsSession;
 pub use accepted::Trust;
@@ -65,6 +66,11 @@ pub trait Service: Send + Sync + 'static {
     /// The connection is gone. Called once; `reason` is a short description.
     fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
         let _ = (connection, reason);
+    }
+
+    /// The names of this server, for a peer that has connected to a host name. Without any, every name is accepted.
+    fn identity(&self) -> Option<Identity> {
+        None
     }
 
     /// Called once each time the server starts refusing new connections or resumes accepting them.

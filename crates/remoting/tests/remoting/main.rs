@@ -2,6 +2,9 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is how these tests fail")]
 
 mod client;
+// Other systems have only one loopback address.
+#[cfg(target_os = "linux")]
+mod names;
 #[path = "../../../testkit/shared/ports.rs"]
 mod ports;
 mod pre_auth;
