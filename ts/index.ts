@@ -151,7 +151,8 @@ export type { AllocateMessageQueueStrategy } from './consumer/allocation/strateg
 export { Admin } from './admin/admin.js'
 export type { AdminOptions } from './admin/options.js'
 export type { AdminCallOptions, BrokerChoice } from './admin/requests.js'
-export type { AccessAdmin, AccessRules, Policy, User, UserSettings } from './admin/access.js'
+export type { AccessAdmin, AccessChange, AccessRules, Policy, User, UserSettings } from './admin/access.js'
+export type { OutdatedBroker } from './admin/user-copies.js'
 export type {
   BrokerAdmin,
   BrokerStats,

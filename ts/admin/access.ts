@@ -6,6 +6,8 @@ import { brokerProblems, isNativeBroker } from './runtime-info.js'
 import type { BrokerAdmin } from './brokers.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from './requests.js'
 import { hasResponseCode } from './requests.js'
+import type { NameServerAdmin } from './name-servers.js'
+import { type OutdatedBroker, UserCopies } from './user-copies.js'
 
 /** A broker user (`remoting/protocol/body/UserInfo.java`). */
 export interface User {
@@ -42,6 +44,12 @@ export interface AccessRules {
   readonly policies: readonly Policy[]
 }
 
+/** The result of a change of users or policies. */
+export interface AccessChange {
+  /** The brokers that lack it, or could not be asked. They copy it as soon as a link to them works. */
+  readonly outdatedBrokers: readonly OutdatedBroker[]
+}
+
 /**
  * Users and policies of brokers with ACL 2.0; `admin.access`. Apache's are not replicated, so a change goes to every master and slave of
  * the cluster, or of the chosen brokers. If it fails on some, the error names them. Reads go to the first master.
@@ -49,8 +57,10 @@ export interface AccessRules {
 export class AccessAdmin {
   readonly #requests: AdminRequests
   readonly #brokers: BrokerAdmin
+  readonly #copies: UserCopies
 
-  constructor(requests: AdminRequests, brokers: BrokerAdmin) {
+  constructor(requests: AdminRequests, brokers: BrokerAdmin, nameServers: NameServerAdmin) {
+    this.#copies = new UserCopies(requests, brokers, nameServers)
     this.#requests = requests
     this.#brokers = brokers
   }
@@ -60,20 +70,20 @@ export class AccessAdmin {
     username: string,
     settings: UserSettings & { readonly password: string },
     where: BrokerChoice = {}
-  ): Promise<void> {
+  ): Promise<AccessChange> {
     if (!settings.password) throw new InvalidArgumentError('a user needs a password')
     const body = { userType: 'Normal', ...settings, username }
-    await this.#change(RequestCode.AUTH_CREATE_USER, { fields: { username }, body }, where)
+    return this.#change(RequestCode.AUTH_CREATE_USER, { fields: { username }, body }, where)
   }
 
   /** Changes the given settings of a user. */
-  async updateUser(username: string, settings: UserSettings, where: BrokerChoice = {}): Promise<void> {
-    await this.#change(RequestCode.AUTH_UPDATE_USER, { fields: { username }, body: { ...settings, username } }, where)
+  async updateUser(username: string, settings: UserSettings, where: BrokerChoice = {}): Promise<AccessChange> {
+    return this.#change(RequestCode.AUTH_UPDATE_USER, { fields: { username }, body: { ...settings, username } }, where)
   }
 
   /** Deletes a user and its policies. */
-  async deleteUser(username: string, where: BrokerChoice = {}): Promise<void> {
-    await this.#change(RequestCode.AUTH_DELETE_USER, { fields: { username } }, where)
+  async deleteUser(username: string, where: BrokerChoice = {}): Promise<AccessChange> {
+    return this.#change(RequestCode.AUTH_DELETE_USER, { fields: { username } }, where)
   }
 
   /** Lists users. @param where `filter` keeps the names that contain it */
@@ -87,15 +97,15 @@ export class AccessAdmin {
   }
 
   /** Sets policies of a subject (`User:name`). They replace its existing policies for the same resources. */
-  async allow(subject: string, policies: readonly Policy[], where: BrokerChoice = {}): Promise<void> {
+  async allow(subject: string, policies: readonly Policy[], where: BrokerChoice = {}): Promise<AccessChange> {
     const entries = policies.map(policy => ({ sourceIps: [], ...policy }))
     const request = { fields: { subject }, body: { subject, policies: [{ policyType: 'Custom', entries }] } }
     // It merges into the policies that the subject has (`AuthorizationMetadataManagerImpl.java#createAcl`).
-    await this.#change(RequestCode.AUTH_CREATE_ACL, request, where)
+    return this.#change(RequestCode.AUTH_CREATE_ACL, request, where)
   }
 
   /** Removes policies of a subject. @param where `resource` limits this to one resource; by default all are removed */
-  async revoke(subject: string, where: BrokerChoice & { readonly resource?: string } = {}): Promise<void> {
+  async revoke(subject: string, where: BrokerChoice & { readonly resource?: string } = {}): Promise<AccessChange> {
     const { resource } = where
     // A request removes a resource from one type of policy, and accounts imported from ACL 1.0 also have `Default` ones.
     const all =
@@ -105,9 +115,10 @@ export class AccessAdmin {
       .flatMap(rules => rules.objects('policies'))
       .filter(policy => policy.objects('entries').some(entry => entry.text('resource') === resource))
       .map(policy => policy.text('policyType'))
-    for (const policyType of types.length === 0 ? [undefined] : types) {
-      await this.#change(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource, policyType } }, where)
-    }
+    const remove = (policyType: string | undefined): Promise<AccessChange> =>
+      this.#change(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource, policyType } }, where)
+    for (const policyType of types.slice(0, -1)) await remove(policyType)
+    return remove(types.at(-1))
   }
 
   /** Lists policies by subject. @param where `subject` and `resource` filter by substring */
@@ -129,7 +140,12 @@ export class AccessAdmin {
     }))
   }
 
-  async #change(code: number, request: RequestParts, where: BrokerChoice): Promise<void> {
+  /** The brokers whose users or policies differ from their master's, or that could not be asked. Apache's are never listed. */
+  async outdatedBrokers(where: BrokerChoice = {}): Promise<readonly OutdatedBroker[]> {
+    return (await this.#copies.compare(where)).outdated
+  }
+
+  async #change(code: number, request: RequestParts, where: BrokerChoice): Promise<AccessChange> {
     const brokers = await this.#requests.chosenWithSlaves(where, 'shared')
     const copying = await Promise.all(brokers.map(broker => this.#copiesFromMaster(broker, brokers, where)))
     const results = await Promise.allSettled(
@@ -145,11 +161,15 @@ export class AccessAdmin {
         ? [{ address: brokers[at]!.address, error: toError(result.reason) }]
         : []
     )
-    if (failures.length === 0) return
-    const { error } = failures[0]!
-    if (results.some(({ status }, at) => status === 'fulfilled' && !copying[at])) {
-      error.message += `; the change was applied on all brokers except ${failures.map(({ address }) => address).join(', ')}`
-    }
+    const isApplied = results.some(({ status }, at) => status === 'fulfilled' && !copying[at])
+    if (failures.length > 0 && !isApplied) throw failures[0]!.error
+    const { current, outdated } = await this.#copies.compare(where)
+    // A broker that could not pass the change on to the master may have copied it over another link.
+    const missed = failures.filter(({ address }) => !current.has(address))
+    if (missed.length === 0) return { outdatedBrokers: outdated }
+    const { error } = missed[0]!
+    const addresses = new Set([...missed, ...outdated].map(({ address }) => address))
+    error.message += `; the change was applied on all brokers except ${[...addresses].join(', ')}`
     throw error
   }
 

@@ -100,7 +100,7 @@ export class Admin {
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
     this.clients = new ClientAdmin(requests)
     this.messages = new MessageAdmin(requests, this.topics, this.offsets, this.clients)
-    this.access = new AccessAdmin(requests, this.brokers)
+    this.access = new AccessAdmin(requests, this.brokers, this.nameServers)
   }
 
   /** The lifecycle state. */

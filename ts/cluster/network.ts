@@ -4,7 +4,7 @@ import { groupDirectory } from '../server/replica-groups.js'
 import { PORT_BLOCK, type PortReservation, reservePorts } from './ports.js'
 import { type Blockage, LOOPBACK, Relay } from './relay.js'
 
-/** A slave's handshake ends with its id. */
+/** A slave's handshake ends with its id. With authentication, a greeting precedes it. */
 const HANDSHAKE_BYTES = 16
 
 /** The options of `startServer()` for one node. */
@@ -86,7 +86,7 @@ export class Network {
   /** -1 if it is unknown, as on an encrypted link. */
   #senderOf(handshake: Buffer, group: number): number {
     if (handshake.length < HANDSHAKE_BYTES) return -1
-    const suffix = `#${handshake.readBigInt64BE(HANDSHAKE_BYTES - 8)}`
+    const suffix = `#${handshake.readBigInt64BE(handshake.length - 8)}`
     return this.nodes
       .map(({ dataDir }) => join(groupDirectory(dataDir, group), 'brokerIdentity'))
       .findIndex(file => existsSync(file) && readFileSync(file, 'utf8').trim().endsWith(suffix))

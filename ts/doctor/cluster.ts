@@ -2,8 +2,9 @@ import type { Admin } from '../admin/admin.js'
 import type { Finding } from './finding.js'
 import { examineReplication } from './replication.js'
 import { examineBrokers, examineNameServers } from './servers.js'
+import { examineUsers } from './users.js'
 
-/** Checks name servers, brokers and replication, and reports the findings of each step as it completes. */
+/** Checks name servers, brokers, replication and users, and reports the findings of each step as it completes. */
 export async function examineCluster(
   admin: Admin,
   report: (findings: readonly Finding[]) => void
@@ -13,5 +14,6 @@ export async function examineCluster(
   report(await examineBrokers(admin, brokers))
   // Controllers explain why no broker is registered, too. A name server that is down has its own finding.
   if (findings.some(({ level }) => level === 'ok')) report(await examineReplication(admin, brokers))
+  report(await examineUsers(admin))
   return { hasBrokers: brokers.length > 0, isProxy }
 }

@@ -1,5 +1,6 @@
 //! The users of a broker: loaded at start-up, read without a lock, changed durably.
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
@@ -7,6 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use ring::digest::{Digest, SHA256, digest};
+use ring::hmac;
 use rocketmq_codec::json;
 use rocketmq_env::Fs;
 
@@ -26,6 +29,10 @@ pub struct AccessControl {
     nodes: NodeUsers,
     users: ArcSwap<Users>,
     version: AtomicU64,
+    /// Counts changes and copies, also those that changed nothing.
+    updates: AtomicU64,
+    /// The hash of the stored users, and the version that it is of.
+    hash: Mutex<Option<(u64, Digest)>>,
     /// Held during a change.
     file: Mutex<UserFile>,
 }
@@ -58,6 +65,8 @@ impl AccessControl {
             nodes,
             users: ArcSwap::from_pointee(users),
             version: AtomicU64::new(0),
+            updates: AtomicU64::new(0),
+            hash: Mutex::default(),
             file: Mutex::new(file),
         })
     }
@@ -81,6 +90,7 @@ impl AccessControl {
             ));
         }
         let file = self.file.lock();
+        self.updates.fetch_add(1, Ordering::AcqRel);
         let mut users = Users::clone(&self.users.load());
         let by_super_user = !self.config.authentication_enabled
             || caller.is_some_and(|caller| users.reauthenticate(caller).is_ok_and(|caller| caller.is_super));
@@ -113,7 +123,7 @@ impl AccessControl {
     /// Replaces all users and policies by the master's [`export`](Self::export), and returns whether they differed. Blocks.
     pub fn replace(&self, exported: &[u8]) -> Result<bool, SecurityError> {
         let content = parse(&self.nodes.unseal(exported)?).map_err(unreadable)?;
-        self.adopt(Part { scope: Scope::Range { after: String::new(), last: None }, content })
+        self.adopt(&mut self.file.lock(), Part { scope: Scope::Range { after: String::new(), last: None }, content })
     }
 
     /// The selected users with their policies, encrypted for the nodes' pair that `requester` signed with. The nodes' own users are
@@ -135,12 +145,49 @@ impl AccessControl {
     /// # Errors
     /// It was sealed for another pair, or the file cannot be written. Nothing has changed then.
     pub fn adopt_users(&self, sealed: &[u8]) -> Result<bool, SecurityError> {
-        self.adopt(parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?)
+        let part = parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?;
+        self.adopt(&mut self.file.lock(), part)
     }
 
-    fn adopt(&self, Part { scope, content }: Part) -> Result<bool, SecurityError> {
-        let (mut users, mut imported) = content.decode().map_err(unreadable)?;
+    /// How many changes and copies there were since the start, including those that changed nothing.
+    pub fn updates(&self) -> u64 {
+        self.updates.load(Ordering::Acquire)
+    }
+
+    /// As [`adopt_users`](Self::adopt_users), for an export that was requested at this count of [`updates`](Self::updates). Returns
+    /// `None` and adopts nothing if there was an update since, because that may be a later revocation.
+    pub fn adopt_users_unless_updated(&self, sealed: &[u8], updates: u64) -> Result<Option<bool>, SecurityError> {
+        let part = parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?;
         let mut file = self.file.lock();
+        (self.updates() == updates).then(|| self.adopt(&mut file, part)).transpose()
+    }
+
+    /// A text that differs whenever a user, a password or a policy does. It is keyed with a pair of the nodes, so that nobody else
+    /// can try passwords against it. Blocks.
+    ///
+    /// # Errors
+    /// This broker has no `innerClientAuthenticationCredentials`.
+    pub fn digest(&self, requester: &User) -> Result<String, SecurityError> {
+        Ok(keyed_digest(self.nodes.pair_for(requester)?, self.hash().as_ref()))
+    }
+
+    /// Whether the users are those of which another node gave this [`digest`](Self::digest). Blocks.
+    pub fn has_digest(&self, digest: &str) -> bool {
+        let hash = self.hash();
+        self.nodes.pairs().iter().any(|pair| keyed_digest(pair, hash.as_ref()) == digest)
+    }
+
+    fn hash(&self) -> Digest {
+        let (mut cached, version) = (self.hash.lock(), self.version());
+        let current = cached.filter(|(of, _)| *of == version).map(|(_, hash)| hash);
+        let hash = current.unwrap_or_else(|| digest(&SHA256, &encode(self.users.load().stored(), &BTreeSet::new())));
+        *cached = Some((version, hash));
+        hash
+    }
+
+    fn adopt(&self, file: &mut UserFile, Part { scope, content }: Part) -> Result<bool, SecurityError> {
+        let (mut users, mut imported) = content.decode().map_err(unreadable)?;
+        self.updates.fetch_add(1, Ordering::AcqRel);
         let before = self.users.load_full();
         let kept = before.stored().filter(|user| !scope.contains(&user.name));
         users.by_name.extend(kept.map(|user| (user.name.clone(), Arc::clone(user))));
@@ -155,6 +202,15 @@ impl AccessControl {
         self.publish(users);
         Ok(true)
     }
+}
+
+fn keyed_digest(pair: &User, hash: &[u8]) -> String {
+    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, pair.password.expose().as_bytes()), hash);
+    tag.as_ref()
+        .iter()
+        .flat_map(|byte| [byte >> 4, byte & 15])
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
 }
 
 fn unreadable(cause: String) -> SecurityError {

@@ -70,6 +70,10 @@ impl NodeUsers {
         }
     }
 
+    pub(crate) fn pairs(&self) -> &[User] {
+        &self.pairs
+    }
+
     /// The pair that `requester` signed with, or else this node's own: other super users must not read passwords.
     pub(crate) fn pair_for<'a>(&'a self, requester: &'a User) -> Result<&'a User, SecurityError> {
         Some(requester).filter(|user| user.is_node).or(self.pairs.first()).ok_or_else(no_shared_pair)

@@ -20,6 +20,7 @@ use crate::cluster::master_location::MasterLocation;
 use crate::cluster::node::Node;
 use crate::cluster::registration::Registrar;
 use crate::cluster::replication::Replication;
+use crate::cluster::user_sync::UserSync;
 use crate::front::context::Front;
 use crate::front::oneways::COUNTING;
 use crate::grpc::{Grpc, GrpcServer, advertisement};
@@ -156,6 +157,14 @@ impl Broker {
             let grpc = Grpc::new(core, &front.access, &audit, &client, &front.master, &front.outgoing, advertised);
             GrpcServer::start(listener, grpc, Arc::clone(&admission), loops, &tasks)
         });
+        let user_sync = front.user_sync.get_or_init(|| UserSync::new(&runtime, &front.access, &audit, &front.master));
+        let follows_users = acl.authentication_enabled && config.replication.controller_mode && first.is_none();
+        if let Some(credentials) = acl.inner_credentials.as_ref().filter(|_| follows_users) {
+            let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
+            let client =
+                Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(Some(credentials));
+            tasks.spawn("users", Arc::clone(user_sync).run(client));
+        }
         let registrar = Registrar::new(Arc::clone(&parts.meta), client, Arc::clone(&clock), advertised);
         let replicate = || {
             let node = Node {

@@ -3,6 +3,7 @@ import type { AccessRules } from '../../admin/access.js'
 import type { Admin } from '../../admin/admin.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
+import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions, BrokerFlags } from './command.js'
 import {
   addDefaultCommand,
@@ -104,7 +105,7 @@ async function grant(user: string, resources: string[], options: Options): Promi
   const policies = resources.map(
     resource => ({ resource, actions, sourceIps, decision: deny ? 'Deny' : 'Allow' }) as const
   )
-  await withAdmin(options, admin => admin.access.allow(`User:${user}`, policies, whereOf(options)))
+  warnOfOutdated(await withAdmin(options, admin => admin.access.allow(`User:${user}`, policies, whereOf(options))))
   done(`user ${user} is ${deny ? 'denied' : 'allowed'} ${actions.join(', ')} on ${resources.join(', ')}`)
 }
 
@@ -118,9 +119,10 @@ async function revoke(user: string, resources: string[] = [], options: Options):
       throw new Error(`user ${user} has no policy for ${unknown}, only for ${present.join(', ')}`)
     if (resources.length === 0) {
       await confirm(`Remove all policies of user ${user}?`, options)
-      await admin.access.revoke(`User:${user}`, whereOf(options))
+      warnOfOutdated(await admin.access.revoke(`User:${user}`, whereOf(options)))
     }
-    for (const resource of resources) await admin.access.revoke(`User:${user}`, { ...whereOf(options), resource })
+    for (const resource of resources)
+      warnOfOutdated(await admin.access.revoke(`User:${user}`, { ...whereOf(options), resource }))
   })
   done(`the policies of user ${user} for ${resources.join(', ') || 'all resources'} were removed`)
 }

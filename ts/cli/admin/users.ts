@@ -4,6 +4,7 @@ import type { UserSettings } from '../../admin/access.js'
 import { print } from '../terminal.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
+import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions, BrokerFlags } from './command.js'
 import {
   addDefaultCommand,
@@ -72,14 +73,16 @@ async function list(options: Options): Promise<void> {
 async function create(username: string, options: Options): Promise<void> {
   const { password, ...settings } = await settingsOf(options)
   if (password === undefined) throw new Error('a user needs a password: pass --password-stdin or --generate-password')
-  await withAdmin(options, admin => admin.access.createUser(username, { ...settings, password }, whereOf(options)))
+  warnOfOutdated(
+    await withAdmin(options, admin => admin.access.createUser(username, { ...settings, password }, whereOf(options)))
+  )
   done(`user ${username} was created`)
 }
 
 async function update(username: string, options: Options): Promise<void> {
   const settings = await settingsOf(options)
   if (Object.keys(settings).length === 0) throw new Error('no settings were given; --help lists them')
-  await withAdmin(options, admin => admin.access.updateUser(username, settings, whereOf(options)))
+  warnOfOutdated(await withAdmin(options, admin => admin.access.updateUser(username, settings, whereOf(options))))
   done(`user ${username} was changed`)
 }
 
@@ -89,7 +92,7 @@ async function remove(username: string, options: Options): Promise<void> {
     // Brokers report success for a misspelt name, and the real user would keep its access.
     const users = await admin.access.users({ ...whereOf(options), filter: username })
     if (!users.some(user => user.username === username)) throw new Error(`user ${username} does not exist`)
-    await admin.access.deleteUser(username, whereOf(options))
+    warnOfOutdated(await admin.access.deleteUser(username, whereOf(options)))
   })
   done(`user ${username} was deleted`)
 }

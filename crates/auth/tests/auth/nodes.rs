@@ -136,3 +136,24 @@ fn pages_make_all_users_equal() {
     }
     assert_eq!((names(&slave), pages), (names(&master), 2));
 }
+
+#[test]
+fn a_digest_shows_any_difference_and_an_export_never_undoes_a_later_update() {
+    let (master, slave) = (node(&["nodes:old", "nodes:new"]), node(&["nodes:new"]));
+    let requester = sign_in(&master, "nodes:new").unwrap();
+    let export = || master.export_users(&Selection::After(String::new()), &requester).unwrap().sealed;
+    let is_current = || slave.has_digest(&master.digest(&requester).unwrap());
+    master.apply(&Change::CreateUser(user("shop")), None).unwrap();
+    let (updates, with_shop) = (slave.updates(), export());
+    assert!(!is_current());
+
+    // The deletion changes nothing on a slave that has missed the creation.
+    master.apply(&Change::DeleteUser("shop".to_owned()), None).unwrap();
+    assert!(!slave.adopt_users(&export()).unwrap());
+    assert_eq!(slave.adopt_users_unless_updated(&with_shop, updates).unwrap(), None);
+    assert!(is_current());
+
+    assert_eq!(slave.adopt_users_unless_updated(&with_shop, slave.updates()).unwrap(), Some(true));
+    master.apply(&Change::CreateUser(UserInfo { password: Some("another".into()), ..user("shop") }), None).unwrap();
+    assert!(!is_current());
+}

@@ -13,3 +13,4 @@ mod slave;
 mod store_identity;
 pub(crate) mod survey;
 pub(crate) mod topic_routes;
+pub(crate) mod user_sync;

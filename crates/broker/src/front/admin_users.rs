@@ -12,7 +12,9 @@ use serde::Serialize;
 
 use super::context::{Call, Front};
 use super::deferred::respond_when_written;
+use super::master_users;
 use super::user_relay::{BY_SUPER_USER, pass_on};
+use crate::cluster::user_sync;
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
     apply(&call, Change::CreateUser(user_info(call.request)?))
@@ -30,7 +32,12 @@ pub(super) fn get_user(Call { front, request, out, .. }: Call<'_>) -> Handled {
     succeed_with_optional(request, out, front.access.users().get(field(request, "username")?).map(|user| user.info()))
 }
 
-pub(super) fn list_users(Call { front, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn list_users(call: Call<'_>) -> Handled {
+    // Without authentication, no broker copies users.
+    if let Some(user) = call.user.filter(|_| call.request.ext.get(user_sync::PART).is_some()) {
+        return master_users::serve(&call, Arc::clone(user));
+    }
+    let Call { front, request, out, .. } = call;
     let (users, filter) = (front.access.users(), request.ext.get("filter").unwrap_or_default());
     let found: Vec<_> = users.iter().filter(|user| user.name().contains(filter)).map(|user| user.info()).collect();
     succeed_with_json(request, out, &found)

@@ -19,6 +19,7 @@ use super::serial_queue::SerialQueue;
 use super::shared_users::SharedUsers;
 use super::snapshots::Snapshots;
 use crate::cluster::master_location::MasterLocation;
+use crate::cluster::user_sync::UserSync;
 use crate::identity::Identity;
 use crate::outgoing::Outgoing;
 
@@ -36,6 +37,8 @@ pub(crate) struct Front {
     pub(super) audit: Arc<AuditLog>,
     pub(crate) user_changes: SerialQueue,
     pub(super) shared_users: SharedUsers,
+    /// Set once the broker has started. Only the first replica group's is used.
+    pub(crate) user_sync: OnceLock<Arc<UserSync>>,
     pub(super) snapshots: Snapshots,
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
@@ -67,6 +70,7 @@ impl Front {
             audit,
             user_changes: SerialQueue::new(),
             shared_users: SharedUsers::new(),
+            user_sync: OnceLock::new(),
             snapshots: Snapshots::new(),
             role_hint: Arc::default(),
             client_calls,

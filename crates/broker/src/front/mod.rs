@@ -19,6 +19,7 @@ mod forward;
 mod gate;
 mod link;
 mod lite;
+mod master_users;
 mod message_state;
 mod offsets;
 pub(crate) mod oneways;

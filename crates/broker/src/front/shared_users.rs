@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_auth::Change;
-use tokio::sync::Semaphore;
+use rocketmq_codec::{Refusal, response_code};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Changes that wait for another node.
-pub(super) const MAX_IN_FLIGHT: usize = 1024;
+/// Requests that wait for another node.
+const MAX_IN_FLIGHT: usize = 1024;
 /// Tools send a change to every replica of every group within this time.
 const REPETITION_WINDOW: Duration = Duration::from_secs(60);
 const MAX_REVOCATIONS: usize = 1024;
 
 pub(super) struct SharedUsers {
-    pub(super) in_flight: Arc<Semaphore>,
+    in_flight: Arc<Semaphore>,
     /// The latest deletions of policies, each with its uptime.
     revocations: Mutex<VecDeque<(String, Duration)>>,
 }
@@ -23,6 +24,16 @@ pub(super) struct SharedUsers {
 impl SharedUsers {
     pub(super) fn new() -> Self {
         Self { in_flight: Arc::new(Semaphore::new(MAX_IN_FLIGHT)), revocations: Mutex::default() }
+    }
+
+    /// To be held while a request waits for another node.
+    pub(super) fn take_slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
+        Arc::clone(&self.in_flight).try_acquire_owned().map_err(|_full| {
+            Refusal::new(
+                response_code::SYSTEM_BUSY,
+                format!("{MAX_IN_FLIGHT} changes of users are in flight: retry later"),
+            )
+        })
     }
 
     /// Records a change that was applied.

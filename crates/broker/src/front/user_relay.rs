@@ -9,7 +9,6 @@ use rocketmq_remoting::OwnedCommand;
 use rocketmq_remoting::reply::{Handled, Responder};
 
 use super::context::{Call, Front};
-use super::shared_users::MAX_IN_FLIGHT;
 use crate::cluster::master_location::Place;
 use crate::fields::Fields;
 
@@ -24,9 +23,7 @@ pub(super) fn pass_on(call: &Call<'_>, first: Arc<Front>, change: &Change) -> Ha
     if request.ext.get(BY_SUPER_USER).is_some() {
         return Err(first.core.not_master());
     }
-    let slot = Arc::clone(&first.shared_users.in_flight).try_acquire_owned().map_err(|_full| {
-        Refusal::new(response_code::SYSTEM_BUSY, format!("{MAX_IN_FLIGHT} changes of users are in flight: retry later"))
-    })?;
+    let slot = first.shared_users.take_slot()?;
     let own =
         ["username", "subject", "policyType", "resource"].map(|key| Some((key, request.ext.get(key)?.to_owned())));
     let is_super = user.is_some_and(|user| user.is_super());
