@@ -1,0 +1,29 @@
+import { test } from 'node:test'
+import { Admin, startServer } from '../../ts/index.js'
+import { until } from '../interop/helpers/until.js'
+import { TestConsumer } from './helpers/clients.js'
+import { StaleClient } from './helpers/stale-client.js'
+
+test('clients, a slave and its forwarded sends reach an authenticating master by its host name', async () => {
+  const credentials = { accessKey: 'root', secretKey: 'root-secret' }
+  const shared = { auth: { admin: credentials }, nameServerCredentials: credentials }
+  const config = { brokerName: 'a', innerClientAuthenticationCredentials: JSON.stringify(credentials) }
+  await using master = await startServer({
+    ...shared,
+    config: { ...config, brokerRole: 'ASYNC_MASTER', brokerIP1: 'localhost' }
+  })
+  const namesrvAddr = master.nameServerAddress.replace('127.0.0.1', 'localhost')
+  await using slave = await startServer({
+    ...shared,
+    nameServers: [namesrvAddr],
+    config: { ...config, brokerRole: 'SLAVE', brokerId: 1 }
+  })
+  await using admin = new Admin({ namesrvAddr, credentials })
+  await admin.start()
+  await admin.topics.create('Orders')
+
+  using client = new StaleClient(slave.brokerAddress, credentials)
+  await until('the slave forwards', async () => (await client.send('Orders', 'forwarded')).code === 0)
+  await using consumer = await TestConsumer.start(master, { topic: 'Orders', credentials })
+  await consumer.untilReceived(1)
+})
