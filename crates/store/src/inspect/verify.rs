@@ -14,6 +14,7 @@ use super::walk::{WalkEvent, walk};
 use crate::archive::Archive;
 use crate::batch::has_queue_offset;
 use crate::checkpoint::StoreCheckpoint;
+use crate::config_file::is_damage;
 use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, subdirectories, was_clean};
@@ -89,7 +90,18 @@ pub fn verify(
     fs: &Arc<dyn Fs>,
     progress: impl FnMut(u64, u64),
 ) -> Result<VerifyReport, StoreError> {
-    let mut verifier = Verifier::open(config, fs)?;
+    let mut verifier = match Verifier::open(config, fs) {
+        // Without the deletions, every record of a deleted topic would look like a fault.
+        Err(StoreError::Io { path: file, source, .. }) if is_damage(&source) => {
+            let what = format!("the next start refuses this, and nothing else is checked without it: {source}");
+            return Ok(VerifyReport {
+                faults: vec![Fault { file, offset: 0, what }],
+                fault_count: 1,
+                ..VerifyReport::default()
+            });
+        }
+        opened => opened?,
+    };
     verifier.list_queues()?;
     let recovered = verifier.recover();
     verifier.run(progress)?;

@@ -13,7 +13,7 @@ use rocketmq_broker_core::meta::progress::Progress;
 use rocketmq_broker_core::role::inspect::{rebuild, verify};
 use rocketmq_broker_core::role::states::{Listed, STATES};
 use rocketmq_env::{Fs, OpenMode, VirtualClock};
-use rocketmq_store::StoreConfig;
+use rocketmq_store::{StoreConfig, StoreError};
 
 use super::scripted_controller::Controller;
 use super::*;
@@ -242,7 +242,7 @@ fn verify_finds_a_damaged_index_and_rebuild_repairs_it() {
     let indexes = Vec::from_iter(STATES.iter().filter_map(|state| Some(Path::new("/store").join(state.index?))));
     indexes.iter().for_each(|index| disk.corrupt(&index.join(format!("{:020}", 1)), 0, 1).unwrap());
     assert_eq!(faults(&disk.process()), indexes);
-    repair(&scene, &disk.process());
+    repair(&scene, &disk.process()).unwrap();
     assert!(faults(&disk.process()).is_empty());
     scene.check(&scene.master(1, disk, ""), "rebuild", |_| false);
 }
@@ -273,11 +273,12 @@ fn damage_each(with_backup: bool, may_repeat_silently: bool, damage: impl Fn(&dy
         let files = files_of(state, &*fs, with_backup);
         files.iter().for_each(|path| damage(&*fs, path));
         if !faults(&fs).is_empty() {
-            repair(&scene, &fs);
+            let repaired = repair(&scene, &fs);
             if let Some(file) = faults(&fs).first() {
                 assert!(files.contains(file) && file.starts_with("/store/config"), "{case}: {file:?} can be derived");
                 continue;
             }
+            repaired.unwrap();
         }
         let announced = verify(&store_config(&fs), &fs, |_, _| {}).unwrap().warnings;
         let master = scene.master(1, disk, "");
@@ -330,6 +331,6 @@ fn faults(fs: &Arc<dyn Fs>) -> Vec<PathBuf> {
     verify(&store_config(fs), fs, |_, _| {}).unwrap().faults.into_iter().map(|fault| fault.file).collect()
 }
 
-fn repair(scene: &Scene, fs: &Arc<dyn Fs>) {
-    rebuild(&store_config(fs), fs, &(scene.clock.clone() as _), |_, _| {}).unwrap();
+fn repair(scene: &Scene, fs: &Arc<dyn Fs>) -> Result<(), StoreError> {
+    rebuild(&store_config(fs), fs, &(scene.clock.clone() as _), |_, _| {}).map(drop)
 }
