@@ -49,7 +49,7 @@ const REPLACEABLE: [&str; 9] = [
 /// Its name, the runs that it suits, and what it does to a node.
 type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 16] = [
+const KINDS: [Kind; 17] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -58,6 +58,7 @@ const KINDS: [Kind; 16] = [
     ("a crash of all nodes", Plan::is_cluster, crash_all),
     ("a pause", |_| true, pause),
     ("a slow disk", |_| true, slow_down_disk),
+    ("a log that stays slow", |plan| plan.is_cluster() && plan.sync_flush, slow_down_log),
     ("a failing disk", |_| true, fail_disk),
     ("a full disk", |plan| !plan.expires, fill_disk),
     ("a damaged file", |_| true, damage_file),
@@ -235,6 +236,12 @@ fn slow_down_disk(faults: &mut Faults<'_>, host: Host) {
     let (place, most_ms) = (pick(&PLACES), pick(&[50, 300, 1_000]));
     trace!("syncs of '{place}' take up to {most_ms} ms");
     faults.cluster.node(host).disk.behavior.lock().slow = Some((place, most_ms));
+}
+
+/// For long enough that the node is left behind, or hands over, before the next fault strikes.
+fn slow_down_log(faults: &mut Faults<'_>, host: Host) {
+    faults.cluster.node(host).disk.behavior.lock().slow = Some(("commitlog", 1_400));
+    kernel::sleep(millis(5_000..8_000));
 }
 
 fn fail_disk(faults: &mut Faults<'_>, host: Host) {
