@@ -293,7 +293,9 @@ impl<H: ChannelHandler> Channel<H> {
         };
         let connection =
             Connection::new(stream, tls, Arc::clone(&self.shared.clock)).map_err(|error| error.to_string())?;
-        let check = NameCheck::new(resolver, &self.address, connection.peer().ip());
+        // That name leads to no other machine, and the mock servers of users' tests expect only requests.
+        let is_local = self.address.starts_with("localhost:");
+        let check = NameCheck::new(resolver, &self.address, connection.peer().ip()).filter(|_| !is_local);
         if let Some(check) = &check {
             let mut greeting = Vec::new();
             check.greet(needs_own_name, &mut greeting).map_err(|error| error.to_string())?;
