@@ -199,14 +199,20 @@ async function resolveAll(addresses: readonly string[], lookupHost: Lookup): Pro
   return [...new Set(resolved.flat())]
 }
 
+/** The last addresses that a lookup function has found for each host. The addon has none for a name that was expanded here. */
+const lastFound = new WeakMap<Lookup, Map<string, readonly string[]>>()
+
 async function resolve(address: string, lookupHost: Lookup): Promise<readonly string[]> {
   const host = hostOf(address)
   if (isIP(host) !== 0) return [address]
-  const found = await inTime<readonly string[]>(
+  const current = await inTime<readonly string[]>(
     lookupHost(host).catch(() => []),
     LOOKUP_TIMEOUT_MS,
     () => []
   )
+  const known = lastFound.get(lookupHost) ?? new Map<string, readonly string[]>()
+  if (current.length > 0) lastFound.set(lookupHost, known.set(host, current))
+  const found = known.get(host) ?? current
   if (found.length < 2) return [address]
   const port = address.slice(address.lastIndexOf(':'))
   return [...new Set(found)].map(ip => (ip.includes(':') ? `[${ip}]${port}` : ip + port))

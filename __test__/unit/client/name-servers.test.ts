@@ -70,6 +70,8 @@ describe('a list of name servers', () => {
     ])
     names['three'] = ['10.0.0.4', '10.0.0.5']
     assert.deepEqual((await source.fetch()).slice(0, 2), ['10.0.0.4:9876', '10.0.0.5:9876'])
+    delete names['three']
+    assert.deepEqual((await source.fetch()).slice(0, 2), ['10.0.0.4:9876', '10.0.0.5:9876'], 'while DNS fails')
   })
 
   it('keeps its names where connections use TLS, whose certificates are for names', async () => {
