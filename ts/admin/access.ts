@@ -44,8 +44,8 @@ export interface AccessRules {
   readonly policies: readonly Policy[]
 }
 
-/** The result of a change of users or policies. */
-export interface AccessChange {
+/** The result of a change of users or policies. It includes `void`, so that a program may go on returning it as a `Promise<void>`. */
+export type AccessChange = void & {
   /** The brokers that lack it, or could not be asked. They copy it as soon as a link to them works. */
   readonly outdatedBrokers: readonly OutdatedBroker[]
 }
@@ -166,7 +166,7 @@ export class AccessAdmin {
     const { current, outdated } = await this.#copies.compare(where)
     // A broker that could not pass the change on to the master may have copied it over another link.
     const missed = failures.filter(({ address }) => !current.has(address))
-    if (missed.length === 0) return { outdatedBrokers: outdated }
+    if (missed.length === 0) return { outdatedBrokers: outdated } as AccessChange
     const { error } = missed[0]!
     const addresses = new Set([...missed, ...outdated].map(({ address }) => address))
     error.message += `; the change was applied on all brokers except ${[...addresses].join(', ')}`
