@@ -126,7 +126,7 @@ fn assemble(
     let waiters = Arc::new(QueueWaiters::new(config.max_held_pulls));
     let listener = Arc::clone(&waiters);
     store.set_arrival_listener(Arc::new(move |arrivals| listener.note_arrivals(arrivals)));
-    let deduplication = Deduplication::open(fs, clock.clone(), store.clone(), &meta)?;
+    let deduplication = Deduplication::open(fs, clock.clone(), cluster_clock.clone(), store.clone(), &meta)?;
     let lite = Lite::open(fs, clock.clone(), store.clone(), meta.clone(), waiters.clone())?;
     let writer =
         Writer::new(clocks.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), (deduplication, lite));

@@ -23,6 +23,7 @@ use search::Search;
 use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
+use super::cluster_clock::ClusterClock;
 use super::duplicates::Duplicate;
 use super::index::{self, Entry, Files};
 use super::{half_message, store_error};
@@ -52,6 +53,7 @@ struct Latest {
 
 pub(crate) struct Deduplication {
     clock: Arc<dyn Clock>,
+    cluster_clock: Option<Arc<ClusterClock>>,
     store: Arc<MessageStore>,
     /// The locks are taken in this order.
     files: Mutex<Files<Latest>>,
@@ -72,16 +74,19 @@ impl Deduplication {
     pub(crate) fn open(
         fs: &Arc<dyn Fs>,
         clock: Arc<dyn Clock>,
+        cluster_clock: Option<Arc<ClusterClock>>,
         store: Arc<MessageStore>,
         meta: &Meta,
     ) -> Result<Self, StoreError> {
-        let begin = |_: &mut Index| store.position_at_time(needed_from_ms(meta, &*clock));
+        let now_ms = reached_ms(&*clock, cluster_clock.as_deref(), &store);
+        let begin = |_: &mut Index| store.position_at_time(needed_from_ms(meta, now_ms));
         let (files, index) = Files::load(fs, INDEX, (&store, &meta.config().events), begin)?;
         let recent = Mutex::new(Recent::new(&store, clock.uptime()));
         let (unchecked, expects_originals_until_ms, is_writer, is_ready, service) = Default::default();
         let (files, index) = (Mutex::new(files), Mutex::new(index));
         Ok(Self {
             clock,
+            cluster_clock,
             store,
             files,
             index,
@@ -243,7 +248,7 @@ impl Deduplication {
             || !index.runs_after(seconds(now_ms)).is_empty();
         drop(index);
         store.walk_log(position, u64::MAX, |next| {
-            is_needed &= next.store_timestamp() > needed_from_ms(meta, &**clock);
+            is_needed &= next.store_timestamp() > needed_from_ms(meta, now_ms);
             false
         })?;
         Ok(is_needed)
@@ -267,17 +272,24 @@ impl Follower for Deduplication {
     }
 
     fn write_index(&self, is_last: bool) -> Attempt {
-        let written = self.files.lock().maintain(&self.index, &self.store, seconds(self.clock.now_ms()), is_last);
+        let now_ms = reached_ms(&*self.clock, self.cluster_clock.as_deref(), &self.store);
+        let written = self.files.lock().maintain(&self.index, &self.store, seconds(now_ms), is_last);
         written.map_err(|error| format!("the files in deduplication/ cannot be written: {error}"))?;
         self.publish(&self.index.lock());
         Ok(())
     }
 }
 
+/// The time by which ids are forgotten. A clock that has yet to be compared may be ahead, so the log's time counts until then.
+fn reached_ms(clock: &dyn Clock, cluster_clock: Option<&ClusterClock>, store: &MessageStore) -> i64 {
+    let limit_ms = cluster_clock.filter(|clock| clock.is_doubtful()).map_or(i64::MAX, |_| store.last_store_timestamp());
+    clock.now_ms().min(limit_ms)
+}
+
 /// No id from before this time counts.
-fn needed_from_ms(meta: &Meta, clock: &dyn Clock) -> i64 {
+fn needed_from_ms(meta: &Meta, now_ms: i64) -> i64 {
     let windows = meta.topics.all().into_iter().map(|topic| topic.deduplication().window_ms);
-    clock.now_ms().saturating_sub(windows.fold(DEFAULT_WINDOW_MS, i64::max))
+    now_ms.saturating_sub(windows.fold(DEFAULT_WINDOW_MS, i64::max))
 }
 
 fn add(index: &mut Index, record: &RecordParts<'_>) {
