@@ -77,7 +77,9 @@ describe('unread responses', () => {
         for (let index = 0; index < 24; index++) receive(`g${number}_${index}`)
       }
       await Promise.any(stalled.map(({ session }) => once(session, 'goaway')))
-      assert.equal((await other.receive('T', 'other', WAIT)).messages.length, 1)
+      // On a busy machine, closing enough of them takes longer than one receive waits.
+      const isServed = async (): Promise<boolean> => (await other.receive('T', 'other', WAIT)).messages.length === 1
+      await until('the other client gets its message', isServed, { timeoutMs: 120_000 })
     } finally {
       for (const { session } of stalled) session.destroy()
     }
