@@ -4,7 +4,7 @@ import { InvalidArgumentError, program } from 'commander'
 import { placeTestAddon } from './test/addon.mjs'
 import { report, withoutTotals } from './test/report.mjs'
 import { Steps } from './test/steps.mjs'
-import { DEFAULT_SUITES, selectFiles } from './test/suites.mjs'
+import { DEFAULT_SUITES, runFiles, selectFiles } from './test/suites.mjs'
 
 /** A step that hangs fails by name instead of holding everything up. */
 const TIMEOUT_MS = 45 * 60_000
@@ -73,17 +73,9 @@ async function testNode() {
   const servers = files.filter(needsApache).length > 1 ? await shareApache(env) : []
   const node = [process.execPath, '--test-reporter=spec']
   if (options.name !== undefined) node.push(`--test-name-pattern=${options.name}`)
-  const waiting = files.values()
-  const work = async () => {
-    for (const file of waiting) {
-      await steps.run(file, [...node, `build/__test__/${file}.test.js`], {
-        env,
-        timeoutMs: TIMEOUT_MS,
-        shorten: withoutTotals
-      })
-    }
-  }
-  await Promise.all(Array.from({ length: options.jobs }, work))
+  await runFiles(files, options.jobs, file =>
+    steps.run(file, [...node, `build/__test__/${file}.test.js`], { env, timeoutMs: TIMEOUT_MS, shorten: withoutTotals })
+  )
   for (const server of servers) await server[Symbol.asyncDispose]()
 }
 

@@ -17,6 +17,14 @@ const SLOW = [
   )
 ]
 
+/**
+ * They run several clusters at once. Even an idle cluster needs a tenth of a core with assertions, and one that gets less holds
+ * elections, which need more. So only one of these files runs at a time, and it takes the place of two others.
+ */
+const CLUSTERS = ['retention-replicas', 'cluster-identity', 'deduplication', 'elections', 'lite-archive', 'peers'].map(
+  name => `integration/${name}`
+)
+
 const allFiles = readdirSync('__test__', { recursive: true })
   .flatMap(path => /^(.*)\.test\.ts$/.exec(path.replaceAll('\\', '/'))?.[1] ?? [])
   .toSorted()
@@ -36,4 +44,24 @@ function filesOf(given) {
 export function selectFiles(names) {
   const files = new Set(names.flatMap(filesOf))
   return [...new Set([...SLOW.filter(file => files.has(file)), ...files])]
+}
+
+/** Calls `run` for each file, in their order as far as that keeps `jobs` places busy. */
+export async function runFiles(files, jobs, run) {
+  const [waiting, running] = [[...files], new Map()]
+  const places = file => Math.min(CLUSTERS.includes(file) ? 2 : 1, jobs)
+  while (waiting.length > 0 || running.size > 0) {
+    const started = [...running.keys()]
+    const free = jobs - started.reduce((sum, file) => sum + places(file), 0)
+    const hasClusters = started.some(file => CLUSTERS.includes(file))
+    const next = waiting.find(file => !(hasClusters && CLUSTERS.includes(file)))
+    if (next === undefined || places(next) > free) await Promise.race(running.values())
+    else {
+      waiting.splice(waiting.indexOf(next), 1)
+      running.set(
+        next,
+        run(next).finally(() => running.delete(next))
+      )
+    }
+  }
 }

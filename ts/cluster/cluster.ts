@@ -16,6 +16,7 @@ import { ClusterNode } from './node.js'
 
 const READY_TIMEOUT_MS = 20_000
 const POLL_MS = 25
+const MAX_POLL_MS = 1_000
 
 /** Options of {@link startCluster}. */
 export const CLUSTER_OPTIONS = {
@@ -140,13 +141,16 @@ export class Cluster {
     // If another replica won the first election, the controller waits about 15 s before it moves the master.
     const deadlineMs = timers.now() + (mustBeSpread ? 3 : 1) * READY_TIMEOUT_MS
     for (;;) {
+      const beganMs = timers.now()
       try {
         return await this.#settledMasters(mustBeSpread)
       } catch (cause) {
         if (timers.now() > deadlineMs)
           throw new ServerError(`the cluster is not ready: ${toError(cause).message}`, { cause })
       }
-      await new Promise(resolve => timers.setTimeout(resolve, POLL_MS))
+      // On a busy machine, asking at once again would take the CPU time that the nodes need to get ready.
+      const pauseMs = Math.min(POLL_MS + 4 * (timers.now() - beganMs), MAX_POLL_MS)
+      await new Promise(resolve => timers.setTimeout(resolve, pauseMs))
     }
   }
 
