@@ -60,7 +60,8 @@ impl Appender {
         let (mut at, mut rest) = (self.at, bytes);
         while !rest.is_empty() {
             let (segment, window) = match &mut self.current {
-                Some(current) if at < current.0.base() + segment_bytes => current,
+                // An append that is repeated may have failed in the next file.
+                Some(current) if current.0.base() == at - at % segment_bytes => current,
                 left => {
                     let next = self.space.enter(&self.log, at)?;
                     if let Some((left, _)) = left.take() {
