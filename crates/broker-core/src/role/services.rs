@@ -93,6 +93,15 @@ fn by_clock(core: &Core, mut round: impl FnMut(bool) -> Attempt<Duration> + Send
     }))
 }
 
+/// A service that has ended with a role is no longer stalled, even if its last round has failed.
+pub(super) fn forget_stalls(core: &Core) {
+    for (name, stall) in core.stats.health.services() {
+        if stall.is_some() && OF_WRITER.iter().chain(OF_SLAVE).any(|service| service.0 == name) {
+            core.stats.health.round_ended(name, None);
+        }
+    }
+}
+
 /// All are prepared before the first one runs.
 pub(super) fn start(core: &Arc<Core>, services: &[Service]) -> Result<Vec<Worker>, BrokerError> {
     let prepare = |(name, prepare): &Service| {
