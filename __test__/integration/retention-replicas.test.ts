@@ -1,6 +1,6 @@
 /** Retention and purges in a cluster: on slaves, after a failover, and on replicas that lack the archive. */
 import assert from 'node:assert/strict'
-import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, type Cluster, type ClusterNode, startCluster } from '../../ts/index.js'
@@ -8,6 +8,7 @@ import { RequestCode } from '../../ts/remoting/request-code.js'
 import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
 import { numbered, startProducer } from './helpers/clients.js'
+import { flipBit } from './helpers/damage.js'
 import { DAY_MS, SHORT_LOG, bodiesOf, createTopic, filesIn, fillLogFile, sendNamed } from './helpers/retention.js'
 
 const onError = (): void => undefined
@@ -83,6 +84,9 @@ describe('retention in a cluster', { concurrency: true }, () => {
     await emptied.restart()
     assert.deepEqual(await readAt(emptied), ['a', 'b', 'c'])
     assert.equal((await admin.messages.findByKey('Audit', 'b')).length, 1)
+    flipBit(join(emptied.dataDir, 'archive'), 'name\u0001b')
+    const read = await until('a damaged file is repaired', () => bodiesOf(admin, 'Audit'))
+    assert.deepEqual(read, ['a', 'b', 'c'])
     assert.equal((await sendNamed(producer, 'Audit', ['d']))[0]!.queueOffset.toNumber(), 3)
   })
 
@@ -117,8 +121,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
     })
   }
 
-  const skip = process.platform === 'win32' && 'needs a symbolic link'
-  it('keeps a replica that missed a longer retention out of sync until it has the archive', { skip }, async () => {
+  it('lets a replica that lacks the archive join only if sends need it, and lead only once it has it', async () => {
     const events: string[] = []
     await using cluster = await startCluster({ config: SHORT_LOG, onEvent: line => events.push(line) })
     await using admin = await startAdmin(cluster)
@@ -136,19 +139,28 @@ describe('retention in a cluster', { concurrency: true }, () => {
     await replica.stop()
     await until('it has left the in-sync set', async () => !(await isInSync()))
     await admin.topics.update('Audit', { retentionMs: 90 * DAY_MS })
-    // As if it had applied the former retention. A link to nowhere holds the copy up, as a large archive would.
-    const [archive, target] = [join(replica.dataDir, 'archive'), join(replica.dataDir, 'mounted')]
-    rmSync(archive, { recursive: true })
-    symlinkSync(target, archive)
+    // As if it had applied the former retention. A folder in the way holds the copy up, as a large archive would.
+    const obstacle = join(replica.dataDir, 'archive', `${'0'.repeat(20)}.manifest.tmp`)
+    rmSync(join(replica.dataDir, 'archive'), { recursive: true })
+    mkdirSync(obstacle, { recursive: true })
     await replica.restart()
     await until('the copy is reported as stalled', () => events.some(line => line.includes('archive replication')))
     assert.equal(await isInSync(), false)
     await sendNamed(producer, 'Audit', ['b'])
 
-    mkdirSync(target)
+    await master.stop()
     await cluster.ready()
-    await admin.replicas.handOver(cluster.brokerNames[0]!, { to: replica.brokerAddress })
+    await sendNamed(producer, 'Audit', ['c'])
+    const second = await cluster.master()
+    assert.notEqual(second, replica)
+    // Now only the replica without an archive has every message.
+    await second.stop()
+    events.length = 0
+    await master.restart()
+    await until('it is elected, and asks the others', () => events.some(line => line.includes('archive replication')))
+    assert.ok(!events.some(line => line.includes('is the master in epoch')), events.join('\n'))
+    rmSync(obstacle, { recursive: true })
     assert.equal(await cluster.master(), replica)
-    assert.deepEqual(await bodiesOf(admin, 'Audit'), ['a', 'b'])
+    assert.deepEqual(await bodiesOf(admin, 'Audit'), ['a', 'b', 'c'])
   })
 })

@@ -25,6 +25,19 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} dropped acknowledged messages for {{ $labels.topic }}.
 
+      - alert: RocketMQStoreDamaged
+        expr: sum without (state) (rocketmq_damaged_places) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Broker {{ $labels.instance }} has damaged messages of which it has found no good copy.
+
+      - alert: RocketMQStoreRepaired
+        expr: increase(rocketmq_repairs_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Broker {{ $labels.instance }} has repaired damage in its store. Check its disk.
+
       - alert: RocketMQMessagesExpired
         expr: max by (cluster, node_id, consumer_group, topic) (rocketmq_consumer_expired_messages) > 0
         labels: { severity: critical }

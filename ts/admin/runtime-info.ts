@@ -5,11 +5,20 @@ export function brokerProblems(runtime: Readonly<Record<string, string>>): {
   removed?: string
   ignored?: string
   blocked?: string
+  damaged?: string
+  repaired?: string
 } {
   const { stalledServices = '', droppedMessages = '0', lastDropReason } = runtime
   const { removedMessages = '0', lastRemovalReason, ignoredRetention = '' } = runtime
   const { blockedSchedules = '0', blockedScheduleCauses } = runtime
+  const { damagedPlaces = '0', repairedPlaces = '0', lastDamage = '' } = runtime
+  const last = lastDamage === '' ? '' : `; last: ${lastDamage}`
   return {
+    ...(Number(damagedPlaces) > 0
+      ? { damaged: `has damage in ${damagedPlaces} place(s) of its store that is not repaired${last}` }
+      : Number(repairedPlaces) > 0 && {
+          repaired: `has repaired damage in ${repairedPlaces} place(s) of its store since it started${last}`
+        }),
     ...(stalledServices !== '' && { stalled: `has stalled background tasks: ${stalledServices}` }),
     ...(Number(droppedMessages) > 0 && {
       dropped: `has dropped ${droppedMessages} of its waiting messages since it started; last cause: ${lastDropReason}`

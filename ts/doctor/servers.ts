@@ -130,7 +130,7 @@ function judge({ brokerName, address, runtime, config, period }: Examined): Find
     return [fault(`${who} cannot be reached from here: ${runtime.message}`, `${advice}; ${CHECK_TLS}`)]
   }
   const settings = isError(config) ? {} : config
-  const { stalled, dropped, removed, ignored, blocked } = brokerProblems(runtime)
+  const { stalled, dropped, removed, ignored, blocked, damaged, repaired } = brokerProblems(runtime)
   return [
     ok(`${who} responds, version ${runtime['brokerVersionDesc']}`),
     ...clockOf(who, runtime, period),
@@ -156,6 +156,15 @@ function judge({ brokerName, address, runtime, config, period }: Examined): Find
           )
         ]),
     ...(blocked === undefined ? [] : [fault(`${who} ${blocked}`, 'rocketmq-native schedules list names all causes')]),
+    ...(damaged === undefined
+      ? []
+      : [
+          fault(
+            `${who} ${damaged}`,
+            'start the replicas that are down, or restore the file; its log names the messages'
+          )
+        ]),
+    ...(repaired === undefined ? [] : [warning(`${who} ${repaired}`, 'check its disk and memory')]),
     ...sendsOf(who, runtime, settings),
     ...diskOf(who, runtime, settings),
     ...permissionOf(who, brokerName, settings),

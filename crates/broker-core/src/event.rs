@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rocketmq_auth::AuditKind;
+use rocketmq_store::GetResult;
 
 /// Maximum number of files listed in an event.
 const SHOWN_FILES: usize = 10;
@@ -107,7 +108,7 @@ pub enum BrokerEvent {
         /// Why.
         cause: String,
     },
-    /// Retention or a purge dropped messages before a group consumed them, or a read found only corrupt records.
+    /// Retention or a purge dropped messages before a group consumed them.
     MessagesExpired {
         /// Which topic.
         topic: String,
@@ -115,6 +116,27 @@ pub enum BrokerEvent {
         group: String,
         /// How many, in one queue.
         count: i64,
+    },
+    /// A file of the store is damaged. A good copy is being looked for.
+    DamageFound {
+        /// Where, and which messages.
+        place: String,
+    },
+    /// No good copy was found of something that is damaged, so readers pass it.
+    DamageNotRepaired {
+        /// What, and which messages.
+        text: String,
+    },
+    /// A group has passed damaged messages.
+    MessagesDamaged {
+        /// Which topic.
+        topic: String,
+        /// Which group.
+        group: String,
+        /// Which queue.
+        queue_id: i32,
+        /// Which offsets.
+        offsets: std::ops::Range<i64>,
     },
     /// Lite topics expired with messages that a group had not consumed.
     LiteTopicsExpired {
@@ -235,6 +257,18 @@ impl fmt::Display for BrokerEvent {
                 "{count} message(s) of topic {topic} expired before group {group} consumed them: unless they were purged, \
                  raise the topic's retention or fileReservedTime to keep messages longer"
             ),
+            Self::DamageFound { place } => write!(f, "damage found, check the disk: {place}"),
+            Self::DamageNotRepaired { text } => write!(
+                f,
+                "{text}. Readers go on without these messages; start the replicas that are down, or restore the file from a backup"
+            ),
+            Self::MessagesDamaged { topic, group, queue_id, offsets } => write!(
+                f,
+                "group {group} did not get the messages {} to {} in queue {queue_id} of topic {topic}, which are damaged on disk: \
+                 reset its offset if they are repaired later",
+                offsets.start,
+                offsets.end - 1
+            ),
             Self::LiteTopicsExpired { topic, group, count } => write!(
                 f,
                 "{count} message(s) in lite topics of {topic} expired before group {group} consumed them: unless they were \
@@ -268,6 +302,16 @@ impl BrokerEvent {
         Self::Repaired { files, cause: cause.to_owned() }
     }
 
+    /// What a group has missed if it goes on after a get from `offset`; `None` if nothing.
+    pub(crate) fn missed(topic: &str, group: &str, queue_id: i32, offset: i64, result: &GetResult) -> Option<Self> {
+        let (names, offsets) = (|| (topic.to_owned(), group.to_owned()), offset..result.next_begin_offset);
+        let (topic, group) = (result.is_damaged || result.is_expired()).then(names)?;
+        Some(match result.is_damaged {
+            true => Self::MessagesDamaged { topic, group, queue_id, offsets },
+            false => Self::MessagesExpired { topic, group, count: offsets.end - offsets.start },
+        })
+    }
+
     fn log(&self) {
         use tracing::{error, info, warn};
         match self {
@@ -293,6 +337,9 @@ impl BrokerEvent {
             Self::MessagesExpired { topic, group, count } | Self::LiteTopicsExpired { topic, group, count } => {
                 warn!(event = "messages_expired", topic, group, count, "{self}")
             }
+            Self::DamageFound { .. } => warn!(event = "damage_found", "{self}"),
+            Self::DamageNotRepaired { .. } => error!(event = "damage_not_repaired", "{self}"),
+            Self::MessagesDamaged { topic, group, .. } => error!(event = "messages_damaged", topic, group, "{self}"),
             Self::MessagesRemoved { topic, count, .. } => error!(event = "messages_removed", topic, count, "{self}"),
             Self::RetentionIgnored { topic, .. } => warn!(event = "retention_ignored", topic, "{self}"),
             Self::Repaired { files, .. } => warn!(event = "repaired", files, "{self}"),

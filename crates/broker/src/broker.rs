@@ -19,6 +19,7 @@ use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOption
 use crate::cluster::master_location::MasterLocation;
 use crate::cluster::node::Node;
 use crate::cluster::registration::Registrar;
+use crate::cluster::repair;
 use crate::cluster::replication::Replication;
 use crate::cluster::user_sync::UserSync;
 use crate::front::context::Front;
@@ -62,6 +63,7 @@ pub struct Broker {
     warnings: Vec<String>,
     front: Arc<Front>,
     registrar: Arc<Registrar>,
+    repairs: Mutex<Option<Tasks>>,
     replication: Mutex<Option<Replication>>,
     tasks: Tasks,
     runtime: Arc<Runtime>,
@@ -166,23 +168,26 @@ impl Broker {
             tasks.spawn("users", Arc::clone(user_sync).run(client));
         }
         let registrar = Registrar::new(Arc::clone(&parts.meta), client, Arc::clone(&clock), advertised);
+        let node = Arc::new(Node {
+            runtime: Arc::clone(&runtime),
+            core: parts,
+            config: config.replication.clone(),
+            master: Arc::clone(&front.master),
+            access: Arc::clone(&front.access),
+            audit,
+            admission,
+            outgoing_tls,
+            fs: Arc::clone(fs),
+            loops: Arc::clone(loops),
+            registered_run: Default::default(),
+        });
         let replicate = || {
-            let node = Node {
-                runtime: Arc::clone(&runtime),
-                core: parts,
-                config: config.replication.clone(),
-                master: Arc::clone(&front.master),
-                access: Arc::clone(&front.access),
-                audit,
-                admission,
-                outgoing_tls,
-                fs: Arc::clone(fs),
-                loops: Arc::clone(loops),
-                registered_run: Default::default(),
-            };
-            Replication::start(node, &tasks, Arc::clone(&front.role_hint), registrar.master.subscribe())
+            Replication::start(Arc::clone(&node), &tasks, Arc::clone(&front.role_hint), registrar.master.subscribe())
         };
-        let replication = Mutex::new(config.replication.is_enabled().then(replicate).transpose()?);
+        let replication = config.replication.is_enabled().then(replicate).transpose()?;
+        let repairs =
+            Mutex::new(Some(repair::start(&node, replication.as_ref().and_then(|it| it.controller.clone()))?));
+        let replication = Mutex::new(replication);
         tasks.spawn("registration", Arc::clone(&registrar).run(route_requests));
         let (counted, message_clock) = (Arc::clone(&front), Arc::clone(core.clock()));
         tasks.spawn("one-way reporting", async move {
@@ -200,6 +205,7 @@ impl Broker {
             warnings,
             front,
             registrar,
+            repairs,
             replication,
             tasks,
             runtime,
@@ -321,7 +327,9 @@ impl Broker {
             None => Ok(()),
         };
         self.tasks.stop();
-        resigned
+        let repairs = self.repairs.lock().take();
+        let ended = tokio::task::spawn_blocking(move || drop(repairs)).await;
+        resigned.and(ended.map_err(|panic| BrokerError::Replication(panic.to_string())))
     }
 
     async fn close(&self) -> Result<(), BrokerError> {

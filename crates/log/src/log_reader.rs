@@ -12,11 +12,11 @@ use crate::{LogError, Segments};
 #[derive(Debug)]
 pub(crate) struct Log {
     pub(crate) files: Segments,
-    /// Bytes below this are published: only truncation changes them, and readers see no others.
+    /// Bytes below this are published: only truncation and repairs change them, and readers see no others.
     pub(crate) end: AtomicU64,
     /// The next file, created in advance.
     pub(crate) next_file: Mutex<Option<Arc<Segment>>>,
-    /// Read-locked while bytes are read or space is prepared, write-locked by [`Appender::cut`](crate::Appender::cut).
+    /// Read-locked while bytes are read or space is prepared, write-locked to cut or repair.
     pub(crate) uncut: RwLock<()>,
 }
 
@@ -48,6 +48,18 @@ impl LogReader {
     /// End of what is published.
     pub fn end(&self) -> u64 {
         self.0.end.load(Ordering::Acquire)
+    }
+
+    /// Durably replaces published bytes of one file, to repair them. Waits until readers have dropped their cursors. Does nothing if the
+    /// file was removed.
+    pub fn overwrite(&self, offset: u64, bytes: &[u8]) -> Result<(), LogError> {
+        let Some(segment) = self.files().segment_at(offset) else { return Ok(()) };
+        // With a handle of its own, so that it takes no error that is meant for a flush.
+        let own = Segment::open(&*self.files().fs, segment.path().to_owned(), segment.base(), None)?;
+        let no_readers = self.0.uncut.write();
+        own.write(bytes, offset - segment.base())?;
+        drop(no_readers);
+        own.sync(&*self.files().fs)
     }
 
     /// A cursor over the currently published bytes.
@@ -109,7 +121,7 @@ impl Cursor<'_> {
         if in_segment + len as u64 > segment_bytes {
             return Ok(None);
         }
-        // SAFETY: the range is published, so no append touches it, and truncation waits for this cursor.
+        // SAFETY: the range is published, so no append touches it, and truncation and repairs wait for this cursor.
         match unsafe { segment.with_bytes(in_segment, len, &mut self.scratch, read) } {
             // Its file was removed before it was opened.
             Err(_) if !files.holds(segment) => Ok(None),

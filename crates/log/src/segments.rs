@@ -235,7 +235,7 @@ impl Segments {
 
     /// Closes the files entirely below `synced`, except for reads: they are on disk and no longer written. Does nothing
     /// unless the log was [`opened`](Segments::open_long) as a long one.
-    pub(crate) fn close_before(&self, synced: u64) -> Result<(), LogError> {
+    pub fn close_before(&self, synced: u64) -> Result<(), LogError> {
         let Some(old_fs) = &self.old_fs else { return Ok(()) };
         let is_left = |segment: &&Arc<Segment>| !segment.is_read_only && segment.base() + self.segment_bytes <= synced;
         for segment in self.segments().iter().rev().skip(1).filter(is_left) {

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use rocketmq_codec::message::{PullLimits, decode_pulled, decode_record, is_plain};
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
 use rocketmq_store::{
-    Boundary, FlushDiskType, FlushError, GetResult, HostAddr, IndexKey, MessageStore, PutBatch, QueueHandle, Reads,
-    StoreConfig, StoreError, TagFilter, is_whole,
+    Boundary, FlushDiskType, FlushError, GetResult, HostAddr, IndexKey, MessageStore, PutBatch, QueueHandle,
+    StoreConfig, StoreError, TagFilter,
 };
 
 use crate::failure::{failure, invalid};
@@ -168,17 +168,13 @@ impl NativeMessageStore {
             count,
             bytes,
             filter.as_ref().map(|tags| tags as _),
-            Reads::Whole,
-            |record| {
-                if !is_whole(record, topic) {
-                    return false;
-                }
+            |parts| {
+                let record = parts.record;
                 // In order: behind one that needs work or room come all others.
                 let is_placed = answer.stored.is_empty() && is_plain(record) && room.push(record);
                 if !is_placed {
                     answer.stored.extend_from_slice(record);
                 }
-                true
             },
         );
         let found = found.map_err(|error| store_failure(&error))?;
@@ -212,6 +208,7 @@ impl NativeMessageStore {
             max_offset: self.store.max_physical_offset(),
             count: read.count,
             bytes: answer.stored.len(),
+            is_damaged: false,
         };
         answer.fill(&[], result)?;
         answer.write(into, at)

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rocketmq_codec::i32_at;
+use rocketmq_codec::message::RecordParts;
 use rocketmq_env::{FaultFs, Fs, OpenMode, Operation, SystemClock};
 
 use crate::kernel::{self, random};
@@ -24,6 +26,10 @@ pub(crate) struct Behavior {
     /// The process dies after so many more calls on paths with this text.
     pub(crate) crash: Option<(&'static str, u64)>,
 }
+
+/// A byte of a file, and the wrong value that it was given.
+#[derive(Debug)]
+pub(crate) struct Flip(pub(crate) PathBuf, u64, u8);
 
 impl Disk {
     pub(crate) fn new() -> Self {
@@ -85,6 +91,43 @@ impl Disk {
     pub(crate) fn remove(&self, path: &Path) {
         self.files.remove_file(path).unwrap();
         self.files.sync_dir(path.parent().unwrap()).unwrap();
+    }
+
+    /// A file of the log, and a byte of one of its records.
+    pub(crate) fn place_in_log(&self) -> Option<(PathBuf, u64)> {
+        self.place_in("commitlog", |rest| RecordParts::of(rest).ok().map(|record| record.record.len()))
+    }
+
+    /// A file of a queue, and a byte of one of its entries.
+    pub(crate) fn place_in_queue(&self) -> Option<(PathBuf, u64)> {
+        let is_entry = |rest: &[u8]| i32_at(rest, 8).is_some_and(|size| size > 0);
+        self.place_in("consumequeue", |rest| is_entry(rest).then_some(20))
+    }
+
+    fn place_in(&self, directory: &str, next_len: impl Fn(&[u8]) -> Option<usize>) -> Option<(PathBuf, u64)> {
+        let path = random::pick(&Some(self.list(directory)).filter(|files| !files.is_empty())?);
+        let (bytes, mut end) = (self.files.read(&path, 1 << 20).ok()?, 0);
+        while let Some(len) = next_len(&bytes[end..]) {
+            end += len;
+        }
+        (end > 0).then(|| (path, random::number(0..end as u64)))
+    }
+
+    /// `None` if the file is gone.
+    pub(crate) fn flip(&self, path: PathBuf, at: u64) -> Option<Flip> {
+        let mask = 1 << random::number(0..8);
+        let wrong = self.byte(&path, at)? ^ mask;
+        trace!("byte {at} of {} flips with mask {mask}", path.display());
+        self.files.corrupt(&path, at, mask).ok().map(|()| Flip(path, at, wrong))
+    }
+
+    pub(crate) fn has(&self, Flip(path, at, wrong): &Flip) -> bool {
+        self.byte(path, *at) == Some(*wrong)
+    }
+
+    fn byte(&self, path: &Path, at: u64) -> Option<u8> {
+        let mut byte = [0];
+        self.files.open(path, OpenMode::Read).and_then(|file| file.read_exact_at(&mut byte, at)).ok().map(|()| byte[0])
     }
 
     pub(crate) fn cut(&self, path: &Path) {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use rocketmq_codec::request_code::DELETE_EXPIRED_COMMITLOG;
 use rocketmq_env::{Fault, Operation};
 
-use crate::client::{BROKER_PORT, Connection};
+use crate::client::{BROKER_PORT, Connection, until};
 use crate::cluster::Cluster;
-use crate::disk::Disk;
+use crate::disk::{Disk, Flip};
 use crate::kernel::network::address;
 use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
@@ -49,7 +49,7 @@ const REPLACEABLE: [&str; 9] = [
 /// Its name, the runs that it suits, and what it does to a node.
 type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 17] = [
+const KINDS: [Kind; 18] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -67,6 +67,7 @@ const KINDS: [Kind; 17] = [
     ("a cut link", Plan::is_cluster, cut_link),
     ("a hand-over", Plan::is_cluster, hand_over),
     ("a wrong clock", Plan::is_cluster, step_clock),
+    ("flipped bits", Plan::is_cluster, flip_bits),
 ];
 
 struct Faults<'a> {
@@ -290,6 +291,34 @@ fn damage_file(faults: &mut Faults<'_>, host: Host) {
         trace!("{} is {}", path.display(), if cuts { "cut" } else { "removed" });
         if cuts { disk.cut(&path) } else { disk.remove(&path) }
     }
+}
+
+/// In a cluster that is well, because a start refuses a log with damage after its checkpoint. The workloads go on reading, and another
+/// node may have to copy the log meanwhile. Whoever finds the damage, it has to be repaired.
+fn flip_bits(faults: &mut Faults<'_>, host: Host) {
+    faults.heal();
+    faults.cluster.settle();
+    let disk = faults.cluster.node(host).disk.clone();
+    let mut places: Vec<_> = (0..number(1..6)).filter_map(|_| disk.place_in_log()).collect();
+    // The files of a queue also have the entries of expired messages, which nothing reads.
+    places.extend((0..number(0..4)).filter(|_| !faults.cluster.plan.expires).filter_map(|_| disk.place_in_queue()));
+    // Until they are flushed.
+    kernel::sleep(Duration::from_millis(faults.cluster.plan.save_ms + 500));
+    let flips: Vec<_> = places.into_iter().filter_map(|(path, at)| disk.flip(path, at)).collect();
+    if one_in(2) {
+        let other = faults.another(host);
+        replace_disk(faults, other);
+        faults.heal();
+    }
+    // Retention may have deleted all other copies.
+    let nodes = &faults.cluster.nodes;
+    let has_copy = |flip: &Flip| nodes.iter().any(|node| node.host != host && !node.disk.list(&flip.0).is_empty());
+    until(|| {
+        flips
+            .iter()
+            .find(|flip| disk.has(flip) && has_copy(flip))
+            .map_or(Ok(()), |flip| Err(format!("{flip:?} is not repaired")))
+    });
 }
 
 fn replace_disk(faults: &mut Faults<'_>, host: Host) {

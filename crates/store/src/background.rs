@@ -61,6 +61,7 @@ impl Background {
             let mut written_to = self.written_to.lock();
             let began = self.clock.uptime();
             self.commit_log.log.files().release_maps(MAPPED_READ_BYTES);
+            self.history.integrity.checksums.release_maps(MAPPED_READ_BYTES);
             self.dispatcher.catch_up();
             // The queues record write failures, which block puts until a retry here succeeds.
             let written = self.settle().and_then(|()| self.retry_if_disk_full(|| self.queues.write_tails_if_due()));
@@ -72,6 +73,7 @@ impl Background {
             if written.is_ok() && is_due && written_to.is_none() && !self.syncer.is_busy() {
                 thorough_at = now + self.thorough_interval;
                 thorough_end = self.commit_log.log.end();
+                self.save_checksums(false);
                 let progress = self.dispatcher.progress();
                 // Failed writes are retried.
                 *written_to = self.queues.write_tails().is_ok().then(|| (self.commit_log.log.end(), progress));
@@ -88,6 +90,13 @@ impl Background {
                 self.syncer.wake();
             }
             self.interval.min(retention.due().saturating_sub(began))
+        }
+    }
+
+    /// After a failure, the next start only has to compute more of them.
+    pub(crate) fn save_checksums(&self, is_all_flushed: bool) {
+        if let Err(error) = self.history.integrity.checksums.save(self.commit_log.log.start(), is_all_flushed) {
+            tracing::warn!(event = "checksums_behind", "the checksums cannot be saved: {}", with_causes(&error));
         }
     }
 

@@ -235,7 +235,7 @@ fn write(log: &mut Appender, batch: &PutBatch, rolls: &[(usize, u64)]) -> Result
     log.append(batch.bytes.get(written..).unwrap_or_default())
 }
 
-fn blank(length: u64) -> [u8; BLANK_BYTES] {
+pub(crate) fn blank(length: u64) -> [u8; BLANK_BYTES] {
     // The file size was checked to fit when the store opened.
     let length = i32::try_from(length).unwrap_or(i32::MAX).to_be_bytes();
     let magic = BLANK_MAGIC.to_be_bytes();

@@ -127,6 +127,12 @@ pub enum StoreError {
         /// The place in that file.
         file_offset: u64,
     },
+    /// A message is damaged on disk, and may come back.
+    #[error("{place} is damaged on this broker's disk and is being repaired; try again")]
+    Repairing {
+        /// Which.
+        place: String,
+    },
     /// The disk is too full for the startup writes that precede the first put; retried every second, after which writes
     /// resume.
     #[error("the disk is full, writes are refused until there is room for what the start has to write: {reason}")]

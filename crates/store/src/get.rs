@@ -42,18 +42,20 @@ pub struct GetResult {
     pub count: usize,
     /// How many bytes they have.
     pub bytes: usize,
+    /// The messages from the requested offset to `next_begin_offset` are damaged, and no good copy was found. The status is
+    /// [`GetStatus::MessageWasRemoving`].
+    pub is_damaged: bool,
 }
 
 impl GetResult {
-    /// Whether the messages from the requested offset to `next_begin_offset` are no longer in the log. A corrupt record
-    /// counts too, because it has the same status.
+    /// Whether the messages from the requested offset to `next_begin_offset` have expired or were purged.
     pub fn is_expired(&self) -> bool {
-        matches!(self.status, GetStatus::OffsetTooSmall | GetStatus::MessageWasRemoving)
+        matches!(self.status, GetStatus::OffsetTooSmall | GetStatus::MessageWasRemoving) && !self.is_damaged
     }
 
     /// Nothing was found, in a queue without offsets.
     pub(crate) fn empty(status: GetStatus, next_begin_offset: i64) -> Self {
-        Self { status, next_begin_offset, min_offset: 0, max_offset: 0, count: 0, bytes: 0 }
+        Self { status, next_begin_offset, min_offset: 0, max_offset: 0, count: 0, bytes: 0, is_damaged: false }
     }
 }
 
@@ -77,16 +79,6 @@ pub enum Boundary {
     Lower,
     /// The last message at or before the time.
     Upper,
-}
-
-/// How much of each record the caller reads, which sets the prefetch size. Too little stalls the caller, and too much
-/// delays other memory accesses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reads {
-    /// Its first fields, or nothing.
-    Head,
-    /// All of it, to copy it.
-    Whole,
 }
 
 /// Selects the messages that a get returns, in two stages: the unit has less information than the record, but is

@@ -10,6 +10,7 @@ pub(crate) mod ext;
 mod handle;
 mod recovery;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -225,6 +226,25 @@ impl Queue {
             Ok(QueueEntry { queue_offset: from + index as i64, physical_offset, size, tags_code })
         };
         units.iter().take(have).enumerate().map(entry).collect()
+    }
+
+    /// Durably replaces the units at some offsets, unless they have expired.
+    pub(crate) fn rewrite(&self, units: &BTreeMap<i64, Unit>) -> Result<(), LogError> {
+        let (_nobody_writes, _nor_syncs) = (self.writing.lock(), self.syncing.lock());
+        let files = Arc::clone(&self.state.lock().units.files);
+        let mut written = None;
+        for (offset, unit) in units {
+            let (position, mut state) = (offset * UNIT_BYTES as i64, self.state.lock());
+            if let Ok(in_tail) = usize::try_from(position - state.units.tail_position) {
+                let place = state.units.tail.get_mut(in_tail..in_tail + UNIT_BYTES);
+                place.into_iter().for_each(|place| place.copy_from_slice(&unit.encode()));
+            } else if position >= state.min_position {
+                drop(state);
+                files.write(position as u64, &unit.encode())?;
+                written.get_or_insert(position as u64..0).end = position as u64 + UNIT_BYTES as u64;
+            }
+        }
+        written.map_or(Ok(()), |written| files.sync(written.start, written.end))
     }
 
     /// Writes the tail to the files. `written` is called after each part, under the write lock, with whether the part

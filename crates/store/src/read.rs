@@ -1,14 +1,13 @@
 //! Reading: by queue offset, by commit log offset, by time.
 
 use rocketmq_codec::message::RecordParts;
-use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_log::{Cursor, LogError, LogReader};
 
-use crate::get::{GetResult, GetStatus, MessageFilter, Reads};
-use crate::light::is_light;
+use crate::get::{GetResult, GetStatus, MessageFilter};
+use crate::integrity::{Checker, Integrity, Suspect};
 use crate::queue::Queue;
 use crate::queue::ext::Window;
-use crate::record::{QUEUE_ID_AT, QUEUE_OFFSET_AT, begins_at, record_head};
+use crate::record::record_head;
 use crate::unit::{UNIT_BYTES, Unit};
 use crate::{SizeLimits, StoreError};
 
@@ -38,14 +37,13 @@ pub(crate) struct Get<'a> {
     pub(crate) max_count: usize,
     pub(crate) max_bytes: usize,
     pub(crate) filter: Option<&'a dyn MessageFilter>,
-    pub(crate) reads: Reads,
     /// Messages from this position of the commit log on are not returned yet.
     pub(crate) log_end: i64,
 }
 
 /// State of the loop over the units.
 struct Loop<'a> {
-    log: &'a LogReader,
+    integrity: &'a Integrity,
     queue: &'a Queue,
     /// The request, capped by the configured limits.
     get: Get<'a>,
@@ -83,23 +81,23 @@ pub(crate) fn begin<'a>(
     (result, scan_end, Get { max_bytes, ..get })
 }
 
-/// Continues after [`begin`]: passes messages from the log to `each`, which returns whether it can use them ([`is_whole`]).
+/// Continues after [`begin`]: passes intact messages from the log to `each`.
 pub(crate) fn get(
-    log: &LogReader,
+    integrity: &Integrity,
     queue: &Queue,
     get: Get<'_>,
     scan_end: i64,
     result: GetResult,
-    mut each: impl FnMut(&[u8]) -> bool,
+    mut each: impl FnMut(&RecordParts<'_>),
 ) -> Result<GetResult, StoreError> {
     let units_per_file = queue.units_per_file();
     let file_end = get.offset - get.offset % units_per_file + units_per_file;
     let scan_end = scan_end.min(file_end);
-    let mut state = Loop { log, queue, get, result, expired_below: None, ext: Window::default() };
-    let mut reader = log.cursor();
+    let mut state = Loop { integrity, queue, get, result, expired_below: None, ext: Window::default() };
+    let mut checker = integrity.checker();
     let mut buffer = [[0; UNIT_BYTES]; CHUNK_UNITS];
     // A filter skips most records based on their units alone.
-    let prefetch = if get.reads == Reads::Whole && get.filter.is_none() { PREFETCH_WHOLE } else { PREFETCH_HEADS };
+    let prefetch = if get.filter.is_none() { PREFETCH_WHOLE } else { PREFETCH_HEADS };
     'chunks: while state.result.next_begin_offset < scan_end && !state.has_all() {
         // Without a filter, read only as many units as are needed.
         let wanted = if get.filter.is_none() { (state.get.max_count - state.result.count).max(1) } else { CHUNK_UNITS };
@@ -121,11 +119,9 @@ pub(crate) fn get(
             let from = if index == 1 { 2 } else { index + prefetch.units };
             let to = index + 1 + prefetch.units;
             for ahead in &buffer[from.min(read)..to.min(read)] {
-                let unit = Unit::decode(ahead);
-                let (at, len) = (u64::try_from(unit.physical_offset), usize::try_from(unit.size));
-                reader.prefetch(at.unwrap_or(u64::MAX), len.unwrap_or(0).min(prefetch.bytes));
+                checker.prefetch(Unit::decode(ahead), prefetch.bytes);
             }
-            if !state.take(&mut reader, Unit::decode(bytes), &mut each)? {
+            if !state.take(&mut checker, Unit::decode(bytes), &mut each)? {
                 break 'chunks;
             }
         }
@@ -142,17 +138,17 @@ impl Loop<'_> {
     /// Handles the unit at `next`; false when the result is full before it.
     fn take(
         &mut self,
-        reader: &mut Cursor<'_>,
+        checker: &mut Checker<'_>,
         unit: Unit,
-        each: &mut impl FnMut(&[u8]) -> bool,
-    ) -> Result<bool, LogError> {
+        each: &mut impl FnMut(&RecordParts<'_>),
+    ) -> Result<bool, StoreError> {
         let size = usize::try_from(unit.size).unwrap_or(0);
         if self.has_all() || self.result.count > 0 && self.result.bytes + size > self.get.max_bytes {
             return Ok(false);
         }
         let offset = self.result.next_begin_offset;
         // A unit that points beyond the log is damaged, and must not block its queue.
-        if unit.physical_offset >= self.get.log_end && unit.physical_offset < self.log.end() as i64 {
+        if unit.physical_offset >= self.get.log_end && unit.physical_offset < self.integrity.log.end() as i64 {
             if offset == self.get.offset {
                 self.result.status = GetStatus::OffsetOverflowOne;
             }
@@ -162,113 +158,55 @@ impl Loop<'_> {
         if self.expired_below.is_some_and(|log_start| unit.physical_offset >= log_start) {
             return Ok(false);
         }
-        self.result.next_begin_offset += 1;
         if self.expired_below.is_some() {
+            self.result.next_begin_offset += 1;
             return Ok(true);
         }
-        if let Some(filter) = self.get.filter
-            && !filter.matches(self.queue.tags_code(unit.tags_code, &mut self.ext)?)
-        {
-            self.skip();
-            return Ok(true);
-        }
-        let mut is_wanted = true;
-        let show = |record: &[u8]| {
-            if !self.is_record_of(record, offset) {
-                return false;
-            }
-            is_wanted = self.get.filter.is_none_or(|filter| filter.matches_record(record));
-            !is_wanted || each(record)
+        let (place, filter, follows_damage) = ((self.queue, offset), self.get.filter, self.result.is_damaged);
+        let unit =
+            Unit { tags_code: filter.map_or(Ok(0), |_| self.queue.tags_code(unit.tags_code, &mut self.ext))?, ..unit };
+        let is_wanted = if filter.is_some_and(|filter| !filter.matches(unit.tags_code)) {
+            checker.trusts(place, unit)?.then_some(false)
+        } else {
+            checker.with_message(place, unit, |record| {
+                let is_wanted = !follows_damage && filter.is_none_or(|filter| filter.matches_record(record.record));
+                is_wanted.then(|| each(record)).is_some()
+            })?
         };
-        if visit_record(reader, unit, show)? {
-            if !is_wanted {
-                self.skip();
-                return Ok(true);
+        match is_wanted {
+            None => return self.pass(unit),
+            Some(_) if follows_damage => return Ok(false),
+            Some(true) => {
+                self.result.status = GetStatus::Found;
+                self.result.count += 1;
+                self.result.bytes += size;
             }
-            self.result.status = GetStatus::Found;
-            self.result.count += 1;
-            self.result.bytes += size;
-            return Ok(true);
+            Some(false) => {}
         }
-        if self.result.count == 0 {
-            self.result.status = GetStatus::MessageWasRemoving;
-        }
-        let log_start = self.log.start() as i64;
-        if (0..log_start).contains(&unit.physical_offset) {
-            if self.result.count > 0 {
-                self.result.next_begin_offset = offset;
-                return Ok(false);
-            }
-            self.expired_below = Some(log_start);
-        }
-        // Otherwise the unit or its record is corrupt, which does not affect other messages.
+        self.result.next_begin_offset += 1;
         Ok(true)
     }
 
-    /// The message at `next` did not match the filter.
-    fn skip(&mut self) {
-        if self.result.count == 0 {
-            self.result.status = GetStatus::NoMatchedMessage;
+    /// The unit at `next` has no intact record. Such units get a result of their own, so that their reader learns of them.
+    fn pass(&mut self, unit: Unit) -> Result<bool, StoreError> {
+        let (offset, integrity) = (self.result.next_begin_offset, self.integrity);
+        let is_first = offset == self.get.offset;
+        if integrity.is_expired((self.queue, offset), unit)? {
+            if !is_first {
+                return Ok(false);
+            }
+            self.expired_below = Some(integrity.log.start() as i64);
+        } else {
+            match integrity.findings.meet(Suspect::entry(self.queue, offset), Some(unit.physical_offset)) {
+                Err(repairing) if is_first => return Err(repairing),
+                Ok(()) if is_first || self.result.is_damaged => self.result.is_damaged = true,
+                _ => return Ok(false),
+            }
         }
+        self.result.status = GetStatus::MessageWasRemoving;
+        self.result.next_begin_offset += 1;
+        Ok(true)
     }
-
-    /// Whether the record's head identifies it as the message at `offset`. Records in light queues name another queue.
-    fn is_record_of(&self, record: &[u8], offset: i64) -> bool {
-        let is_here = i32_at(record, QUEUE_ID_AT) == Some(self.queue.queue_id())
-            && i64_at(record, QUEUE_OFFSET_AT) == Some(offset);
-        is_here || is_light(self.queue.topic())
-    }
-}
-
-/// Passes a unit's record, if it exists, to `show`, and returns whether it was accepted. A corrupt unit or record must
-/// not make the response unparseable or return the wrong message.
-pub(crate) fn visit_record(
-    reader: &mut Cursor<'_>,
-    unit: Unit,
-    show: impl FnOnce(&[u8]) -> bool,
-) -> Result<bool, LogError> {
-    let (Ok(offset), Ok(size)) = (u64::try_from(unit.physical_offset), usize::try_from(unit.size)) else {
-        return Ok(false);
-    };
-    let shown = reader.with_bytes(offset, size, |record| {
-        i32_at(record, 0) == Some(unit.size) && begins_at(record, unit.physical_offset) && show(record)
-    })?;
-    Ok(shown.unwrap_or(false))
-}
-
-/// Whether a record's lengths are consistent, and it belongs to `topic`. Records in light queues name the topic that
-/// they were sent to, so they are not compared. Both tests read the far end of the record, which costs little if the
-/// caller copies all of it next.
-pub fn is_whole(record: &[u8], topic: &str) -> bool {
-    RecordParts::of(record).is_ok_and(|parts| *parts.topic == *topic.as_bytes() || is_light(topic))
-}
-
-/// Appends a record to `out` if its lengths are consistent, so that a reader of `out` can find the next record.
-pub(crate) fn copy_whole(record: &[u8], out: &mut Vec<u8>) -> bool {
-    let is_whole = RecordParts::of(record).is_ok();
-    out.extend_from_slice(if is_whole { record } else { &[] });
-    is_whole
-}
-
-/// Runs `look` on the record that starts at `offset`, if a whole one does.
-pub(crate) fn with_record<R>(
-    reader: &mut Cursor<'_>,
-    offset: i64,
-    look: impl FnOnce(&RecordParts<'_>) -> R,
-) -> Result<Option<R>, LogError> {
-    let Some(head) = record_head(reader, offset)? else { return Ok(None) };
-    let mut seen = None;
-    visit_record(reader, Unit { physical_offset: offset, size: head.size, tags_code: 0 }, |record| {
-        seen = RecordParts::of(record).ok().map(|parts| look(&parts));
-        true
-    })?;
-    Ok(seen)
-}
-
-/// Appends the record that starts at `offset` to `out`; false if no record does. (`DefaultMessageStore#lookMessageByOffset`)
-pub(crate) fn record_at(log: &LogReader, offset: i64, out: &mut Vec<u8>) -> Result<bool, StoreError> {
-    let copied = with_record(&mut log.cursor(), offset, |parts| out.extend_from_slice(parts.record))?;
-    Ok(copied.is_some())
 }
 
 /// When the message of a unit was stored.

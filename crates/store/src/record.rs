@@ -4,6 +4,7 @@ use rocketmq_codec::message::{MAGIC_V1, MAGIC_V2, sys_flag};
 use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_log::{Cursor, LogError};
 
+pub(crate) const BODY_CRC_AT: usize = 8;
 pub(crate) const QUEUE_ID_AT: usize = 12;
 pub(crate) const QUEUE_OFFSET_AT: usize = 20;
 const PHYSICAL_OFFSET_AT: usize = 28;

@@ -26,7 +26,7 @@ use crate::commit_log::CommitLog;
 use crate::deletion::DeletedTopics;
 use crate::disk::DiskUsage;
 use crate::dispatch::{ArrivalListener, Dispatcher};
-use crate::get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, Reads};
+use crate::get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry};
 use crate::history::History;
 use crate::index::{IndexKey, QueryResult};
 use crate::log_read::LogRead;
@@ -163,7 +163,8 @@ impl MessageStore {
 
     /// Appends messages of a queue from `offset` on to `out`, as consecutive stored records: at most `max_count` and
     /// `max_bytes` and the configured limits, but always the first. Status and next offset are those of Apache's
-    /// `DefaultMessageStore#getMessage`.
+    /// `DefaultMessageStore#getMessage`. Every record is checked. Damaged ones get a result of their own, or
+    /// [`StoreError::Repairing`] if the store's owner [attends](MessageStore::attend_to_damage) to them.
     #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
     pub fn get(
         &self,
@@ -194,22 +195,11 @@ impl MessageStore {
         filter: Option<&dyn MessageFilter>,
         out: &mut Vec<u8>,
     ) -> Result<GetResult, StoreError> {
-        let copy = |record: &[u8]| {
-            let is_whole = read::is_whole(record, topic);
-            out.extend_from_slice(if is_whole { record } else { &[] });
-            is_whole
-        };
-        self.read(
-            topic,
-            queue_id,
-            read::Get { offset, max_count, max_bytes, filter, reads: Reads::Whole, log_end },
-            copy,
-        )
+        let copy = |record: &RecordParts<'_>| out.extend_from_slice(record.record);
+        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, log_end }, copy)
     }
 
-    /// As [`get`](MessageStore::get), but passes each record to `each` without copying. Only the head (identity and
-    /// length) is checked; `each` must validate the rest ([`is_whole`](crate::is_whole)) and return `false` to skip the
-    /// record. `reads` states how much of it `each` will read.
+    /// As [`get`](MessageStore::get), but passes each record to `each` without copying.
     #[expect(clippy::too_many_arguments, reason = "those of Apache's getMessage")]
     pub fn get_each(
         &self,
@@ -219,11 +209,10 @@ impl MessageStore {
         max_count: usize,
         max_bytes: usize,
         filter: Option<&dyn MessageFilter>,
-        reads: Reads,
-        each: impl FnMut(&[u8]) -> bool,
+        each: impl FnMut(&RecordParts<'_>),
     ) -> Result<GetResult, StoreError> {
         let max_count = max_count.min(self.limits.max_transfer_count());
-        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, reads, log_end: i64::MAX }, each)
+        self.read(topic, queue_id, read::Get { offset, max_count, max_bytes, filter, log_end: i64::MAX }, each)
     }
 
     fn read(
@@ -231,7 +220,7 @@ impl MessageStore {
         topic: &str,
         queue_id: i32,
         get: read::Get<'_>,
-        each: impl FnMut(&[u8]) -> bool,
+        each: impl FnMut(&RecordParts<'_>),
     ) -> Result<GetResult, StoreError> {
         self.while_open(|| {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else {
@@ -255,7 +244,7 @@ impl MessageStore {
     ) -> Result<Vec<QueueEntry>, StoreError> {
         self.while_open(|| {
             let Some(queue) = self.up_to_date_queue(topic, queue_id)? else { return Ok(Vec::new()) };
-            self.history.entries(&queue, offset, max_count)
+            self.history.checked_entries(&queue, offset, max_count)
         })
     }
 
@@ -335,7 +324,7 @@ impl MessageStore {
         max_bytes: usize,
         out: &mut Vec<u8>,
     ) -> Result<LogRead, StoreError> {
-        self.while_open(|| log_read::records_from(&self.commit_log.log, physical_offset, max_count, max_bytes, out))
+        self.while_open(|| log_read::records_from(&self.history.integrity, physical_offset, max_count, max_bytes, out))
     }
 
     /// Commit log offsets of a topic's messages that have a key and were stored between two times (milliseconds since
@@ -354,7 +343,7 @@ impl MessageStore {
     ) -> Result<QueryResult, StoreError> {
         let (key, range) = (key.into(), (begin_ms, end_ms));
         self.while_open(|| {
-            let mut reader = self.commit_log.log.cursor();
+            let (integrity, mut checker) = (&self.history.integrity, self.history.integrity.checker());
             let is_it = |record: &RecordParts<'_>| {
                 let is_in_time = (begin_ms..=end_ms).contains(&record.store_timestamp());
                 is_in_time
@@ -362,9 +351,14 @@ impl MessageStore {
                     && key.is_in(record.properties)
                     && !self.history.is_cut_off(record)
             };
-            let mut is_match = |offset| Ok(read::with_record(&mut reader, offset, is_it)? == Some(true));
+            let mut repairing = None;
+            let mut is_match = |offset| match integrity.with_record(&mut checker, offset, is_it) {
+                Err(StoreError::Log(error)) => Err(error),
+                found => Ok(found.map_err(|error| repairing = Some(error)) == Ok(Some(true))),
+            };
             let mut result = self.background.index.query((topic, key), max_count, range, &mut is_match)?;
-            drop(reader);
+            drop(checker);
+            repairing.map_or(Ok(()), Err)?;
             if self.has_archive() {
                 let max_count = max_count.min(self.config.max_msgs_num_batch);
                 self.history.query_archive((topic, key), max_count, range, is_it, &mut result.physical_offsets)?;
@@ -380,14 +374,14 @@ impl MessageStore {
     /// As [`query`](Self::query).
     pub fn newest_dropped(&self, topic: &str, key: IndexKey<'_>) -> Result<Option<(i64, i64)>, StoreError> {
         self.while_open(|| {
-            let (mut reader, mut newest) = (self.commit_log.log.cursor(), None);
+            let (mut checker, mut newest) = (self.history.integrity.checker(), None);
             let mut is_match = |offset| {
                 let time_if_dropped = |record: &RecordParts<'_>| {
                     let is_it = *record.topic == *topic.as_bytes() && key.is_in(record.properties);
                     (is_it && (self.history.is_cut_off(record) || self.is_deleted(topic, offset)))
                         .then(|| (offset, record.store_timestamp()))
                 };
-                let found = read::with_record(&mut reader, offset, time_if_dropped)?.flatten();
+                let found = checker.with_record(offset, time_if_dropped)?.flatten();
                 newest = newest.max(found);
                 Ok(found.is_some())
             };

@@ -6,7 +6,7 @@ use rocketmq_log::{LogError, LogReader};
 
 use crate::commit_log::MAPPED_READ_BYTES;
 use crate::record::{PLACE_BYTES, likely_record_starts};
-use crate::{MessageStore, StoreError, read};
+use crate::{MessageStore, StoreError};
 
 /// Bytes scanned at a time; a larger record is scanned on its own.
 const CHUNK_BYTES: u64 = 256 * 1024;
@@ -34,7 +34,8 @@ impl MessageStore {
         position: i64,
         look: impl FnOnce(&RecordParts<'_>) -> R,
     ) -> Result<Option<R>, StoreError> {
-        self.while_open(|| Ok(read::with_record(&mut self.commit_log.log.cursor(), position, look)?))
+        let integrity = &self.history.integrity;
+        self.while_open(|| integrity.with_record(&mut integrity.checker(), position, look))
     }
 
     /// A position of the commit log before which all records were stored before `timestamp_ms`. No record needs to start there.

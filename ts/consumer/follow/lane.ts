@@ -10,6 +10,7 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import { timers } from '../../timers.js'
 import { decompressionError } from '../member/typed-arrivals.js'
+import { MessagesDamagedError } from '../queues/damaged-error.js'
 import { MessagesExpiredError } from '../queues/expired-error.js'
 import type { Cursor, Position } from './cursor.js'
 import { placeOf } from './cursor.js'
@@ -101,6 +102,7 @@ export class FollowLane {
     } else {
       if (result.code === ResponseCode.PULL_OFFSET_MOVED && result.next > offset)
         this.#reportExpired(offset, result.next)
+      if (result.isDamaged) this.#report(mq => new MessagesDamagedError(mq, offset, result.next))
       await this.#accept(source, result, offset)
     }
   }
@@ -206,8 +208,11 @@ export class FollowLane {
   }
 
   #reportExpired(from: number, to: number): void {
-    const { topic, liteTopic, report } = this.#stream
-    const mq = new MessageQueue(topic, this.mq.brokerName, this.mq.queueId)
-    report(new MessagesExpiredError(mq, from, to, liteTopic), `following topic ${topic}`)
+    this.#report(mq => new MessagesExpiredError(mq, from, to, this.#stream.liteTopic))
+  }
+
+  #report(errorOf: (mq: MessageQueue) => Error): void {
+    const { topic, report } = this.#stream
+    report(errorOf(new MessageQueue(topic, this.mq.brokerName, this.mq.queueId)), `following topic ${topic}`)
   }
 }

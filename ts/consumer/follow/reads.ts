@@ -5,6 +5,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import { inflateRecords } from '../../message/view-record.js'
 import { PULL_RESULTS, RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { ExtField, RemotingCommand } from '../../remoting/types.js'
+import { MESSAGE_DAMAGED } from '../queues/damaged-error.js'
 
 const HOLD_MS = 15_000
 /** Apache's broker looks at its held pulls only every 5 s. */
@@ -34,6 +35,8 @@ export interface ReadRequest {
 export interface ReadResult {
   readonly code: number
   readonly next: number
+  /** The messages before `next` are damaged, and were passed. */
+  readonly isDamaged: boolean
   readonly min: number
   readonly max: number
   readonly offsetDelta: number
@@ -123,6 +126,7 @@ export class Reads {
     return {
       code: response.code,
       next: numberOf(response, 'nextBeginOffset', source),
+      isDamaged: response.remark === MESSAGE_DAMAGED,
       min: numberOf(response, 'minOffset', source),
       max: numberOf(response, 'maxOffset', source),
       offsetDelta: Number(response.extFields['offsetDelta'] ?? 0),

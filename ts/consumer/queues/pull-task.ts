@@ -18,6 +18,7 @@ import { ProcessQueue } from './process-queue.js'
 import { timers } from '../../timers.js'
 import type { FoundBroker } from '../../client/route-table.js'
 import { Continuity } from './continuity.js'
+import { MESSAGE_DAMAGED, MessagesDamagedError } from './damaged-error.js'
 import { MessagesExpiredError } from './expired-error.js'
 import { probeFields, pullFields } from './pull-request.js'
 import type { QueueReader, ReaderStart } from './reader.js'
@@ -293,6 +294,11 @@ export class PullTask implements QueueReader {
       return
     }
     if (moved || batch.remark === 'MESSAGE_WAS_REMOVING') this.#expired(next)
+    if (batch.remark === MESSAGE_DAMAGED)
+      this.#context.report(
+        new MessagesDamagedError(this.processQueue.userQueue, this.#nextOffset, next),
+        `pulling ${this.#mq.toString()}`
+      )
     this.#isNewGroup = false
     this.#brokerId = batch.suggestWhichBrokerId
     this.#nextOffset = next

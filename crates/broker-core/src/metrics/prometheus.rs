@@ -69,6 +69,7 @@ fn broker_page(core: &Core, cluster: &ClusterView) -> String {
     write_sends(core, &mut page);
     cluster.write(core, &mut page);
     write_health(&mut page, &core.stats.health);
+    write_damage(&mut page, core.store.damage_counts(), core.stats.health.repairs().0);
     if let Some(measures) = &core.stats.measures {
         measures.write(&mut page);
     }
@@ -208,6 +209,15 @@ fn write_health(page: &mut Page, health: &Health) {
     for (service, stall) in health.services() {
         metric.add(&[("service", service)], i32::from(stall.is_some()));
     }
+}
+
+fn write_damage(page: &mut Page, counts: rocketmq_store::DamageCounts, repairs: u64) {
+    let help = "Damaged places in the store that wait for a good copy, or for which none was found";
+    let mut metric = page.metric("rocketmq_damaged_places", Kind::Gauge, help);
+    metric.add(&[("state", "waiting")], counts.waiting as f64);
+    metric.add(&[("state", "lost")], counts.lost as f64);
+    let help = "Damaged places in the store that were repaired";
+    page.metric("rocketmq_repairs_total", Kind::Counter, help).add(&[], repairs as f64);
 }
 
 /// Messages in and out, by topic.

@@ -27,7 +27,11 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     let dropped = core.stats.health.dropped();
     let services = core.stats.health.services().into_iter();
     let stalled: Vec<_> = services.filter_map(|(service, stall)| Some(format!("{service}: {}", stall?))).collect();
+    let (damage, (repairs, last_damage)) = (core.store.damage_counts(), core.stats.health.repairs());
     let facts = [
+        ("damagedPlaces", (damage.waiting + damage.lost).to_string()),
+        ("repairedPlaces", repairs.to_string()),
+        ("lastDamage", last_damage),
         ("droppedMessages", dropped.counts.values().sum::<u64>().to_string()),
         ("lastDropReason", dropped.last_reason),
         ("stalledServices", stalled.join("; ")),

@@ -42,7 +42,8 @@ impl DerivedState for Archive {
 
     /// A new slave has no archive, and one that returns may have applied a retention that was raised meanwhile.
     fn is_complete(&self, writer: &Writer) -> Attempt<bool> {
-        Ok(!writer.store.is_archive_incomplete() && writer.replicas.upstream.lock().is_archive_compared)
+        let (is_incomplete, upstream) = (writer.store.is_archive_incomplete(), writer.replicas.upstream.lock());
+        Ok(!is_incomplete && upstream.is_archive_compared || upstream.joins_without_archive)
     }
 }
 
@@ -66,6 +67,9 @@ pub struct ArchivePage {
     pub objects: Vec<ObjectName>,
     /// The log files from here on get their objects later.
     pub log_start: i64,
+    /// The replica lacks objects itself. A master never does.
+    #[serde(default)]
+    pub is_incomplete: bool,
 }
 
 impl ArchiveRequest {
@@ -73,10 +77,11 @@ impl ArchiveRequest {
     pub fn serve(&self, Core { store, .. }: &Core) -> Result<Vec<u8>, Refusal> {
         let json = match self {
             Self::List(from, to) => {
-                let log_start = store.min_physical_offset();
+                let (log_start, is_incomplete) = (store.min_physical_offset(), store.is_archive_incomplete());
                 serde_json::to_vec(&ArchivePage {
                     objects: store.archived_objects(*from..*to, PAGE_OBJECTS),
                     log_start,
+                    is_incomplete,
                 })
             }
             Self::Describe(name) => serde_json::to_vec(&store.describe_object(name)),

@@ -1,13 +1,37 @@
-//! What deduplication and lite topics need of the log, and of a master.
+//! What deduplication and lite topics need of the log and of a master, and the repair of their indexes.
 
 use rocketmq_store::StoreError;
 
+use super::Runtime;
 use crate::error::Attempt;
 use crate::persist::follower::Follower;
 use crate::pipeline::deduplication::Deduplication;
 use crate::pipeline::derived::{DerivedState, Presence};
 use crate::pipeline::lite::Lite;
 use crate::pipeline::writer::Writer;
+
+impl Runtime {
+    /// Whether [`mend_indexes`](Self::mend_indexes) has anything to check.
+    pub fn has_index_files(&self) -> bool {
+        self.core.writer.deduplication.has_index_files() || self.core.writer.lite.has_index_files()
+    }
+
+    /// Checks under a megabyte of each index, and restores the files in which that or a lookup has found damage. Blocks.
+    pub fn mend_indexes(&self) -> Attempt {
+        let (Writer { deduplication, lite, meta, stats, .. }, is_stopping) =
+            (&*self.core.writer, || self.core.is_stopping());
+        let report = |files, mended: Option<std::path::PathBuf>| {
+            if let Some(file) = mended {
+                stats
+                    .health
+                    .report_repair(files, format!("{} was damaged, and is restored from the log", file.display()));
+            }
+        };
+        report("deduplication", deduplication.mend_index(meta, is_stopping)?);
+        report("lite", lite.mend_index(is_stopping)?);
+        Ok(())
+    }
+}
 
 impl DerivedState for Deduplication {
     /// An id counts only while its record is there. A limit on space goes first, because a window may be long.

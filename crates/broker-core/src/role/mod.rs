@@ -13,6 +13,7 @@ mod left_over;
 pub mod lite_export;
 mod open;
 mod parts;
+pub mod repair;
 mod replay;
 mod services;
 mod single_run;
@@ -120,6 +121,9 @@ impl Runtime {
         let checkpoints = &groups.checkpoints;
         let mut writing = self.writing.lock();
         writing.clear();
+        if !self.core.is_stopping() {
+            services::forget_stalls(&self.core);
+        }
         groups.returns.set_service(None);
         self.core.scheduler.set_service(None);
         let is_master = writer.replicas.is_leading();

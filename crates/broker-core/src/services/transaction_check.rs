@@ -228,7 +228,7 @@ impl Ops {
         while next < end {
             records.clear();
             let got = writer.store.get(OPS, queue_id, next, CHUNK, usize::MAX, None, &mut records)?;
-            if got.status != GetStatus::Found && !got.is_expired() {
+            if got.status != GetStatus::Found && !got.is_expired() && !got.is_damaged {
                 break;
             }
             next = got.next_begin_offset;

@@ -17,6 +17,8 @@ pub struct Health {
     dropped: Mutex<Dropped>,
     /// How many messages were removed before the end of their retention, and the topic and cause of the latest.
     removed: Mutex<(i64, String)>,
+    /// How many damaged places on disk were repaired, and what was last said about damage.
+    damage: Mutex<(u64, String)>,
     services: Mutex<BTreeMap<&'static str, ServiceState>>,
 }
 
@@ -53,6 +55,24 @@ impl Health {
         *removed = (removed.0 + count, format!("topic {topic}: {cause}"));
         drop(removed);
         self.events.emit(BrokerEvent::MessagesRemoved { topic, count, cause });
+    }
+
+    /// Reports that damage in these `files` was repaired.
+    pub fn report_repair(&self, files: &'static str, cause: String) {
+        let mut damage = self.damage.lock();
+        *damage = (damage.0 + 1, cause.clone());
+        drop(damage);
+        self.events.emit(BrokerEvent::Repaired { files, cause });
+    }
+
+    /// Reports damage of which no good copy was found.
+    pub fn report_loss(&self, text: String) {
+        self.damage.lock().1.clone_from(&text);
+        self.events.emit(BrokerEvent::DamageNotRepaired { text });
+    }
+
+    pub(crate) fn repairs(&self) -> (u64, String) {
+        self.damage.lock().clone()
     }
 
     pub(crate) fn removed(&self) -> (i64, String) {

@@ -36,12 +36,12 @@ impl Replication {
     /// `main_tasks` run on the broker's main event loops; `registered_master` is the master according to the name
     /// servers.
     pub(crate) fn start(
-        node: Node,
+        node: Arc<Node>,
         main_tasks: &Tasks,
         role_hint: Arc<Notify>,
         registered_master: watch::Receiver<Option<String>>,
     ) -> Result<Self, BrokerError> {
-        let (node, name) = (Arc::new(node), "rocketmq-replica");
+        let name = "rocketmq-replica";
         let own_loop = EventLoops::new(1, name).map_err(|source| BrokerError::Thread { name, source })?;
         let role = node.config.fixed_role();
         let listener = if role == Some(BrokerRole::Slave) { None } else { listen(&node, &own_loop)? };

@@ -284,7 +284,8 @@ async fn ask(client: &Client, address: &str, part: &str, after: &str, via: &str)
     successful(AUTH_LIST_USER, client.invoke(address, AUTH_LIST_USER, &Fields(&fields), &[], timeout).await?)
 }
 
-async fn replicas_at(client: &Client, name_server: &str, group: &str) -> Option<Vec<String>> {
+/// The addresses of a group's replicas that are registered with a name server.
+pub(super) async fn replicas_at(client: &Client, name_server: &str, group: &str) -> Option<Vec<String>> {
     let response = client.invoke(name_server, GET_BROKER_CLUSTER_INFO, &(), &[], DIGEST_TIMEOUT).await.ok()?;
     let mut info: ClusterInfo = json::from_slice(&response.body).ok()?;
     Some(info.broker_addr_table.remove(group)?.broker_addrs.into_values().collect())

@@ -1,6 +1,8 @@
 //! Requests of slaves, controllers and tools about replication: 60, 906, 907, 1007, 1008.
 
 use rocketmq_broker_core::metrics::replica::{self, MasterInfo};
+use rocketmq_broker_core::role::archive::ArchiveRequest;
+use rocketmq_broker_core::role::repair::RepairRequest;
 use rocketmq_broker_core::role::snapshot;
 use rocketmq_codec::{Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, succeed, succeed_empty, succeed_with_body, succeed_with_json};
@@ -15,6 +17,18 @@ pub(super) fn get_broker_ha_status(Call { core, request, out, .. }: Call<'_>) ->
 /// served here are for slaves of an earlier release, which poll.
 pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, out, user, .. }: Call<'_>) -> Handled {
     let access = &front.access;
+    // These parts have the messages of all topics, so they take what copying the log does.
+    let may_copy_messages = || {
+        let is_listed = core.config().replication.lists(connection.peer().ip());
+        let may = !access.config().authentication_enabled || is_listed || user.is_some_and(|user| user.is_super());
+        may.then_some(()).ok_or_else(|| {
+            Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the archive or the log")
+        })
+    };
+    if request.ext.get("part") == Some("repair") {
+        may_copy_messages()?;
+        return front.snapshots.read_store(core, connection, request, RepairRequest::serve);
+    }
     if !core.is_master() {
         return Err(core.not_master());
     }
@@ -28,12 +42,8 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         }
         Some("selectedUsers") => return front.snapshots.users(access, connection, request, super_user()?),
         Some("archive") => {
-            // It has the messages of all topics, so it takes what copying the log does.
-            let is_listed = core.config().replication.lists(connection.peer().ip());
-            if access.config().authentication_enabled && !is_listed && !user.is_some_and(|user| user.is_super()) {
-                return Err(Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the archive"));
-            }
-            return front.snapshots.archive(core, connection, request);
+            may_copy_messages()?;
+            return front.snapshots.read_store(core, connection, request, ArchiveRequest::serve);
         }
         _ => {}
     }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rocketmq_auth::{AccessControl, Selection, User};
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::snapshot::build;
 use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::Connection;
@@ -84,11 +83,17 @@ impl Snapshots {
         })
     }
 
-    /// Responds with the part of the archive that the body asks for.
-    pub(super) fn archive(&self, core: &Arc<Core>, connection: &Arc<Connection>, request: &Command<'_>) -> Handled {
-        let wanted: ArchiveRequest = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
+    /// Responds with what `serve` reads for the body of the request.
+    pub(super) fn read_store<T: serde::de::DeserializeOwned + Send + 'static>(
+        &self,
+        core: &Arc<Core>,
+        connection: &Arc<Connection>,
+        request: &Command<'_>,
+        serve: fn(&T, &Core) -> Result<Vec<u8>, Refusal>,
+    ) -> Handled {
+        let wanted: T = serde_json::from_slice(request.body).map_err(Refusal::system_error)?;
         let (responder, core) = (Responder::of(connection, request), Arc::clone(core));
-        self.builder.push(move || match wanted.serve(&core) {
+        self.builder.push(move || match serve(&wanted, &core) {
             Ok(body) => {
                 responder.send(&responder.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend(body)))
             }

@@ -4,16 +4,11 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use rocketmq_codec::message::RecordParts;
-use rocketmq_codec::{i32_at, i64_at};
-use rocketmq_log::LogReader;
-
 use super::writer::ObjectWriter;
 use super::{Archive, Listed};
 use crate::StoreError;
+use crate::integrity::{Integrity, Suspect};
 use crate::queue::Queue;
-use crate::read::visit_record;
-use crate::record::{QUEUE_ID_AT, QUEUE_OFFSET_AT};
 use crate::unit::Unit;
 
 const STEP_BYTES: usize = 8 * 1024 * 1024;
@@ -55,7 +50,7 @@ impl LogFileCopy {
     }
 
     /// Copies some megabytes. Returns whether all is written.
-    pub(crate) fn step(&mut self, log: &LogReader, archive: &Archive) -> Result<bool, StoreError> {
+    pub(crate) fn step(&mut self, integrity: &Integrity, archive: &Archive) -> Result<bool, StoreError> {
         let mut bytes = 0;
         while let Some(portion) = self.portions.front().filter(|_| bytes < STEP_BYTES) {
             let (writer, index, offset) = match &mut self.writing {
@@ -69,7 +64,7 @@ impl LogFileCopy {
             if let Some((queue, offsets)) = portion.queues.get(*index) {
                 let from = offsets.start.max(*offset);
                 let to = offsets.end.min(from + CHUNK_UNITS as i64);
-                (*offset, bytes) = copy_records(log, queue, from..to, writer, bytes)?;
+                (*offset, bytes) = copy_records(integrity, queue, from..to, writer, bytes)?;
                 if *offset == offsets.end {
                     (*index, *offset) = (*index + 1, 0);
                 }
@@ -96,34 +91,23 @@ impl LogFileCopy {
 
 /// Copies the intact records at some offsets until the step's `bytes` are used up. Returns the next offset and the new `bytes`.
 fn copy_records(
-    log: &LogReader,
+    integrity: &Integrity,
     queue: &Queue,
     offsets: Range<i64>,
     writer: &mut ObjectWriter,
     mut bytes: usize,
 ) -> Result<(i64, usize), StoreError> {
-    let mut reader = log.cursor();
+    let mut checker = integrity.checker();
     for entry in queue.entries(offsets.start, (offsets.end - offsets.start) as usize)? {
         let offset = entry.queue_offset;
         if bytes >= STEP_BYTES || offset >= offsets.end {
             return Ok((offset.min(offsets.end), bytes));
         }
-        let mut added = Ok(());
-        visit_record(
-            &mut reader,
-            Unit { physical_offset: entry.physical_offset, size: entry.size, tags_code: 0 },
-            |record| {
-                let is_here = i32_at(record, QUEUE_ID_AT) == Some(queue.queue_id())
-                    && i64_at(record, QUEUE_OFFSET_AT) == Some(offset);
-                if let Some(parts) =
-                    RecordParts::of(record).ok().filter(|parts| is_here && *parts.topic == *queue.topic().as_bytes())
-                {
-                    (added, bytes) = (writer.add(queue.queue_id(), offset, &parts), bytes + record.len());
-                }
-                true
-            },
-        )?;
-        added?;
+        let unit = Unit { physical_offset: entry.physical_offset, size: entry.size, tags_code: 0 };
+        match checker.with_message((queue, offset), unit, |record| writer.add(queue.queue_id(), offset, record))? {
+            Some(added) => added.map(|()| bytes += entry.size as usize)?,
+            None => integrity.findings.meet(Suspect::entry(queue, offset), Some(unit.physical_offset))?,
+        }
     }
     Ok((offsets.end, bytes))
 }

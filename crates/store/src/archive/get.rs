@@ -1,10 +1,13 @@
 //! Reads a queue's messages from the archive, with the results that the log would give.
 
+use rocketmq_codec::message::RecordParts;
+
 use super::Archive;
 use super::format::Entry;
-use super::object::is_intact;
+use super::object::{Object, intact_record};
 use crate::StoreError;
 use crate::get::{GetResult, GetStatus, QueueEntry};
+use crate::integrity::Findings;
 use crate::queue::Queue;
 use crate::read::Get;
 
@@ -15,11 +18,12 @@ impl Archive {
     /// Passes messages before the offset `scan_end` to `each`. `result` has the queue's offsets, and nothing found yet.
     pub(crate) fn get(
         &self,
+        findings: &Findings,
         queue: &Queue,
         get: Get<'_>,
         scan_end: i64,
         mut result: GetResult,
-        mut each: impl FnMut(&[u8]) -> bool,
+        mut each: impl FnMut(&RecordParts<'_>),
     ) -> Result<GetResult, StoreError> {
         let may_match = |entry: &Entry| get.filter.is_none_or(|filter| filter.matches(entry.tags_code.into()));
         let has_room = |count: usize, bytes: usize, entry: &Entry| {
@@ -29,6 +33,10 @@ impl Archive {
         let gone = |result: GetResult, next_begin_offset| match result.next_begin_offset == get.offset {
             true => GetResult { status: GetStatus::MessageWasRemoving, next_begin_offset, ..result },
             false => result,
+        };
+        let damaged = |result: GetResult, object: &Object| match object.suspect(findings) {
+            _ if result.next_begin_offset > get.offset => Ok(result),
+            passes => passes.map(|()| GetResult { is_damaged: true, ..gone(result, get.offset + 1) }),
         };
         let mut bytes = Vec::new();
         while result.next_begin_offset < scan_end && result.count < get.max_count.max(1) {
@@ -44,7 +52,7 @@ impl Archive {
             let mut in_memory = 0..0;
             for (index, entry) in entries.iter().enumerate() {
                 if !object.holds(&run, entry) {
-                    return Ok(gone(result, result.next_begin_offset + 1));
+                    return damaged(result, &object);
                 }
                 if !has_room(result.count, result.bytes, entry) {
                     return Ok(result);
@@ -63,15 +71,11 @@ impl Archive {
                         object.read(in_memory.start, (in_memory.end - in_memory.start) as usize, &mut bytes)?;
                     }
                     let record = &bytes[(entry.position - in_memory.start) as usize..][..entry.size as usize];
-                    let is_wanted =
-                        is_intact(entry, record).then(|| get.filter.is_none_or(|it| it.matches_record(record)));
-                    match is_wanted {
-                        Some(false) => {}
-                        Some(true) if each(record) => {
-                            result.status = GetStatus::Found;
-                            (result.count, result.bytes) = (result.count + 1, result.bytes + record.len());
-                        }
-                        _ => return Ok(gone(result, result.next_begin_offset + 1)),
+                    let Some(record) = intact_record(entry, record) else { return damaged(result, &object) };
+                    if get.filter.is_none_or(|filter| filter.matches_record(record.record)) {
+                        each(&record);
+                        result.status = GetStatus::Found;
+                        (result.count, result.bytes) = (result.count + 1, result.bytes + record.record.len());
                     }
                 }
                 result.next_begin_offset += 1;

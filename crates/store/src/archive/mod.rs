@@ -27,6 +27,7 @@ use crate::StoreError;
 use crate::directory::io_at;
 use crate::error::ignore_disk_full;
 use crate::index::IndexKey;
+use crate::integrity;
 use crate::queues::Queues;
 use crate::record::begins_at;
 use catalog::Catalog;
@@ -34,7 +35,7 @@ pub(crate) use copy::{LogFileCopy, Portion};
 pub(crate) use folder::Folder;
 pub use format::Description;
 pub(crate) use format::{Listed, Name, Run, Stamp};
-pub(crate) use object::{Object, is_intact};
+pub(crate) use object::{Object, intact_record};
 pub(crate) use writer::Draft;
 
 /// Maximum number of objects that are open for reading.
@@ -289,14 +290,19 @@ impl Archive {
     }
 
     /// Reads the record that had a commit log offset into `out`. Returns false if there is none.
-    pub(crate) fn record_at(&self, physical_offset: i64, out: &mut Vec<u8>) -> Result<bool, StoreError> {
+    pub(crate) fn record_at(
+        &self,
+        findings: &integrity::Findings,
+        physical_offset: i64,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, StoreError> {
         let starts = 0..physical_offset.saturating_add(1);
         let objects = self.catalog().log_files(starts).next_back().map(|(_, objects)| objects.clone());
         for object in objects.unwrap_or_default() {
             let description = &object.description;
             if (description.first_physical_offset()..=description.last_physical_offset()).contains(&physical_offset) {
                 for number in object.look_up(&description.places, (physical_offset - description.log_file) as u32)? {
-                    if object.record(number, out)? && begins_at(out, physical_offset) {
+                    if object.record(findings, number, out)? && begins_at(out, physical_offset) {
                         return Ok(true);
                     }
                 }
@@ -309,6 +315,7 @@ impl Archive {
     /// messages between the two times are searched.
     pub(crate) fn query(
         &self,
+        findings: &integrity::Findings,
         (topic, key): (&str, IndexKey<'_>),
         max_count: usize,
         (begin_ms, end_ms): (i64, i64),
@@ -331,7 +338,7 @@ impl Archive {
                     if found.len() >= limit {
                         break;
                     }
-                    if object.record(*number, &mut record)? {
+                    if object.record(findings, *number, &mut record)? {
                         found.extend(RecordParts::of(&record).ok().filter(&is_match).map(|it| it.physical_offset()));
                     }
                 }

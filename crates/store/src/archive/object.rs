@@ -4,11 +4,13 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rocketmq_codec::message::RecordParts;
 use rocketmq_env::File;
 
 use super::format::{Description, ENTRY_BYTES, Entry, PAIR_BYTES, Run, Stamp, Table};
 use crate::StoreError;
 use crate::directory::io_at;
+use crate::integrity::{Findings, Suspect, has_its_body};
 use crate::record::begins_at;
 
 /// Pairs of a lookup table that one read takes.
@@ -83,14 +85,24 @@ impl Object {
     }
 
     /// Reads the record with a number into `out`. Returns false if it is damaged.
-    pub(crate) fn record(&self, number: u32, out: &mut Vec<u8>) -> Result<bool, StoreError> {
+    pub(crate) fn record(&self, findings: &Findings, number: u32, out: &mut Vec<u8>) -> Result<bool, StoreError> {
+        let is_intact = self.read_record(number, out)?;
+        if is_intact { Ok(true) } else { self.suspect(findings).map(|()| false) }
+    }
+
+    /// Notes that a part of it is damaged; see [`Findings::meet`].
+    pub(crate) fn suspect(&self, findings: &Findings) -> Result<(), StoreError> {
+        findings.meet(Suspect::Object(self.description.topic.clone(), self.description.log_file), None)
+    }
+
+    fn read_record(&self, number: u32, out: &mut Vec<u8>) -> Result<bool, StoreError> {
         let runs = &self.description.runs;
         let run = runs[..runs.partition_point(|run| run.first_number <= number)].last();
         let Some(run) = run.filter(|run| number - run.first_number < run.count) else { return Ok(false) };
         let entries = self.entries(run, run.first_offset + i64::from(number - run.first_number), 1)?;
         let Some(entry) = entries.first().filter(|entry| self.holds(run, entry)) else { return Ok(false) };
         self.read(entry.position, entry.size as usize, out)?;
-        Ok(is_intact(entry, out))
+        Ok(intact_record(entry, out).is_some())
     }
 
     /// The numbers of the records that the tables list under a key, ascending and distinct.
@@ -126,7 +138,8 @@ impl Object {
     }
 }
 
-/// Whether these are the bytes that were copied for an entry.
-pub(crate) fn is_intact(entry: &Entry, record: &[u8]) -> bool {
-    begins_at(record, entry.stamp.physical_offset) && crc32fast::hash(record) == entry.crc
+/// The record, if these are the bytes that were copied for an entry. An earlier release may have copied a damaged body.
+pub(crate) fn intact_record<'r>(entry: &Entry, record: &'r [u8]) -> Option<RecordParts<'r>> {
+    let is_copy = begins_at(record, entry.stamp.physical_offset) && crc32fast::hash(record) == entry.crc;
+    RecordParts::of(record).ok().filter(|record| is_copy && has_its_body(record))
 }

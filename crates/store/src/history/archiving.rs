@@ -80,7 +80,7 @@ impl Archiving {
     /// One step of the copy. The objects that are complete are committed at its end, even if that is a failure.
     fn copy_on(&mut self, history: &History) -> Result<(), StoreError> {
         let Some(copy) = &mut self.copy else { return Ok(()) };
-        let copied = copy.step(&history.log, &history.archive);
+        let copied = copy.step(&history.integrity, &history.archive);
         if matches!(copied, Ok(false)) {
             return Ok(());
         }

@@ -17,6 +17,7 @@ use crate::StoreError;
 use crate::archive::{Archive, Description, Listed};
 use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
+use crate::integrity::Integrity;
 use crate::queue::Queue;
 use crate::queues::Queues;
 pub(crate) use archiving::{Archiving, Progress};
@@ -71,6 +72,7 @@ impl std::fmt::Display for RemovalCause {
 /// The parts that hold it, and the changes that span them.
 pub(crate) struct History {
     log: LogReader,
+    pub(crate) integrity: Integrity,
     queues: Arc<Queues>,
     deleted_topics: Arc<DeletedTopics>,
     pub(crate) archive: Archive,
@@ -106,16 +108,17 @@ impl History {
     pub(crate) fn load(
         fs: &Arc<dyn Fs>,
         root: &Path,
-        log: LogReader,
+        integrity: Integrity,
         queues: Arc<Queues>,
         deleted_topics: Arc<DeletedTopics>,
         strays: &mut Vec<PathBuf>,
     ) -> Result<Self, StoreError> {
+        let log = integrity.log.clone();
         let cutoffs = Arc::new(Cutoffs::load(Arc::clone(fs), root, log.end() as i64)?);
         let (archive, mut findings) = Archive::load(fs, root, &log, &queues)?;
         let (state, rules, expiry, removals, rescued) = Default::default();
         let mut history =
-            Self { log, queues, deleted_topics, archive, cutoffs, state, rules, expiry, removals, rescued };
+            Self { log, integrity, queues, deleted_topics, archive, cutoffs, state, rules, expiry, removals, rescued };
         strays.append(&mut findings.strays);
         strays.append(&mut findings.damaged);
         for (path, Listed { number, description }) in findings.foreign {

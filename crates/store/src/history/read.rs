@@ -36,7 +36,7 @@ impl History {
         limits: &SizeLimits,
         queue: &Queue,
         get: Get<'_>,
-        mut each: impl FnMut(&[u8]) -> bool,
+        mut each: impl FnMut(&RecordParts<'_>),
     ) -> Result<GetResult, StoreError> {
         loop {
             let archive_end = queue.archive_end();
@@ -45,9 +45,9 @@ impl History {
                 return Ok(result);
             }
             if get.offset < archive_end {
-                return self.archive.get(queue, get, scan_end, result, each);
+                return self.archive.get(&self.integrity.findings, queue, get, scan_end, result, each);
             }
-            let result = read::get(&self.log, queue, get, scan_end, result, &mut each)?;
+            let result = read::get(&self.integrity, queue, get, scan_end, result, &mut each)?;
             // Otherwise the messages have moved to the archive during the read.
             if result.count > 0 || queue.archive_end() == archive_end {
                 return Ok(result);
@@ -72,6 +72,21 @@ impl History {
                 return Ok(entries);
             }
         }
+    }
+
+    /// As [`entries`](Self::entries), for a caller that acts on them.
+    pub(crate) fn checked_entries(
+        &self,
+        queue: &Queue,
+        offset: i64,
+        max_count: usize,
+    ) -> Result<Vec<QueueEntry>, StoreError> {
+        let entries = self.entries(queue, offset, max_count)?;
+        let (mut checker, archive_end) = (self.integrity.checker(), queue.archive_end());
+        for entry in entries.iter().filter(|entry| entry.queue_offset >= archive_end) {
+            self.integrity.check_entry(&mut checker, queue, entry)?;
+        }
+        Ok(entries)
     }
 
     /// Where and when the message at a queue offset was stored; `None` unless it is readable.
@@ -184,12 +199,12 @@ impl History {
             out.extend_from_slice(if is_readable { record.record } else { &[] });
             is_readable
         };
-        if let Some(is_readable) = read::with_record(&mut self.log.cursor(), offset, &mut copy)? {
+        if let Some(is_readable) = self.integrity.with_record(&mut self.integrity.checker(), offset, &mut copy)? {
             return Ok(is_readable);
         }
         let mut archived = Vec::new();
         Ok(offset < self.log_start()
-            && self.archive.record_at(offset, &mut archived)?
+            && self.archive.record_at(&self.integrity.findings, offset, &mut archived)?
             && RecordParts::of(&archived).is_ok_and(|record| copy(&record)))
     }
 
@@ -204,7 +219,13 @@ impl History {
     ) -> Result<(), StoreError> {
         // A file that is copied and not yet deleted is in both.
         let is_new = |record: &RecordParts<'_>| is_match(record) && !found.contains(&record.physical_offset());
-        let mut older = self.archive.query(wanted, max_count.saturating_sub(found.len()), times, is_new)?;
+        let mut older = self.archive.query(
+            &self.integrity.findings,
+            wanted,
+            max_count.saturating_sub(found.len()),
+            times,
+            is_new,
+        )?;
         found.append(&mut older);
         found.sort_unstable();
         Ok(())

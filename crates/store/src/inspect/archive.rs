@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use rocketmq_codec::message::decode_record;
 use rocketmq_env::{Fs, OpenMode};
 
 use super::verify::Fault;
 use crate::StoreError;
-use crate::archive::{Folder, Listed, Name, Object, is_intact};
+use crate::archive::{Folder, Listed, Name, Object, intact_record};
 use crate::directory::io_at;
 
 const CHUNK_ENTRIES: usize = 1024;
@@ -52,7 +51,7 @@ fn verify_object(object: &Object, mut fault: impl FnMut(u64, String)) -> Result<
                 if is_plausible {
                     object.read(entry.position, entry.size as usize, &mut bytes)?;
                 }
-                if is_plausible && is_intact(&entry, &bytes) && decode_record(&bytes, true).is_ok() {
+                if is_plausible && intact_record(&entry, &bytes).is_some() {
                     intact += 1;
                 } else {
                     has_faults = true;

@@ -19,10 +19,11 @@ use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, subdirectories, was_clean};
 use crate::index::{CheckContext, IndexCheck, IndexFault};
+use crate::integrity::{Checksums, is_filler};
 use crate::light::light_queues;
 use crate::queue::SMALLEST_RECORD_BYTES;
 use crate::queue::ext::is_address;
-use crate::read::record_at;
+use crate::record::record_head;
 use crate::recover::Records;
 use crate::store::Parts;
 use crate::tags::TagsCode;
@@ -78,7 +79,7 @@ pub struct VerifyReport {
     pub warnings: Vec<String>,
 }
 
-/// Checks every record of the commit log (length, magic, CRC of the body, its own place), and every unit of the consume
+/// Checks every record of the commit log (length, magic, both checksums, its own place), and every unit of the consume
 /// queues and every item of the index against it, and every byte of the archive. Writes nothing: recovery runs in memory to find how the next start
 /// would repair the files, or why it would reject them. `progress` receives the checked and total bytes.
 ///
@@ -260,11 +261,30 @@ impl<'a> Verifier<'a> {
     ) -> Result<u64, StoreError> {
         let log = &self.log.clone();
         let total = log.end() - self.log_start as u64;
+        let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(self.fs)));
+        let checksums = Checksums::open(&overlay, self.config, log, log.end())?;
+        let mut slots = checksums.cursor();
         let end = walk(
             log,
             |done| progress(done, total),
             |found| match found {
-                WalkEvent::Record(record, bytes) => see(self, record, bytes),
+                WalkEvent::Record(record, bytes) => {
+                    let what = match RecordParts::of(bytes) {
+                        Ok(parts) if is_filler(&parts) => Some("a filler for what the master had lost"),
+                        Ok(parts) if slots.contradict(&parts)? => {
+                            Some("the head, topic or properties of a record are not those that were written")
+                        }
+                        _ => None,
+                    };
+                    see(self, record, bytes)?;
+                    let Some(what) = what else { return Ok(()) };
+                    let (file, offset) = log.files().place(record.physical_offset as u64);
+                    // Another check may have said more exactly what is wrong.
+                    if self.report.faults.last().is_none_or(|last| (&last.file, last.offset) != (&file, offset)) {
+                        self.fault(file, offset, what.to_owned());
+                    }
+                    Ok(())
+                }
                 WalkEvent::Fault { at, what } => {
                     let named = self.config.commit_log_dir.join(format!("{at:020}"));
                     if log.files().segment_at(at).is_none()
@@ -337,13 +357,16 @@ impl<'a> Verifier<'a> {
         let first = queue.first();
         if queue.begins_at.is_none() {
             let begins_at = queue.at(&**self.fs, first)?.map_or(0, |unit| unit.physical_offset);
-            let mut bytes = Vec::new();
-            // A unit that is damaged points anywhere.
-            let is_there = begins_at > record.physical_offset
-                && record_at(&self.log, begins_at, &mut bytes)?
-                && decode_record(&bytes, false).is_ok_and(|(begin, _)| {
+            let is_first = |bytes: &[u8]| {
+                decode_record(bytes, false).is_ok_and(|(begin, _)| {
                     begin.topic == record.topic && begin.queue_id == record.queue_id && begin.queue_offset == first
-                });
+                })
+            };
+            let mut reader = self.log.cursor();
+            // A unit that is damaged points anywhere.
+            let head = record_head(&mut reader, begins_at)?.filter(|_| begins_at > record.physical_offset);
+            let size = head.map_or(0, |head| head.size.max(0) as usize);
+            let is_there = reader.with_bytes(begins_at as u64, size, is_first)? == Some(true);
             queue.begins_at = Some(if is_there { begins_at } else { 0 });
         }
         Ok(record.queue_offset >= first && queue.begins_at.is_some_and(|at| record.physical_offset < at))

@@ -30,6 +30,7 @@ pub struct IncomingObject<'s> {
     /// `None` once it is finished.
     draft: Option<Draft>,
     description: Description,
+    crc: crc32fast::Hasher,
 }
 
 impl MessageStore {
@@ -87,7 +88,7 @@ impl MessageStore {
     /// Begins the copy of another replica's object.
     pub fn receive_object(&self, description: Description) -> Result<IncomingObject<'_>, StoreError> {
         let draft = self.change_history(|history| history.archive.create(description.log_file))?;
-        Ok(IncomingObject { store: self, draft: Some(draft), description })
+        Ok(IncomingObject { store: self, draft: Some(draft), description, crc: crc32fast::Hasher::new() })
     }
 
     /// Whether the disk is so full that retention would remove objects to make room.
@@ -95,14 +96,14 @@ impl MessageStore {
         Ok(self.background.lacks_space(&self.disk_usage()?))
     }
 
-    /// Whether this log began as a copy of the later part of another, and the archive has not been [completed](Self::complete_archive).
+    /// Whether the archive may lack objects from before the start of this log, as when that began as a copy of the later part of another.
     pub fn is_archive_incomplete(&self) -> bool {
         self.history.archive.is_incomplete()
     }
 
-    /// Records that the objects from before the start of this log were copied.
-    pub fn complete_archive(&self) -> Result<(), StoreError> {
-        self.change_history(|history| history.archive.set_incomplete(false))
+    /// Durably records whether it does.
+    pub fn set_archive_incomplete(&self, is_incomplete: bool) -> Result<(), StoreError> {
+        self.change_history(|history| history.archive.set_incomplete(is_incomplete))
     }
 }
 
@@ -114,18 +115,28 @@ impl IncomingObject<'_> {
 
     /// Appends the next bytes.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
+        self.crc.update(bytes);
         self.draft.as_mut().map_or(Ok(()), |draft| draft.append(bytes))
     }
 
+    /// Whether its bytes are all there, and are those that were first written.
+    pub fn is_intact(&self) -> bool {
+        self.crc.clone().finalize() == self.description.crc
+    }
+
     /// Durably adds the object to the archive, in place of one from the same topic and log file. A damaged object
-    /// is taken as it is, for the sake of its other messages; reads check each record.
+    /// is taken as it is, for the sake of its other messages, and counts as [damage](MessageStore::damage) here too.
     pub fn finish(mut self) -> Result<(), StoreError> {
+        let (topic, log_file, is_intact) =
+            (self.description.topic.clone(), self.description.log_file, self.is_intact());
         let Some(draft) = &mut self.draft else { return Ok(()) };
         let listed = draft.finish(std::mem::take(&mut self.description))?;
         self.store.change_history(|history| {
             self.draft = None;
             history.install(listed)
-        })
+        })?;
+        self.store.note_object(&topic, log_file, is_intact);
+        Ok(())
     }
 }
 

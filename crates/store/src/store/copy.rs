@@ -1,13 +1,14 @@
 //! Copying the commit log between replicas, byte for byte. Only whole, checked records enter the copy, so it never has a torn end.
 
 use rocketmq_codec::i32_at;
-use rocketmq_codec::message::{BLANK_MAGIC, MAGIC_V1, MAGIC_V2, MessageRecord};
+use rocketmq_codec::message::{BLANK_MAGIC, MAGIC_V1, MAGIC_V2, MessageRecord, RecordError, RecordParts};
 
 use super::MessageStore;
 use crate::StoreError;
 use crate::batch::has_queue_offset;
 use crate::commit_log::BLANK_BYTES;
 use crate::deletion::DeletedTopicsFile;
+use crate::integrity::is_filler;
 use crate::message::Arrival;
 use crate::record::find_record;
 use crate::recover::{Run, Units, whole_record};
@@ -17,11 +18,13 @@ const OTHER_FILE_SIZE: &str = "the files have another size; all replicas need th
 
 impl MessageStore {
     /// Appends at most `max_bytes` of the commit log from `position` on to `out`, never across two files. Returns how many: 0 at the
-    /// end of the log, and before its start.
+    /// end of the log, and before its start. They are not [checked](Self::check_log), but fillers stand in for what is lost.
     pub fn read_log(&self, position: i64, max_bytes: usize, out: &mut Vec<u8>) -> Result<usize, StoreError> {
         let (mut reader, at) = (self.commit_log.log.cursor(), position.max(0) as u64);
         let len = (reader.end().min(reader.next_segment(at)).saturating_sub(at) as usize).min(max_bytes);
-        Ok(reader.with_bytes(at, len, |bytes| out.extend_from_slice(bytes))?.map_or(0, |()| len))
+        let (start, _) = (out.len(), reader.with_bytes(at, len, |bytes| out.extend_from_slice(bytes))?);
+        self.fill_lost_ranges(at, &mut out[start..]);
+        Ok(out.len() - start)
     }
 
     /// The start of a record about `distance` bytes before `position`; `position` itself if there is none before it.
@@ -47,17 +50,24 @@ impl MessageStore {
     /// # Errors
     /// [`StoreError::Diverged`] at the first record that differs.
     pub fn compare_copy(&self, position: i64, bytes: &[u8]) -> Result<usize, StoreError> {
-        let (mut reader, mut done) = (self.commit_log.log.cursor(), 0);
+        let (mut checker, mut done) = (self.history.integrity.checker(), 0);
         loop {
             let (at, rest) = (position as u64 + done as u64, &bytes[done..]);
-            if at >= reader.end() || rest.len() < BLANK_BYTES {
+            if at >= checker.log.end() || rest.len() < BLANK_BYTES {
                 return Ok(done);
             }
             let len = i32_at(rest, 0).unwrap_or(0).max(BLANK_BYTES as i32) as usize;
             // What follows a blank is arbitrary.
             let compared = if is_blank(rest) { BLANK_BYTES } else { len.min(rest.len()) };
-            if reader.with_bytes(at, compared, |own| *own == rest[..compared])? != Some(true) {
-                return Err(StoreError::Diverged { position: at as i64 });
+            // Damage on either side is no other history.
+            if checker.log.with_bytes(at, compared, |own| *own == rest[..compared])? != Some(true)
+                && (checker.end_of(at)?.is_some() || !checker.had_record_at(at as i64)?)
+            {
+                match RecordParts::of(rest) {
+                    Ok(record) if is_filler(&record) => {}
+                    Err(RecordError::Short { .. }) if (at + len as u64) < checker.log.end() => return Ok(done),
+                    _ => return Err(StoreError::Diverged { position: at as i64 }),
+                }
             }
             if len > rest.len() {
                 return Ok(done);

@@ -22,6 +22,7 @@ use crate::error::ignore_disk_full;
 use crate::health::End;
 use crate::history::History;
 use crate::index::{CheckContext, Index, IndexFiles};
+use crate::integrity::{Checksums, Integrity};
 use crate::pending_writes::PendingWrites;
 use crate::preallocator::Preallocator;
 use crate::queue_syncer::QueueSyncer;
@@ -33,6 +34,9 @@ use crate::{FlushDiskType, StoreConfig, StoreError};
 
 /// Maximum number of open index files.
 const INDEX_FILES: usize = 16;
+
+/// A log without checksums gets them for at least this much of its end. The first flush waits for that.
+const FIRST_CHECKSUMS_BYTES: u64 = 64 * 1024 * 1024;
 
 impl MessageStore {
     /// Locks the directory (created if missing), recovers what is in it, and starts the threads. On a full disk
@@ -68,7 +72,12 @@ impl MessageStore {
         ignore_disk_full(index.settle(&parts.checkpoint))?;
         let (root, deleted_topics) = (config.root.clone(), Arc::clone(&parts.deleted_topics));
         let (log, queues) = (parts.log.reader().clone(), Arc::clone(&parts.queues));
-        let history = History::load(&fs, &root, log, queues, Arc::clone(&deleted_topics), &mut parts.strays)?;
+        // Of the last file, what recovery has read is still in memory.
+        let in_memory = parts.recovered.scanned_from.max(log.end() - log.end() % config.commit_log_segment_bytes);
+        let from = in_memory.min(log.end().saturating_sub(FIRST_CHECKSUMS_BYTES)).max(log.start());
+        let checksums = Checksums::open(&fs, &config, &log, from)?;
+        let integrity = Integrity::new(log, checksums, &config.message_delay_levels);
+        let history = History::load(&fs, &root, integrity, queues, Arc::clone(&deleted_topics), &mut parts.strays)?;
         let (cutoffs, recovered) = (Arc::clone(&history.cutoffs), parts.recovered);
         let pending_writes = PendingWrites { fs: Arc::clone(&fs), root, deleted_topics, cutoffs, recovered };
         let written = pending_writes.write(parts.log.reader(), &parts.queues, &parts.checkpoint);
@@ -133,8 +142,11 @@ impl MessageStore {
             clock: Arc::clone(&clock),
             interval: config.flush_interval_commit_log,
             before_flush: Box::new({
-                let commit_log = Arc::clone(&commit_log);
-                move || commit_log.last_store_timestamp()
+                let (commit_log, history) = (Arc::clone(&commit_log), Arc::clone(&history));
+                move || {
+                    history.integrity.checksums.extend(&commit_log.log);
+                    commit_log.last_store_timestamp()
+                }
             }),
             after_flush: Box::new({
                 let (checkpoint, health) = (Arc::clone(&checkpoint), Arc::clone(&health));
@@ -229,6 +241,7 @@ impl MessageStore {
         self.commit_log.release();
         self.queues.release();
         self.history.archive.release();
+        self.history.integrity.checksums.release();
         self.background.index.release();
         self.background.checkpoint.release();
     }
@@ -251,6 +264,7 @@ impl MessageStore {
             self.background.index.close()?;
         }
         self.history.cutoffs.save()?;
+        self.background.save_checksums(true);
         self.background.checkpoint.closed(self.queues.totals())?;
         self.background.checkpoint.sync()?;
         self.queues.health.trusted()?;

@@ -35,6 +35,7 @@ impl MessageStore {
             self.history.before_cut(0)?;
             self.background.checkpoint.rewind(0, 0)?;
             self.dispatcher.rewind(0);
+            self.history.integrity.cut(0, 0)?;
             // First, because recovery clears the queues of a store without a log.
             self.commit_log.cut(0)?;
             let queues = self.queues.all();
@@ -88,6 +89,7 @@ impl MessageStore {
         self.history.before_cut(end)?;
         self.background.checkpoint.rewind(last, end)?;
         self.dispatcher.rewind(last);
+        self.history.integrity.cut(last, end)?;
         for queue in self.queues.all().iter().filter(|queue| queue.max_physical_offset() > end) {
             queue.cut(self.min_physical_offset(), end)?;
             self.queues.note_unsynced(queue);

@@ -54,8 +54,8 @@ fn files(fs: &FaultFs, directory: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Reads all there is, each way. Returns how many messages were right. No checksum covers the head of a record: a recovery
-/// that makes queues from the log believes the one with the byte `damaged_at` whatever it says of itself.
+/// Reads all there is, each way. Returns how many messages were right. After a crash, the newest records get their checksums
+/// again: a recovery believes the one with the byte `damaged_at` whatever it says of itself.
 fn read_everything(store: &MessageStore, expected: &Expected, damaged_at: Option<i64>, context: &str) -> usize {
     let mut right = 0;
     for (index, (topic, queue_id)) in QUEUES.into_iter().enumerate() {
@@ -81,8 +81,7 @@ fn read_everything(store: &MessageStore, expected: &Expected, damaged_at: Option
                         assert_eq!(Some(record.body), body.map(Vec::as_slice), "{context}: another message");
                         right += 1;
                     }
-                    // The damage is within this record, and whoever decodes it sees that.
-                    Err(_) => assert!(out.len() >= 4, "{context}"),
+                    Err(error) => panic!("{context}: {error}"),
                 }
             }
             assert!(result.next_begin_offset > offset, "{context}: {result:?}");
@@ -366,9 +365,10 @@ fn a_record_whose_parts_do_not_fit_is_left_out_and_those_around_it_are_returned(
     let properties_length = topic_length + 1 + record.topic.len() as u64;
     for byte in [record.body_offset as u64 - 2, topic_length, properties_length + 1] {
         fs.corrupt(Path::new(&file), at + byte, 4).unwrap();
-        // Ten units lie in a file, which a get does not leave.
-        let mut found = get(&store, "Topic", 0, 0).1;
-        found.extend(get(&store, "Topic", 0, 10).1);
+        // It gets a result of its own, and ten units lie in a file, which a get does not leave.
+        let results = [0, 5, 6, 10].map(|offset| get(&store, "Topic", 0, offset));
+        assert!(results[1].0.is_damaged && results[1].0.next_begin_offset == 6, "byte {byte}");
+        let found: Vec<_> = results.into_iter().flat_map(|(_, found)| found).collect();
         let others: Vec<_> = of_queue(0).filter(|(offset, _)| *offset != 5).collect();
         assert!(found == others, "byte {byte}: {} of {} are returned", found.len(), others.len());
         assert!(!store.record_at(place, &mut Vec::new()).unwrap(), "byte {byte}");

@@ -478,6 +478,9 @@ fn zeros_at_the_end_of_properties_are_refused_and_those_that_apache_stored_are_n
         }
         drop(store);
         fs.corrupt(Path::new(&segment(0)), ticket.end as u64 - 1, 2).unwrap();
+        if clean {
+            fs.remove_file(Path::new("/store/checksums/00000000000000000000")).unwrap();
+        }
         assert_eq!(read_all(&store_on(&fs), "Topic", 0), [b"body"], "clean {clean}");
     }
 }

@@ -19,6 +19,7 @@ mod power_cut;
 mod put_get;
 mod queues;
 mod read_only;
+mod repair;
 mod replica;
 mod retention;
 mod scan;

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use rocketmq_codec::message::{RecordFields, encode_record};
 use rocketmq_env::{Fs, OpenMode, OsFs, SystemClock};
-use rocketmq_store::{FlushDiskType, HostAddr, MessageStore, PutBatch, QueueHandle, Reads, StoreConfig};
+use rocketmq_store::{FlushDiskType, HostAddr, MessageStore, PutBatch, QueueHandle, StoreConfig};
 use rocketmq_testkit::{KeyedProperties, body_of, plain_message};
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
@@ -209,10 +209,8 @@ fn get(store: &MessageStore, queue_id: i32, (count, stop): (&AtomicU64, &AtomicB
     let mut offset = store.min_offset(TOPIC, queue_id)?;
     let mut shown_bytes = 0;
     while !stop.load(Ordering::Relaxed) {
-        let result = store.get_each(TOPIC, queue_id, offset, 32, usize::MAX, None, Reads::Head, |record| {
-            shown_bytes += record.len();
-            true
-        })?;
+        let result = store
+            .get_each(TOPIC, queue_id, offset, 32, usize::MAX, None, |record| shown_bytes += record.record.len())?;
         offset = if result.count > 0 { result.next_begin_offset } else { store.min_offset(TOPIC, queue_id)? };
         count.fetch_add(result.count as u64, Ordering::Relaxed);
     }

@@ -110,7 +110,8 @@ impl LitePop {
             message.has_attempt = attempts::allows(message.reconsume_times, reader.group.retry_max_times);
         }
         let (status, count, bytes) = (GetStatus::Found, popped.messages.len(), records.len());
-        let result = GetResult { status, next_begin_offset: 0, min_offset: 0, max_offset: 1, count, bytes };
+        let result =
+            GetResult { status, next_begin_offset: 0, min_offset: 0, max_offset: 1, count, bytes, is_damaged: false };
         core.stats.got(reader.topic.stats(), group, 0, &result, pop_time);
         Ok(Outcome::Found(popped))
     }

@@ -137,6 +137,7 @@ fn read(
         max_offset: next,
         count,
         bytes: records.len(),
+        is_damaged: false,
     };
     if count > 0 {
         // Its offsets are not those of the parent's queue.

@@ -350,13 +350,11 @@ impl<'a> Reading<'a> {
             if result.next_begin_offset <= offset {
                 return Ok(offset);
             }
-            let passed = result.next_begin_offset.min(result.max_offset) - offset;
-            offset += passed;
+            let missed = BrokerEvent::missed(name, group, queue_id, offset, &result);
+            offset = result.next_begin_offset.min(result.max_offset);
             if self.moves_offsets {
                 meta.offsets.commit(&self.request.group, name, queue_id, offset);
-                if result.is_expired() {
-                    self.report_expired(name, passed);
-                }
+                missed.into_iter().for_each(|missed| meta.config().events.emit(missed));
             }
             self.empty_reads += 1;
             if self.empty_reads >= MAX_EMPTY_READS {

@@ -190,12 +190,11 @@ pub(super) fn read_queue(
         screen(core, &*pull.channel, (group, topic), (records, 0), &mut result)?;
         if !pull.is_probe() {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
-            if result.is_expired()
+            if let Some(missed) = BrokerEvent::missed(topic, group, queue_id, offset, &result)
                 && core.meta.is_master()
                 && offsets.query(group, topic, queue_id).is_some_and(|stored| stored <= offset)
             {
-                let (topic, group, count) = (topic.to_owned(), group.to_owned(), result.next_begin_offset - offset);
-                core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
+                core.meta.config().events.emit(missed);
             }
         }
         match outcome(&result, offset) {
@@ -235,6 +234,7 @@ pub(super) fn outcome(result: &GetResult, requested_offset: i64) -> (i32, &'stat
     match result.status {
         GetStatus::Found => (response_code::SUCCESS, "FOUND"),
         GetStatus::NoMatchedMessage => (response_code::PULL_RETRY_IMMEDIATELY, "NO_MATCHED_MESSAGE"),
+        _ if result.is_damaged => (response_code::PULL_RETRY_IMMEDIATELY, "MESSAGE_DAMAGED"),
         GetStatus::MessageWasRemoving => (response_code::PULL_RETRY_IMMEDIATELY, "MESSAGE_WAS_REMOVING"),
         GetStatus::OffsetFoundNull => (response_code::PULL_NOT_FOUND, "OFFSET_FOUND_NULL"),
         GetStatus::OffsetOverflowOne => (response_code::PULL_NOT_FOUND, "OFFSET_OVERFLOW_ONE"),

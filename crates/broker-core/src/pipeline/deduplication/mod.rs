@@ -8,6 +8,7 @@ pub(crate) mod marks;
 mod recent;
 mod search;
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -25,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use super::batch::Batch;
 use super::cluster_clock::ClusterClock;
 use super::duplicates::Duplicate;
-use super::index::{self, Entry, Files};
+use super::index::{self, Entry, Files, Mending};
 use super::{half_message, store_error};
 use crate::error::Attempt;
 use crate::meta::Meta;
@@ -239,6 +240,24 @@ impl Deduplication {
         Search { store, index, recent, checks, expects_originals, now_ms }.duplicates(&batch.records)
     }
 
+    pub(crate) fn has_index_files(&self) -> bool {
+        self.index.lock().has_files()
+    }
+
+    /// Checks a part of the index, and restores a file that is damaged. Returns its path. Blocks until that is done, or `is_stopping`.
+    pub(crate) fn mend_index(&self, meta: &Meta, is_stopping: impl Fn() -> bool) -> Attempt<Option<PathBuf>> {
+        let Some(mut mending) = Mending::find(&self.index)? else { return Ok(None) };
+        let now_ms = reached_ms(&*self.clock, self.cluster_clock.as_deref(), &self.store);
+        let from = self.store.position_at_time(needed_from_ms(meta, now_ms))?;
+        let offer = |mending: &mut Mending, record: &RecordParts<'_>| {
+            entries_of(&Marked::of(*record), record).for_each(|entry| mending.offer(entry));
+        };
+        if !mending.read_log(&self.store, from, offer, is_stopping)? {
+            return Ok(None);
+        }
+        Ok(Some(self.files.lock().mend(&self.index, mending)?))
+    }
+
     /// Whether a record before this position may have an id whose window is open.
     pub(crate) fn has_ids_before(&self, meta: &Meta, position: i64) -> Result<bool, StoreError> {
         let Self { store, clock, .. } = self;
@@ -298,10 +317,12 @@ fn add(index: &mut Index, record: &RecordParts<'_>) {
     if let Some(stamp) = marked.stamp {
         index.facts.window_end_ms = index.facts.window_end_ms.max(stamp.since_ms.saturating_add(stamp.window_ms));
     }
-    for (key, until_ms) in marked.entries() {
-        let (position, until) = (record.physical_offset(), seconds(until_ms).saturating_add(1));
-        index.insert(Entry { key, position, until }, seconds(record.store_timestamp()));
-    }
+    entries_of(&marked, record).for_each(|entry| index.insert(entry, seconds(record.store_timestamp())));
+}
+
+fn entries_of(marked: &Marked<'_>, record: &RecordParts<'_>) -> impl Iterator<Item = Entry> {
+    let position = record.physical_offset();
+    marked.entries().map(move |(key, until_ms)| Entry { key, position, until: seconds(until_ms).saturating_add(1) })
 }
 
 fn unreadable(error: impl std::fmt::Display) -> Refusal {

@@ -14,8 +14,8 @@ use rocketmq_store::{MessageStore, StoreError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Index;
 use super::run::{Entry, Run, Summary, merged};
+use super::{Index, Mending};
 use crate::event::{BrokerEvent, EventSink};
 
 const MANIFEST: &str = "manifest.json";
@@ -154,6 +154,17 @@ impl<T: Copy + Default + Ord + Serialize + DeserializeOwned> Files<T> {
             self.install(index, runs)?;
         }
         self.save(index)
+    }
+
+    /// Replaces a damaged run, unless it has been dropped meanwhile. Returns the path of its file.
+    pub(crate) fn mend(&mut self, index: &Mutex<Index<T>>, mut mending: Mending) -> io::Result<PathBuf> {
+        let (mut runs, number) = (index.lock().runs.clone(), mending.number());
+        if let Some(damaged) = runs.iter_mut().find(|run| run.summary.number == number) {
+            let (most, entries) = mending.entries();
+            *damaged = self.write(most, entries)?;
+            self.install(index, runs)?;
+        }
+        self.save(index).map(|()| self.path(number))
     }
 
     fn write(&mut self, most: u64, entries: impl Iterator<Item = io::Result<Entry>>) -> io::Result<Run> {

@@ -5,6 +5,7 @@
 
 mod files;
 mod filter;
+mod mending;
 mod run;
 mod table;
 
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 pub(super) use files::Files;
 pub(crate) use files::{discard, verify};
+pub(super) use mending::Mending;
 use rocketmq_codec::message::RecordParts;
 use rocketmq_store::{MessageStore, StoreError};
 pub(super) use run::{Entry, Run};
@@ -31,6 +33,8 @@ pub(crate) struct Index<T> {
     runs: Vec<Run>,
     /// The records before this position are indexed; `None` if all are, because the writer adds them itself.
     followed: Option<i64>,
+    /// The run and the entry at which the background check goes on.
+    checked_to: (u64, u64),
     /// What the owner knows about the entries. It is saved with them.
     pub(super) facts: T,
 }
@@ -42,6 +46,10 @@ impl<T> Index<T> {
 
     pub(super) fn is_current(&self) -> bool {
         self.followed.is_none()
+    }
+
+    pub(super) fn has_files(&self) -> bool {
+        !self.runs.is_empty()
     }
 
     pub(super) fn should_be_written(&self) -> bool {

@@ -4,6 +4,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rocketmq_env::File;
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,7 @@ const ENTRY_BYTES: usize = 24;
 const CHECKED_BYTES: usize = 20;
 /// Entries that a lookup reads at a time, and that a merge does.
 const LOOKUP_ENTRIES: u64 = 128;
-const STREAM_ENTRIES: u64 = 32 * 1024;
+pub(super) const STREAM_ENTRIES: u64 = 32 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
@@ -58,6 +59,7 @@ pub(crate) struct Run {
     file: Arc<dyn File>,
     /// While it fits into the memory for filters.
     pub(super) filter: Option<Arc<Filter>>,
+    is_damaged: Arc<AtomicBool>,
 }
 
 impl Run {
@@ -67,7 +69,7 @@ impl Run {
         if Some(file.len()?) != expected {
             return Err(io::Error::other(format!("file {} has the wrong length", summary.number)));
         }
-        Ok(Self { summary, file, filter: None })
+        Ok(Self { summary, file, filter: None, is_damaged: Arc::default() })
     }
 
     /// Durably writes at most `most` entries, which come in order.
@@ -97,15 +99,15 @@ impl Run {
         file.write_all_at(&filter.0, written + bytes.len() as u64)?;
         file.sync_all()?;
         (summary.filter_bytes, summary.filter_hash) = (filter.0.len() as u64, Hash::oneshot(&filter.0));
-        Ok(Self { summary, file, filter: Some(Arc::new(filter)) })
+        Ok(Self { summary, file, filter: Some(Arc::new(filter)), is_damaged: Arc::default() })
     }
 
     pub(super) fn read_filter(&self) -> io::Result<Filter> {
-        let Summary { number, count, filter_bytes, filter_hash, .. } = self.summary;
+        let Summary { count, filter_bytes, filter_hash, .. } = self.summary;
         let mut bytes = vec![0; filter_bytes as usize];
         self.file.read_exact_at(&mut bytes, count * ENTRY_BYTES as u64)?;
         if Hash::oneshot(&bytes) != filter_hash {
-            return Err(io::Error::other(format!("the filter of file {number} is damaged")));
+            return Err(self.damaged());
         }
         Ok(Filter(bytes))
     }
@@ -142,12 +144,27 @@ impl Run {
         }
     }
 
+    /// Whether a read has found damage in it.
+    pub(super) fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
+    }
+
+    fn damaged(&self) -> io::Error {
+        self.is_damaged.store(true, Ordering::Relaxed);
+        io::Error::other(format!("file {} is damaged; a running broker restores it from the log", self.summary.number))
+    }
+
     /// All entries, in order.
     pub(super) fn entries(&self) -> impl Iterator<Item = io::Result<Entry>> {
+        self.each_entry().map(|entry| entry?.ok_or_else(|| self.damaged()))
+    }
+
+    /// The same, with `None` for each that is damaged.
+    pub(super) fn each_entry(&self) -> impl Iterator<Item = io::Result<Option<Entry>>> {
         let (mut read, mut buffered) = (0, Vec::new().into_iter());
         std::iter::from_fn(move || {
             if buffered.len() == 0 {
-                match self.read(read, STREAM_ENTRIES) {
+                match self.read_each(read, STREAM_ENTRIES) {
                     Ok(entries) => (read, buffered) = (read + STREAM_ENTRIES, entries.into_iter()),
                     Err(error) => return Some(Err(error)),
                 }
@@ -157,20 +174,31 @@ impl Run {
     }
 
     fn read(&self, start: u64, most: u64) -> io::Result<Vec<Entry>> {
+        self.read_each(start, most)?.into_iter().collect::<Option<_>>().ok_or_else(|| self.damaged())
+    }
+
+    pub(super) fn read_each(&self, start: u64, most: u64) -> io::Result<Vec<Option<Entry>>> {
         let mut bytes = vec![0; most.min(self.summary.count.saturating_sub(start)) as usize * ENTRY_BYTES];
         self.file.read_exact_at(&mut bytes, start * ENTRY_BYTES as u64)?;
-        let entries = bytes.as_chunks::<ENTRY_BYTES>().0;
-        if (start..).zip(entries).any(|(at, it)| it[CHECKED_BYTES..] != check_of(at, &it[..CHECKED_BYTES])) {
-            let remedy = "stop the broker and run `store rebuild`, or delete that directory";
-            return Err(io::Error::other(format!("file {} is damaged; {remedy}", self.summary.number)));
+        let checked = |(at, it): (u64, &[u8; ENTRY_BYTES])| {
+            (it[CHECKED_BYTES..] == check_of(at, &it[..CHECKED_BYTES])).then(|| Entry::decode(it))
+        };
+        let entries: Vec<_> = (start..).zip(bytes.as_chunks().0).map(checked).collect();
+        if entries.contains(&None) {
+            self.is_damaged.store(true, Ordering::Relaxed);
         }
-        Ok(entries.iter().map(Entry::decode).collect())
+        Ok(entries)
     }
 }
 
 /// The entries of all runs, in order.
 pub(super) fn merged(runs: &[Run]) -> impl Iterator<Item = io::Result<Entry>> {
-    let mut sources: Vec<_> = runs.iter().map(|run| run.entries().peekable()).collect();
+    merge(runs.iter().map(Run::entries).collect())
+}
+
+/// The entries of sources that are in order each.
+pub(super) fn merge(sources: Vec<impl Iterator<Item = io::Result<Entry>>>) -> impl Iterator<Item = io::Result<Entry>> {
+    let mut sources: Vec<_> = sources.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
         // An error sorts first.
         let heads =

@@ -1,12 +1,13 @@
 //! Derives the state and the index from the log: at the start, on a slave, and before a broker serves as the master.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 use rocketmq_codec::message::RecordParts;
 use rocketmq_env::{Clock, Fs, Unparker};
-use rocketmq_store::{LitePlace, MessageStore, Reads, StoreError};
+use rocketmq_store::{LitePlace, MessageStore, StoreError};
 
 use super::reading::index_entry;
 use super::state::State;
@@ -15,7 +16,7 @@ use crate::error::{Attempt, BrokerError};
 use crate::meta::Meta;
 use crate::names;
 use crate::persist::follower::Follower;
-use crate::pipeline::index::{Files, Index};
+use crate::pipeline::index::{Files, Index, Mending};
 use crate::pipeline::waiters::QueueWaiters;
 
 /// How much of the log is read under a lock.
@@ -225,35 +226,70 @@ impl Lite {
 
     /// Indexes the archived records that were not seen in the log. A state that is rebuilt gets them too.
     fn read_archive(&self) -> Attempt {
-        let (store, before) = (&*self.store, self.index.lock().facts.gap_end);
+        let before = self.index.lock().facts.gap_end;
+        let add = |record: &RecordParts<'_>| {
+            if let Some(place) = LitePlace::of(record) {
+                let mut state = self.state.lock();
+                if state.needs_snapshot {
+                    state.apply_archived(place, record.physical_offset());
+                }
+                add_to_index(&mut self.index.lock(), record);
+            }
+        };
+        self.each_archived(before, add, || {
+            let is_due = self.index.lock().should_be_written();
+            if is_due { self.write_index(false) } else { Ok(()) }
+        })?;
+        let mut index = self.index.lock();
+        index.facts.gap_end = if index.facts.gap_end == before { 0 } else { index.facts.gap_end };
+        Ok(())
+    }
+
+    /// Shows `visit` the archived records of all parents that were before a position of the log, and calls `pause` after each batch.
+    fn each_archived(
+        &self,
+        before: i64,
+        mut visit: impl FnMut(&RecordParts<'_>),
+        pause: impl Fn() -> Attempt,
+    ) -> Attempt {
+        let store = &*self.store;
         for (parent, queue) in
             self.parents().iter().flat_map(|it| store.queues_of(it).into_iter().map(move |of| (it, of)))
         {
             let (mut offset, mut is_past) = (0, false);
             while !is_past && store.is_archived(parent, queue.queue_id(), offset) {
-                let add = |record: &[u8]| {
-                    let Ok(record) = RecordParts::of(record) else { return false };
+                let read = store.get_each(parent, queue.queue_id(), offset, 1_024, usize::MAX, None, |record| {
                     is_past = record.physical_offset() >= before;
-                    if let Some(place) = LitePlace::of(&record).filter(|_| !is_past) {
-                        let mut state = self.state.lock();
-                        if state.needs_snapshot {
-                            state.apply_archived(place, record.physical_offset());
-                        }
-                        add_to_index(&mut self.index.lock(), &record);
+                    if !is_past {
+                        visit(record);
                     }
-                    true
-                };
-                let read =
-                    store.get_each(parent, queue.queue_id(), offset, 1_024, usize::MAX, None, Reads::Whole, add)?;
+                })?;
                 offset = read.next_begin_offset.max(offset + 1);
-                if self.index.lock().should_be_written() {
-                    self.write_index(false)?;
-                }
+                pause()?;
             }
         }
-        let mut index = self.index.lock();
-        index.facts.gap_end = if index.facts.gap_end == before { 0 } else { index.facts.gap_end };
         Ok(())
+    }
+
+    pub(crate) fn has_index_files(&self) -> bool {
+        self.index.lock().has_files()
+    }
+
+    /// Checks a part of the index, and restores a file that is damaged. Returns its path. Blocks until that is done, or `is_stopping`.
+    pub(crate) fn mend_index(&self, is_stopping: impl Fn() -> bool) -> Attempt<Option<PathBuf>> {
+        let Some(mut mending) = Mending::find(&self.index)? else { return Ok(None) };
+        let offer = |mending: &mut Mending, record: &RecordParts<'_>| {
+            LitePlace::of(record)
+                .into_iter()
+                .for_each(|place| mending.offer(index_entry(place, record.physical_offset())));
+        };
+        // The log first: what leaves it meanwhile is in the archive by then.
+        if !mending.read_log(&self.store, self.first_position()?, offer, &is_stopping)? {
+            return Ok(None);
+        }
+        let pause = || if is_stopping() { Err("the broker is stopping".into()) } else { Ok(()) };
+        self.each_archived(i64::MAX, |record| offer(&mut mending, record), pause)?;
+        Ok(self.index_files.lock().as_mut().map(|files| files.mend(&self.index, mending)).transpose()?)
     }
 
     /// Runs `restore`, which makes archived records readable, and has them indexed afterwards. `before` returns the position before

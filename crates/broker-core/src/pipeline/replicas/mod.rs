@@ -48,6 +48,10 @@ pub struct Upstream {
     pub is_full: bool,
     /// Whether the current link has compared the two archives.
     pub is_archive_compared: bool,
+    /// By the controller, the master has too few slaves in sync to accept sends.
+    pub is_master_short: bool,
+    /// So the current link reports its position, although the archive is incomplete.
+    pub joins_without_archive: bool,
     /// When the last frame arrived, in milliseconds since the epoch.
     pub last_read_ms: i64,
     /// When the last report was sent.

@@ -103,7 +103,7 @@ impl ControllerApi {
     }
 
     /// The leader's response, whatever its code.
-    pub(super) async fn call(
+    pub(crate) async fn call(
         &self,
         code: i32,
         header: &(impl EncodeHeader + Sync),
@@ -209,6 +209,8 @@ impl ControllerApi {
         // Locked first, so that the position is not older than the idle epoch.
         let standing = self.standing.lock();
         let (ReplicaGroupHeader { cluster_name, broker_name }, end) = (self.group(), core.store.max_physical_offset());
+        // Without its archive it cannot lead at once, so any other replica comes first.
+        let can_write = core.writer.replicas.can_write() && !core.store.is_archive_incomplete();
         let header = BrokerHeartbeatRequestHeader {
             cluster_name,
             broker_name,
@@ -221,7 +223,7 @@ impl ControllerApi {
             election_priority: Some(config.election_priority),
             min_in_sync_replicas: standing.min_in_sync(),
             idle_epoch: Some(standing.idle_epoch()),
-            impairment: standing.impairment(core.writer.replicas.can_write(), core.connection_clock.uptime()),
+            impairment: standing.impairment(can_write, core.connection_clock.uptime()),
             is_preferred: self.config.placement.is_preferred.then_some(true),
         };
         let header = Claimed(&header, self.claim());

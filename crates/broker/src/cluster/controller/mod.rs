@@ -23,6 +23,7 @@ use rocketmq_store::RunFile;
 use tokio::sync::{Notify, watch};
 
 use super::node::{Attempt, Node, Retry, parsed, successful};
+use super::slave::archive::complete_from_peers;
 use super::slave::follow;
 use api::ControllerApi;
 use clock::ClockCheck;
@@ -37,8 +38,16 @@ struct Member<'a> {
     api: &'a ControllerApi,
     poll_due: Duration,
     clock: ClockCheck<'a>,
-    /// This replica's id and the master to copy from.
-    upstream: watch::Sender<Option<(i64, String)>>,
+    upstream: watch::Sender<Option<Source>>,
+}
+
+/// What a replica copies.
+#[derive(Clone, PartialEq)]
+enum Source {
+    /// With its own id, from the master at this address.
+    Master(i64, String),
+    /// The rest of the archive from any replica, because it is elected.
+    Peers,
 }
 
 /// Runs until it is dropped. `hint` is notified when the role may have changed.
@@ -50,9 +59,14 @@ pub(super) async fn take_roles(api: Arc<ControllerApi>, hint: Arc<Notify>) {
             let master = assigned.borrow_and_update().clone();
             let copy = async {
                 match master {
-                    Some((id, address)) => follow(&api.node, id, Some(&address)).await,
-                    None => std::future::pending().await,
+                    Some(Source::Master(id, address)) => follow(&api.node, id, Some(&address)).await,
+                    Some(Source::Peers) => {
+                        complete_from_peers(&api.node, &api).await;
+                        hint.notify_one();
+                    }
+                    None => {}
                 }
+                std::future::pending::<()>().await;
             };
             // One task and this order: after a change of the role, the old link never runs again.
             tokio::select! {
@@ -195,11 +209,19 @@ impl Member<'_> {
         let (epoch, master) = (parsed(&response, "masterEpoch").unwrap_or(0), master_in(&response));
         let assigned = Assignment { epoch, master, set: json::from_slice(&response.body)? };
         let (Node { core, runtime, .. }, standing) = (&*self.api.node, &self.api.standing);
+        core.writer.replicas.upstream.lock().is_master_short = assigned.set.sync_state_set.len()
+            < self.api.node.config.min_in_sync_replicas
+            && !assigned.set.awaits_first_copy;
         let change = standing.lock().decide(id, self.run_id(), self.api.last_epoch(), &assigned)?;
         match change {
             RoleChange::Register => return Err("the controller does not know yet that the log was discarded".into()),
             RoleChange::Keep => _ = self.update_set(&assigned.set, false),
             RoleChange::Lead if self.clock.is_awaited() => return Ok(true),
+            RoleChange::Lead if core.store.is_archive_incomplete() => {
+                self.upstream.send_if_modified(|source| source.replace(Source::Peers) != Some(Source::Peers));
+                standing.lock().failed_to_lead(core.connection_clock.uptime());
+                return Ok(true);
+            }
             RoleChange::Lead => {
                 self.upstream.send_replace(None);
                 let promoted = runtime.promote(id, epoch, assigned.set.clone());
@@ -213,7 +235,7 @@ impl Member<'_> {
                 self.upstream.send_replace(None);
                 runtime.demote(id, epoch)?;
                 self.api.node.master.role_changed();
-                self.upstream.send_replace(address.map(|address| (id, address)));
+                self.upstream.send_replace(address.map(|address| Source::Master(id, address)));
             }
         }
         standing.lock().adopt(id, &assigned, core.connection_clock.uptime());

@@ -23,6 +23,8 @@ pub(super) struct Sender<'n> {
     epochs: Option<Vec<Epoch>>,
     /// The next byte to send.
     position: i64,
+    /// The log has no damage before this position that may still be repaired.
+    checked: i64,
     /// The confirm offset that the slave knows.
     confirmed: i64,
     flush_requested: i64,
@@ -76,7 +78,7 @@ impl<'n> Sender<'n> {
         let link = node.core.writer.replicas.open_link(link).ok_or(NOT_MASTER)?;
         link.acked(acked)?;
         tracing::info!(%peer, broker_id, position, "a slave has connected");
-        Ok(Self { node, stream, link, epochs, position, confirmed: -1, flush_requested: 0 })
+        Ok(Self { node, stream, link, epochs, position, checked: position, confirmed: -1, flush_requested: 0 })
     }
 
     /// Runs until the link fails.
@@ -113,10 +115,16 @@ impl<'n> Sender<'n> {
         let (Node { core, config, .. }, position) = (self.node, self.position);
         let file_bytes = core.store.config().commit_log_segment_bytes as i64;
         let next_epoch = self.epochs.iter().flatten().map(|epoch| epoch.start).find(|start| *start > position);
-        let end =
-            self.sendable_end().min(position - position % file_bytes + file_bytes).min(next_epoch.unwrap_or(i64::MAX));
-        let len =
-            usize::try_from(end - position).unwrap_or(0).min(config.transfer_batch_bytes.clamp(1, MAX_BODY_BYTES / 2));
+        let max_bytes = config.transfer_batch_bytes.clamp(1, MAX_BODY_BYTES / 2);
+        if self.checked < position + max_bytes as i64 {
+            self.checked = core.store.check_log(self.checked, max_bytes)?;
+        }
+        let end = self
+            .sendable_end()
+            .min(self.checked)
+            .min(position - position % file_bytes + file_bytes)
+            .min(next_epoch.unwrap_or(i64::MAX));
+        let len = usize::try_from(end - position).unwrap_or(0).min(max_bytes);
         let control =
             self.epochs.as_deref().map(|epochs| (label(epochs, position, len), core.writer.replicas.confirm_offset()));
         let confirmed = control.map_or(self.confirmed, |(_, confirmed)| confirmed);

@@ -1,17 +1,22 @@
 //! Fills a slave's archive from its master's. A slave copies records from its own log files, so it needs only those of files that it
 //! never had, or deleted under an outdated retention.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rocketmq_broker_core::role::archive::{ArchivePage, ArchiveRequest};
+use rocketmq_broker_core::role::repair::Wanted;
 use rocketmq_env::sleep;
-use rocketmq_store::{ObjectDescription, ObjectName};
+use rocketmq_store::{IncomingObject, MessageStore, ObjectDescription, ObjectName};
 use tokio::sync::Notify;
 
 use super::master_api::MasterApi;
-use crate::cluster::node::{Attempt, Node, Retry};
+use crate::cluster::controller::api::ControllerApi;
+use crate::cluster::node::{Attempt, Failure, Node, Retry};
+use crate::cluster::peers::Peers;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+const NEED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(3);
 
 pub(super) struct ArchiveCopy<'a> {
@@ -24,7 +29,8 @@ pub(super) struct ArchiveCopy<'a> {
 
 impl<'a> ArchiveCopy<'a> {
     pub(super) fn new(node: &'a Node, api: Option<&'a MasterApi>) -> Self {
-        node.core.writer.replicas.upstream.lock().is_archive_compared = false;
+        let mut upstream = node.core.writer.replicas.upstream.lock();
+        (upstream.is_archive_compared, upstream.joins_without_archive) = (false, false);
         Self { node, api, is_needed: Notify::new(), is_completed: Notify::new() }
     }
 
@@ -60,10 +66,11 @@ impl<'a> ArchiveCopy<'a> {
         let from = copied_to.filter(|_| !is_incomplete);
         let is_due = own_start > 0 && from.is_none_or(|from| own_start.min(master_start) > from);
         if let Some(api) = self.api.filter(|api| is_due && api.has_archive && !config.from_last_file) {
-            *copied_to = Some(self.copy_objects(api, from.unwrap_or(0), own_start).await?);
+            *copied_to =
+                Some(copy_objects(self.node, from.unwrap_or(0)..own_start, |wanted| request(api, wanted)).await?);
         }
         if is_incomplete {
-            core.store.complete_archive()?;
+            core.store.set_archive_incomplete(false)?;
         }
         if !std::mem::replace(&mut core.writer.replicas.upstream.lock().is_archive_compared, true) || is_incomplete {
             self.is_completed.notify_one();
@@ -71,45 +78,106 @@ impl<'a> ArchiveCopy<'a> {
         Ok(())
     }
 
-    /// Copies what is missing of the log files between two positions. Returns up to where the master's archive has all it will get.
-    async fn copy_objects(&self, api: &MasterApi, mut from: i64, to: i64) -> Attempt<i64> {
-        let (store, mut complete_to, mut skipped) = (&self.node.core.store, to, 0);
-        let _deferred = self.node.runtime.defer_lite_indexing();
+    /// A long copy must not hold up the sends of a master that needs this slave. The store then remembers that it lacks objects, so
+    /// that this replica gets them before it leads. Runs until it is dropped.
+    pub(super) async fn join_if_needed(&self) -> Failure {
+        let core = &self.node.core;
+        sleep(&core.connection_clock, INTERVAL).await;
         loop {
-            let page: ArchivePage = serde_json::from_slice(&request(api, ArchiveRequest::List(from, to)).await?)?;
-            complete_to = complete_to.min(page.log_start);
-            let Some(last) = page.objects.last() else { break };
-            from = last.log_file + 1;
-            for name in page.objects.iter().filter(|name| store.lacks_object(name)) {
-                if store.lacks_space()? {
-                    skipped += 1;
-                } else {
-                    self.copy_object(api, name).await?;
+            let is_needed = {
+                let upstream = core.writer.replicas.upstream.lock();
+                let is_copying = !upstream.is_archive_compared || core.store.is_archive_incomplete();
+                is_copying && upstream.is_master_short && !upstream.joins_without_archive
+            };
+            if is_needed {
+                if let Err(error) = core.store.set_archive_incomplete(true) {
+                    return error.into();
                 }
+                core.writer.replicas.upstream.lock().joins_without_archive = true;
+                self.node.inform("this slave joins before it has copied the archive, because sends need it".to_owned());
+                self.is_completed.notify_one();
             }
+            sleep(&core.connection_clock, NEED_CHECK_INTERVAL).await;
         }
-        if skipped > 0 {
-            self.node.warn(format!(
-                "this slave lacks {skipped} file(s) of the master's archive, because its disk is full; free space and restart it"
-            ));
-        }
-        Ok(complete_to)
     }
+}
 
-    /// An object that is gone meanwhile has expired at the master.
-    async fn copy_object(&self, api: &MasterApi, name: &ObjectName) -> Attempt {
-        let described = request(api, ArchiveRequest::Describe(name.clone())).await?;
-        let Some(description) = serde_json::from_slice::<Option<ObjectDescription>>(&described)? else { return Ok(()) };
-        let mut object = self.node.core.store.receive_object(description)?;
-        while let Some(position) = object.next_position() {
-            let bytes = request(api, ArchiveRequest::Read(name.clone(), position)).await?;
-            if bytes.is_empty() {
-                return Ok(());
-            }
-            object.append(&bytes)?;
-        }
-        Ok(self.node.runtime.adopt_object(&name.topic, object)?)
+/// Completes the archive of a replica that was elected without it. It waits for a replica that is down, which may have the only copy.
+pub(in crate::cluster) async fn complete_from_peers(node: &Node, controller: &ControllerApi) {
+    let mut retry = Retry::new(node, "archive replication", MAX_RETRY_PAUSE);
+    while let Err(cause) = try_peers(node, controller).await {
+        retry.failed(cause).await;
     }
+}
+
+async fn try_peers(node: &Node, controller: &ControllerApi) -> Attempt {
+    let (store, mut peers) = (&node.core.store, Peers::find(node, Some(controller)).await);
+    let own_start = store.min_physical_offset();
+    for address in peers.addresses() {
+        let copied = copy_objects(node, 0..own_start, |wanted| peers.request(&address, Wanted::Archive(wanted))).await;
+        if peers.settle(&address, copied.map(|complete_to| complete_to >= own_start))? {
+            return Ok(store.set_archive_incomplete(false)?);
+        }
+    }
+    if !peers.have_all_responded() {
+        return Err("this replica is elected, but lacks a part of the archive, and no replica that responds has all of it; start the \
+                    others. `replicas remove` gives up one that is lost for good, with the messages that only it has"
+            .into());
+    }
+    node.warn(
+        "no replica has all of the archive, so messages from before the start of this log may be lost".to_owned(),
+    );
+    Ok(store.set_archive_incomplete(false)?)
+}
+
+/// Copies what is missing of some log files. Returns up to where the other replica's archive has all it will get.
+async fn copy_objects<F: Future<Output = Attempt<Vec<u8>>>>(
+    node: &Node,
+    Range { start: mut from, end: to }: Range<i64>,
+    request: impl Fn(ArchiveRequest) -> F,
+) -> Attempt<i64> {
+    let (store, mut complete_to, mut skipped) = (&node.core.store, to, 0);
+    let _deferred = node.runtime.defer_lite_indexing();
+    loop {
+        let page: ArchivePage = serde_json::from_slice(&request(ArchiveRequest::List(from, to)).await?)?;
+        complete_to = complete_to.min(if page.is_incomplete { 0 } else { page.log_start });
+        let Some(last) = page.objects.last() else { break };
+        from = last.log_file + 1;
+        for name in page.objects.iter().filter(|name| store.lacks_object(name)) {
+            if store.lacks_space()? {
+                skipped += 1;
+            // An object that is gone meanwhile has expired there.
+            } else if let Some(object) = receive_object(store, name, |_| true, &request).await? {
+                node.runtime.adopt_object(&name.topic, object)?;
+            }
+        }
+    }
+    if skipped > 0 {
+        node.warn(format!(
+            "this slave lacks {skipped} file(s) of the master's archive, because its disk is full; free space and restart it"
+        ));
+    }
+    Ok(complete_to)
+}
+
+/// Gets all bytes of another replica's object through `request`; `None` if it is gone, or not wanted.
+pub(in crate::cluster) async fn receive_object<'s, F: Future<Output = Attempt<Vec<u8>>>>(
+    store: &'s MessageStore,
+    name: &ObjectName,
+    is_wanted: impl FnOnce(&ObjectDescription) -> bool,
+    request: impl Fn(ArchiveRequest) -> F,
+) -> Attempt<Option<IncomingObject<'s>>> {
+    let described = request(ArchiveRequest::Describe(name.clone())).await?;
+    let Some(description) = serde_json::from_slice::<Option<_>>(&described)?.filter(is_wanted) else { return Ok(None) };
+    let mut object = store.receive_object(description)?;
+    while let Some(position) = object.next_position() {
+        let bytes = request(ArchiveRequest::Read(name.clone(), position)).await?;
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+        object.append(&bytes)?;
+    }
+    Ok(Some(object))
 }
 
 async fn request(api: &MasterApi, request: ArchiveRequest) -> Attempt<Vec<u8>> {

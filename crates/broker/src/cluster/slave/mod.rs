@@ -1,6 +1,6 @@
 //! A slave: finds its master, checks that both have one history, then copies log, tables and archive.
 
-mod archive;
+pub(super) mod archive;
 mod history;
 mod master_api;
 mod polling;
@@ -86,5 +86,6 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
         failed = log => failed,
         never = tables.keep_current() => never,
         never = archive.keep_current() => never,
+        failure = archive.join_if_needed() => Err(failure),
     }
 }

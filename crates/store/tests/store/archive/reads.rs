@@ -166,7 +166,7 @@ fn a_replica_whose_log_starts_later_gets_the_archive() {
     }
     let slave = slave.reopen();
     assert!(slave.store().is_archive_incomplete());
-    slave.store().complete_archive().unwrap();
+    slave.store().set_archive_incomplete(false).unwrap();
     assert_readable_from(&slave, &positions, 0);
     assert!(!slave.reopen().store().is_archive_incomplete());
 }

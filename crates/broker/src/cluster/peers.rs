@@ -1,0 +1,97 @@
+//! The other replicas of this broker's group, as sources of what its own store lacks. Their roles do not matter.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rocketmq_broker_core::config::BrokerRole;
+use rocketmq_broker_core::role::repair::{RepairRequest, Wanted};
+use rocketmq_codec::body::BrokerReplicasInfo;
+use rocketmq_codec::request_code::{CONTROLLER_GET_SYNC_STATE_DATA, EXCHANGE_BROKER_HA_INFO};
+use rocketmq_codec::{json, response_code};
+use rocketmq_remoting::Client;
+use rocketmq_store::StoreError;
+
+use super::controller::api::ControllerApi;
+use super::node::{Attempt, Node, successful};
+use super::user_sync::replicas_at;
+use crate::fields::Fields;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For one round of requests.
+pub(super) struct Peers<'n> {
+    pub(super) node: &'n Node,
+    client: Client,
+    /// One that does not respond is not asked again.
+    addresses: BTreeSet<String>,
+    /// No other replica exists.
+    is_complete: bool,
+}
+
+impl<'n> Peers<'n> {
+    /// The controller also knows the replicas that are down. Without it, the name servers know those that are up.
+    pub(super) async fn find(node: &'n Node, controller: Option<&ControllerApi>) -> Self {
+        let (config, client) = (node.core.meta.config(), node.client(node.access.config().inner_credentials.as_ref()));
+        let known = match controller {
+            Some(controller) => replicas_of(controller, &config.broker_name).await.ok(),
+            None => None,
+        };
+        let mut addresses: BTreeSet<_> = known.iter().flatten().cloned().collect();
+        for name_server in config.namesrv_addrs.iter().filter(|_| known.is_none() && node.config.is_enabled()) {
+            addresses.extend(replicas_at(&client, name_server, &config.broker_name).await.unwrap_or_default());
+        }
+        addresses.remove(&node.core.meta.advertised().address());
+        // Apache's sample file for a single broker names the role of an asynchronous master.
+        let may_be_alone = node.config.fixed_role() == Some(BrokerRole::AsyncMaster);
+        let is_complete = known.is_some() || controller.is_none() && (may_be_alone || !addresses.is_empty());
+        Self { node, client, addresses, is_complete }
+    }
+
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.addresses.iter().cloned().collect()
+    }
+
+    /// Whether no replica is left that might have what the others did not.
+    pub(super) fn have_all_responded(&self) -> bool {
+        self.is_complete
+    }
+
+    /// Takes the outcome of trying one replica, and returns whether that has helped. Fails only if this broker's own store has.
+    pub(super) fn settle(&mut self, address: &str, outcome: Attempt<bool>) -> Attempt<bool> {
+        match outcome {
+            Err(cause) if !cause.is::<StoreError>() => {
+                tracing::debug!(address, %cause, "a replica could not be asked for its copy");
+                self.addresses.remove(address);
+                self.is_complete = false;
+                Ok(false)
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// The response is empty if the replica has nothing to give, as Apache's broker and earlier releases do.
+    pub(super) async fn request(&self, address: &str, wanted: Wanted) -> Attempt<Vec<u8>> {
+        let meta = &self.node.core.meta;
+        let (broker_name, cluster_id) = (meta.config().broker_name.clone(), meta.cluster_id.lock().clone());
+        let body = serde_json::to_vec(&RepairRequest { broker_name, cluster_id, wanted })?;
+        let fields = Fields(&[("part", "repair")]);
+        let response = self.client.invoke(address, EXCHANGE_BROKER_HA_INFO, &fields, &body, TIMEOUT).await?;
+        match response.code {
+            response_code::REQUEST_CODE_NOT_SUPPORTED => Ok(Vec::new()),
+            _ => Ok(successful(EXCHANGE_BROKER_HA_INFO, response)?.body),
+        }
+    }
+}
+
+impl Drop for Peers<'_> {
+    fn drop(&mut self) {
+        self.client.close();
+    }
+}
+
+async fn replicas_of(controller: &ControllerApi, broker_name: &str) -> Attempt<Vec<String>> {
+    let response = controller.call(CONTROLLER_GET_SYNC_STATE_DATA, &(), &json::to_vec(&[broker_name])).await?;
+    let mut info: BrokerReplicasInfo = json::from_slice(&successful(CONTROLLER_GET_SYNC_STATE_DATA, response)?.body)?;
+    let group = info.replicas_info_table.remove(broker_name).ok_or("the controller does not know this broker")?;
+    Ok(group.in_sync_replicas.into_iter().chain(group.not_in_sync_replicas).map(|it| it.broker_address).collect())
+}

@@ -1,0 +1,185 @@
+//! The checks of a read: of a record, and of the queue entry that points to it.
+
+use std::time::Duration;
+
+use rocketmq_codec::message::{BLANK_MAGIC, RecordParts, body_crc};
+use rocketmq_codec::{i32_at, i64_at};
+use rocketmq_log::{Cursor, LogError};
+
+use super::checksums::{LOG_BYTES_PER_SLOT, Slots};
+use super::is_filler;
+use crate::commit_log::BLANK_BYTES;
+use crate::light::is_light;
+use crate::queue::Queue;
+use crate::queue::ext::is_address;
+use crate::record::{BODY_CRC_AT, PLACE_BYTES, QUEUE_ID_AT, QUEUE_OFFSET_AT, find_record, record_head};
+use crate::tags::{SCHEDULE_TOPIC, TagsCode};
+use crate::unit::Unit;
+
+/// Reads intact records.
+#[derive(Debug)]
+pub(crate) struct Checker<'a> {
+    pub(crate) log: Cursor<'a>,
+    pub(super) slots: Slots<'a>,
+    delay_levels: &'a [Duration],
+}
+
+impl<'a> Checker<'a> {
+    pub(super) fn new(log: Cursor<'a>, slots: Slots<'a>, delay_levels: &'a [Duration]) -> Self {
+        Self { log, slots, delay_levels }
+    }
+
+    /// Prefetches at most `max_bytes` of a unit's record, and its checksum.
+    pub(crate) fn prefetch(&self, unit: Unit, max_bytes: usize) {
+        if let (Ok(at), Ok(len)) = (u64::try_from(unit.physical_offset), usize::try_from(unit.size)) {
+            self.log.prefetch(at, len.min(max_bytes));
+            self.slots.prefetch(at);
+        }
+    }
+
+    /// Runs `look` on the record that starts at a position, if an intact one does.
+    pub(crate) fn with_record<R>(
+        &mut self,
+        position: i64,
+        look: impl FnOnce(&RecordParts<'_>) -> R,
+    ) -> Result<Option<R>, LogError> {
+        let Some(head) = record_head(&mut self.log, position)? else { return Ok(None) };
+        with_intact(&mut self.log, &mut self.slots, position, head.size, look)
+    }
+
+    /// Runs `look` on the record of a unit, if that is the intact message at `offset` of the queue.
+    pub(crate) fn with_message<R>(
+        &mut self,
+        (queue, offset): (&Queue, i64),
+        unit: Unit,
+        look: impl FnOnce(&RecordParts<'_>) -> R,
+    ) -> Result<Option<R>, LogError> {
+        let look = |record: &RecordParts<'_>| {
+            // Records in light queues name the queue that they were sent to.
+            (offset_in(queue, record) == Some(offset) || is_light(queue.topic())).then(|| look(record))
+        };
+        Ok(with_intact(&mut self.log, &mut self.slots, unit.physical_offset, unit.size, look)?.flatten())
+    }
+
+    /// Whether a unit, with its tags code resolved, can be used without its record. That is read only if the checksum has doubts.
+    pub(crate) fn trusts(&mut self, (queue, offset): (&Queue, i64), unit: Unit) -> Result<bool, LogError> {
+        let position = u64::try_from(unit.physical_offset).ok().filter(|at| unit.is_valid() && *at < self.log.end());
+        let Some(position) = position else { return Ok(false) };
+        let slot = self.slots.at(position)?;
+        let mut matches = slot.is_none_or(|slot| slot.matches_entry(queue.topic(), queue.queue_id(), offset, unit));
+        if queue.topic() == SCHEDULE_TOPIC {
+            matches &= record_head(&mut self.log, unit.physical_offset)?
+                .is_some_and(|head| is_delay(unit, head.store_timestamp));
+        }
+        Ok(matches || self.confirms((queue, offset), unit)?)
+    }
+
+    /// Whether the record of a unit is intact, and agrees with all of it.
+    pub(super) fn confirms(&mut self, (queue, offset): (&Queue, i64), unit: Unit) -> Result<bool, LogError> {
+        let levels = self.delay_levels;
+        let has_code = |record: &RecordParts<'_>| {
+            let wrong_bits = (unit.tags_code ^ unit_of(record, levels).tags_code).count_ones();
+            wrong_bits == 0
+                || match queue.topic() {
+                    SCHEDULE_TOPIC => is_delay(unit, record.store_timestamp()),
+                    // Its ext file is gone, and it passes every filter.
+                    _ => is_address(unit.tags_code) && wrong_bits > 1,
+                }
+        };
+        Ok(self.with_message((queue, offset), unit, has_code)? == Some(true))
+    }
+
+    /// The unit that a record gets.
+    pub(super) fn unit_at(&mut self, position: i64) -> Result<Option<Unit>, LogError> {
+        let levels = self.delay_levels;
+        self.with_record(position, |record| unit_of(record, levels))
+    }
+
+    /// Where the intact record or blank at a position ends.
+    pub(crate) fn end_of(&mut self, position: u64) -> Result<Option<u64>, LogError> {
+        if let Some(size) = self.with_record(position as i64, |record| record.record.len() as u64)? {
+            return Ok(Some(position + size));
+        }
+        let file_end = self.log.next_segment(position);
+        let is_blank = self.log.with_bytes(position, BLANK_BYTES, |bytes| is_blank(bytes, file_end - position))?;
+        Ok((is_blank == Some(true)).then_some(file_end))
+    }
+
+    /// The first intact record that starts in `from..until`, within one file.
+    pub(super) fn find(&mut self, from: u64, until: u64) -> Result<Option<u64>, LogError> {
+        let (Self { log, slots, .. }, reach) = (self, until + PLACE_BYTES as u64 - 1);
+        let reach = reach.min(log.next_segment(from)).min(log.end());
+        find_record(log, from, reach, |log, at| {
+            let Some(head) = record_head(log, at as i64)? else { return Ok(false) };
+            Ok(with_intact(log, slots, at as i64, head.size, |_| ())?.is_some())
+        })
+    }
+
+    /// For a position without an intact record: whether one was there. Otherwise the position is wrong.
+    pub(crate) fn had_record_at(&mut self, position: i64) -> Result<bool, LogError> {
+        let Some(at) = u64::try_from(position).ok().filter(|at| *at < self.log.end()) else { return Ok(false) };
+        if record_head(&mut self.log, position)?.is_some() {
+            return Ok(true);
+        }
+        let first = at - at % LOG_BYTES_PER_SLOT;
+        Ok(self.slots.have_record_near(at)? && self.find(first, first + LOG_BYTES_PER_SLOT)?.is_none())
+    }
+}
+
+fn with_intact<R>(
+    log: &mut Cursor<'_>,
+    slots: &mut Slots<'_>,
+    position: i64,
+    size: i32,
+    look: impl FnOnce(&RecordParts<'_>) -> R,
+) -> Result<Option<R>, LogError> {
+    let (Ok(at), Ok(size)) = (u64::try_from(position), usize::try_from(size)) else { return Ok(None) };
+    let seen = log.with_bytes(at, size, |bytes| {
+        let record = intact(slots, bytes, position)?.filter(|record| record.record.len() == size);
+        Ok(record.map(|record| look(&record)))
+    })?;
+    seen.unwrap_or(Ok(None))
+}
+
+/// The record at the start of `bytes`, if it is the intact one of a position of the log.
+pub(super) fn intact<'b>(
+    slots: &mut Slots<'_>,
+    bytes: &'b [u8],
+    position: i64,
+) -> Result<Option<RecordParts<'b>>, LogError> {
+    let is_whole =
+        |record: &RecordParts<'_>| record.physical_offset() == position && has_its_body(record) && !is_filler(record);
+    match RecordParts::of(bytes).ok().filter(is_whole) {
+        Some(record) if !slots.contradict(&record)? => Ok(Some(record)),
+        _ => Ok(None),
+    }
+}
+
+/// Whether a record's body has the CRC that Apache's format holds.
+pub(crate) fn has_its_body(record: &RecordParts<'_>) -> bool {
+    i32_at(record.record, BODY_CRC_AT) == Some(body_crc(record.body))
+}
+
+/// Whether `bytes` start with the blank of a file in which `left` bytes are left.
+pub(super) fn is_blank(bytes: &[u8], left: u64) -> bool {
+    i32_at(bytes, 4) == Some(BLANK_MAGIC) && i32_at(bytes, 0).is_some_and(|length| length as u64 == left)
+}
+
+/// A record's offset, if it was sent to this queue.
+pub(super) fn offset_in(queue: &Queue, record: &RecordParts<'_>) -> Option<i64> {
+    let is_here =
+        i32_at(record.record, QUEUE_ID_AT) == Some(queue.queue_id()) && *record.topic == *queue.topic().as_bytes();
+    i64_at(record.record, QUEUE_OFFSET_AT).filter(|_| is_here)
+}
+
+/// Whether a unit has a time that some delay level gives. The levels may have changed since, but they are whole seconds, and a flipped bit
+/// leaves a fraction.
+fn is_delay(unit: Unit, store_timestamp: i64) -> bool {
+    unit.tags_code.wrapping_sub(store_timestamp) % 1_000 == 0
+}
+
+fn unit_of(record: &RecordParts<'_>, delay_levels: &[Duration]) -> Unit {
+    let (topic, properties) = (String::from_utf8_lossy(record.topic), String::from_utf8_lossy(record.properties));
+    let tags_code = TagsCode::of(&topic, &properties, delay_levels).stored_at(record.store_timestamp());
+    Unit { physical_offset: record.physical_offset(), size: record.record.len() as i32, tags_code }
+}

@@ -1,0 +1,327 @@
+//! `checksums/`: a checksum for what Apache's leaves out, which is all of a record but its body, and its queue entry.
+//!
+//! ```text
+//! 0          20         28     32 bits, big endian; those of the record at position p of the log are at byte 4 × (p / 90)
+//! | of record | of entry | parity |
+//! ```
+//!
+//! They are beside the log, so that its bytes stay Apache's. The flush thread computes them before the records reach the disk.
+//! `checksums.json` names the last record whose checksum is durable. If the log has another record there, a program that does not
+//! know these files has replaced its end, and all are discarded. A missing or damaged checksum accuses no record.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use rocketmq_codec::message::{RecordParts, properties};
+use rocketmq_codec::{i32_at, i64_at};
+use rocketmq_env::Fs;
+use rocketmq_log::{Appender, Cursor, ListedFiles, LogError, LogReader, Segments, Space, with_causes};
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_64;
+
+use super::is_filler;
+use crate::config_file::{ConfigFile, is_damage};
+use crate::directory::io_at;
+use crate::error::ignore_disk_full;
+use crate::record::{QUEUE_ID_AT, QUEUE_OFFSET_AT};
+use crate::tags::SCHEDULE_TOPIC;
+use crate::unit::Unit;
+use crate::walk::walk;
+use crate::{StoreConfig, StoreError};
+
+/// Less than the smallest record, so no two share a slot.
+pub(super) const LOG_BYTES_PER_SLOT: u64 = 90;
+const SLOT_BYTES: u64 = 4;
+/// A checksum counts against its record only if this many slots on each side are well formed. Random bytes rarely are.
+const NEIGHBORS: u64 = 8;
+/// Log bytes for one write, and the most writes before one flush.
+const STEP_BYTES: u64 = 16 * 1024 * 1024;
+const MAX_STEPS: usize = 64;
+
+/// The checksums of one log.
+#[derive(Debug)]
+pub(crate) struct Checksums {
+    slots: LogReader,
+    /// The first slot that was written, as a byte position.
+    start: AtomicU64,
+    writer: Mutex<Writer>,
+    file: ConfigFile,
+    /// What `file` has. Locked while it is written.
+    saved: Mutex<Option<Saved>>,
+}
+
+#[derive(Debug)]
+struct Writer {
+    slots: Appender,
+    /// The position in the log of the next record.
+    next: u64,
+    last: Option<Mark>,
+    /// The last one that is known to be flushed.
+    flushed: Option<Mark>,
+    has_failed: bool,
+}
+
+/// Recognizes a record. Two of its three hashes still match after a bit has flipped, but hardly for another record in its place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Mark {
+    position: u64,
+    size: u64,
+    /// Of the bytes before the born timestamp, of that with the born host, and of the rest of the head with the store timestamp.
+    hashes: [u64; 3],
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Saved {
+    start: u64,
+    last: Mark,
+}
+
+impl Checksums {
+    /// Opens those of a recovered log. Without usable ones, they begin with the first record from `from` on.
+    pub(crate) fn open(fs: &Arc<dyn Fs>, config: &StoreConfig, log: &LogReader, from: u64) -> Result<Self, StoreError> {
+        let file = ConfigFile::new(Arc::clone(fs), config.root.join("checksums.json"));
+        let saved = match file.load(|bytes| serde_json::from_slice::<Saved>(bytes)) {
+            Err(error) if is_damage(&error) => None,
+            loaded => loaded.map_err(io_at("read", file.path()))?.map(|loaded| loaded.value),
+        };
+        let saved = match saved {
+            Some(saved) if saved.last.is_in(log)? => Some(saved),
+            _ => None,
+        };
+        let directory = config.root.join("checksums");
+        let file_bytes = (slot_of(config.commit_log_segment_bytes) + SLOT_BYTES).next_multiple_of(4096);
+        remove_unusable(&**fs, &directory, file_bytes, saved.is_none())?;
+        let mut slots = Appender::new(Segments::open_long(Arc::clone(fs), directory, file_bytes)?, Space::AsWritten);
+        let (start, end, next) = match saved {
+            Some(Saved { start, last }) => (start, slot_of(last.position) + SLOT_BYTES, last.position + last.size),
+            None => (slot_of(from), slot_of(from), from),
+        };
+        // Later ones may be of records that a crash has taken. What a full disk keeps here is not read before it is overwritten.
+        ignore_disk_full(slots.cut(end).map_err(StoreError::from))?;
+        let last = saved.map(|saved| saved.last);
+        Ok(Self {
+            slots: slots.reader().clone(),
+            start: start.into(),
+            writer: Mutex::new(Writer { slots, next, last, flushed: last, has_failed: false }),
+            file,
+            saved: Mutex::new(saved),
+        })
+    }
+
+    /// Reads those that exist now.
+    pub(crate) fn cursor(&self) -> Slots<'_> {
+        Slots { cursor: self.slots.cursor(), start: self.start.load(Ordering::Acquire) }
+    }
+
+    /// Adds those of the new records. Called before each flush, so what the call before has added is on disk. A failure only leaves
+    /// records without one until the next call.
+    pub(crate) fn extend(&self, log: &LogReader) {
+        let writer = &mut *self.writer.lock();
+        writer.flushed = writer.last;
+        let outcome =
+            (0..MAX_STEPS).try_for_each(|_| if writer.next < log.end() { self.step(writer, log) } else { Ok(()) });
+        if let (Err(error), false) = (&outcome, writer.has_failed) {
+            tracing::warn!(event = "checksums_behind", "new messages get no checksums for now: {}", with_causes(error));
+        }
+        writer.has_failed = outcome.is_err();
+    }
+
+    fn step(&self, writer: &mut Writer, log: &LogReader) -> Result<(), LogError> {
+        if writer.next < log.start() {
+            // As in a new replica, whose log begins where its master's does.
+            self.cut_to(writer, 0)?;
+            self.cut_to(writer, log.start())?;
+            self.start.store(slot_of(log.start()), Ordering::Release);
+        }
+        let (base, mut at, mut bytes, mut last) = (self.slots.end(), writer.next, Vec::new(), None);
+        walk(log, &mut at, STEP_BYTES, |record| {
+            let position = record.physical_offset() as u64;
+            if let Some(before) = slot_of(position).checked_sub(base).filter(|_| !is_filler(record)) {
+                bytes.resize(before as usize, 0);
+                bytes.extend_from_slice(&Checksum::of(record).0.to_be_bytes());
+                last = Some((position, record.record.len()));
+            }
+            true
+        })?;
+        let mark = last.map(|(position, size)| Mark::at(log, position, size as u64)).transpose()?.flatten();
+        writer.slots.append(&bytes)?;
+        writer.slots.publish();
+        (writer.next, writer.last) = (at.min(log.end()), mark.or(writer.last));
+        Ok(())
+    }
+
+    /// Durably removes those from the record at `position` on. The flush thread must be paused.
+    pub(crate) fn cut(&self, position: u64) -> Result<(), LogError> {
+        let (mut saved, writer) = (self.saved.lock(), &mut *self.writer.lock());
+        *saved = None;
+        if position < writer.next { self.cut_to(writer, position) } else { Ok(()) }
+    }
+
+    fn cut_to(&self, writer: &mut Writer, position: u64) -> Result<(), LogError> {
+        (writer.next, writer.last, writer.flushed) = (position, None, None);
+        self.start.fetch_min(slot_of(position), Ordering::AcqRel);
+        writer.slots.cut(slot_of(position))
+    }
+
+    /// Makes those of the flushed records durable, and removes those before `log_start`. `is_all_flushed` if no record waits for a flush.
+    pub(crate) fn save(&self, log_start: u64, is_all_flushed: bool) -> Result<(), StoreError> {
+        let mut saved = self.saved.lock();
+        let last = {
+            let writer = self.writer.lock();
+            let last = if is_all_flushed { writer.last } else { writer.flushed };
+            last.map(|last| Saved { start: self.start.load(Ordering::Acquire), last })
+        };
+        let files = self.slots.files();
+        if let Some(new) = last.filter(|last| *saved != Some(*last)) {
+            let (from, to) = (saved.map_or(new.start, |old| slot_of(old.last.position)), slot_of(new.last.position));
+            files.sync(from, to + SLOT_BYTES)?;
+            let json = serde_json::to_vec(&new).map_err(io::Error::from);
+            json.and_then(|json| self.file.persist(&json)).map_err(io_at("write", self.file.path()))?;
+            *saved = Some(new);
+            files.close_before(to)?;
+        }
+        files.remove_before(slot_of(log_start))?;
+        Ok(())
+    }
+
+    /// See [`Segments::release_maps`].
+    pub(crate) fn release_maps(&self, bytes: u64) {
+        self.slots.files().release_maps(bytes);
+    }
+
+    /// Releases the files after closing.
+    pub(crate) fn release(&self) {
+        self.writer.lock().slots.release();
+    }
+}
+
+/// Removes the files that have the wrong size, or `all`.
+fn remove_unusable(fs: &dyn Fs, directory: &Path, file_bytes: u64, all: bool) -> Result<(), StoreError> {
+    let ListedFiles { files, faults, .. } = ListedFiles::of(fs, directory, file_bytes)?;
+    let mut paths: Vec<_> = faults.iter().map(|fault| fault.place().0).collect();
+    paths.extend(files.iter().filter(|_| all).map(|(_, path, _)| path.as_path()));
+    paths.sort_unstable();
+    paths.dedup();
+    for path in &paths {
+        fs.remove_file(path).map_err(io_at("remove", path))?;
+    }
+    if paths.is_empty() { Ok(()) } else { fs.sync_dir(directory).map_err(io_at("sync", directory)) }
+}
+
+fn slot_of(position: u64) -> u64 {
+    position / LOG_BYTES_PER_SLOT * SLOT_BYTES
+}
+
+impl Mark {
+    /// Bytes of a head with the shortest hosts.
+    const HEAD_BYTES: usize = 88;
+
+    fn at(log: &LogReader, position: u64, size: u64) -> Result<Option<Self>, LogError> {
+        log.cursor().with_bytes(position, Self::HEAD_BYTES, |head| Self {
+            position,
+            size,
+            hashes: [&head[..40], &head[40..56], &head[56..]].map(XxHash3_64::oneshot),
+        })
+    }
+
+    fn is_in(&self, log: &LogReader) -> Result<bool, LogError> {
+        let found = Self::at(log, self.position, self.size)?;
+        Ok(found.is_some_and(|found| found.hashes.iter().zip(&self.hashes).filter(|(a, b)| a == b).count() >= 2))
+    }
+}
+
+/// The contents of a slot.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Checksum(u32);
+
+impl Checksum {
+    fn of(record: &RecordParts<'_>) -> Self {
+        let [tags] = properties::bytes_of_each(record.properties, [properties::name::TAGS]);
+        let tags_code = tags.map_or(0, |tags| properties::java_string_hash(&String::from_utf8_lossy(tags)).into());
+        let unit = Unit { physical_offset: record.physical_offset(), size: record.record.len() as i32, tags_code };
+        let (queue_id, offset) = (i32_at(record.record, QUEUE_ID_AT), i64_at(record.record, QUEUE_OFFSET_AT));
+        let entry = entry_hash(record.topic, queue_id.unwrap_or_default(), offset.unwrap_or_default(), unit);
+        let value = record_hash(record) << 8 | entry;
+        Self(value << 4 | parity(value))
+    }
+
+    fn is_well_formed(self) -> bool {
+        self.0 & 0xF == parity(self.0 >> 4)
+    }
+
+    pub(super) fn matches_entry(self, topic: &str, queue_id: i32, offset: i64, unit: Unit) -> bool {
+        self.is_well_formed() && self.0 >> 4 & 0xFF == entry_hash(topic.as_bytes(), queue_id, offset, unit)
+    }
+}
+
+/// 20 bits.
+fn record_hash(record: &RecordParts<'_>) -> u32 {
+    let (head, rest) = record.record.split_at(record.body_offset);
+    let hash = XxHash3_64::oneshot(head) ^ XxHash3_64::oneshot(&rest[record.body.len()..]).rotate_left(1);
+    (hash >> 44) as u32
+}
+
+/// 8 bits, which change with every single bit of the unit.
+fn entry_hash(topic: &[u8], queue_id: i32, offset: i64, unit: Unit) -> u32 {
+    // There it is a time, which depends on the settings.
+    let tags_code = if topic == SCHEDULE_TOPIC.as_bytes() { 0 } else { unit.tags_code };
+    let place = (offset as u64 ^ (queue_id as u64) << 40).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56;
+    let bits = (unit.physical_offset ^ i64::from(unit.size) ^ tags_code) as u64 ^ place;
+    bits.to_le_bytes().into_iter().fold(0, |hash, byte| hash ^ u32::from(byte))
+}
+
+/// 4 bits, with which neither zeros nor ones are well formed.
+fn parity(value: u32) -> u32 {
+    let value = value ^ value >> 16;
+    let value = value ^ value >> 8;
+    (value ^ value >> 4 ^ 0xA) & 0xF
+}
+
+/// Reads checksums.
+#[derive(Debug)]
+pub(crate) struct Slots<'c> {
+    cursor: Cursor<'c>,
+    start: u64,
+}
+
+impl Slots<'_> {
+    /// The slot for a position of the log; `None` if records there have no checksums.
+    pub(super) fn at(&mut self, position: u64) -> Result<Option<Checksum>, LogError> {
+        self.read(slot_of(position))
+    }
+
+    fn read(&mut self, at: u64) -> Result<Option<Checksum>, LogError> {
+        if at < self.start {
+            return Ok(None);
+        }
+        self.cursor.with_bytes(at, SLOT_BYTES as usize, |bytes| Checksum(i32_at(bytes, 0).unwrap_or(0).cast_unsigned()))
+    }
+
+    pub(super) fn prefetch(&self, position: u64) {
+        self.cursor.prefetch(slot_of(position), SLOT_BYTES as usize);
+    }
+
+    /// Whether a record has a trustworthy checksum, and that is another.
+    pub(crate) fn contradict(&mut self, record: &RecordParts<'_>) -> Result<bool, LogError> {
+        let position = record.physical_offset() as u64;
+        let differs = self.at(position)?.is_some_and(|slot| slot.0 >> 12 != record_hash(record));
+        Ok(differs && self.have_record_near(position)?)
+    }
+
+    /// Whether a trustworthy checksum says that a record starts in the slot of a position.
+    pub(super) fn have_record_near(&mut self, position: u64) -> Result<bool, LogError> {
+        let (own, reach) = (slot_of(position), NEIGHBORS * SLOT_BYTES);
+        for at in (own.saturating_sub(reach)..=own + reach).step_by(SLOT_BYTES as usize) {
+            let slot = self.read(at)?.unwrap_or(Checksum(0));
+            if !slot.is_well_formed() && (at == own || slot.0 != 0) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,231 @@
+//! Finds out what is damaged where a check has failed, and repairs queue entries from the log.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use rocketmq_log::LogError;
+
+use super::check::offset_in;
+use super::findings::DamagedRange;
+use super::{Checker, Integrity, Suspect};
+use crate::batch::has_queue_offset;
+use crate::queue::Queue;
+use crate::queue::ext::Window;
+use crate::unit::Unit;
+use crate::{MessageStore, StoreError};
+
+/// The first distance at which an earlier record is looked for.
+const NEAR_BYTES: u64 = 4_096;
+
+/// What a position of the log belongs to.
+pub(super) enum Located {
+    /// An intact record or blank that ends here.
+    Intact(u64),
+    Damaged(Range<i64>, DamagedRange),
+}
+
+impl Integrity {
+    /// Looks at a position that is in the log, and notes the damage if there is any.
+    pub(super) fn locate(&self, checker: &mut Checker<'_>, position: u64) -> Result<Located, LogError> {
+        if let Some((range, known)) = self.findings.0.lock().range_at(position as i64) {
+            return Ok(Located::Damaged(range, known));
+        }
+        let file_end = checker.log.next_segment(position);
+        let (file_start, limit) = (file_end - self.log.files().segment_bytes(), file_end.min(checker.log.end()));
+        let (mut at, mut before) = (start_before(checker, file_start, position)?, None);
+        loop {
+            if let Some(end) = checker.end_of(at)? {
+                if end > position {
+                    return Ok(Located::Intact(end));
+                }
+                (before, at) = (Some(at), end);
+                continue;
+            }
+            let end = checker.find(at + 1, limit)?.unwrap_or(limit);
+            // Retention may have deleted the file meanwhile.
+            if at < self.log.start() {
+                return Ok(Located::Intact(file_end));
+            }
+            if end > position {
+                let neighbor = checker.with_record(before.unwrap_or(end) as i64, |record| record.store_timestamp())?;
+                let found = DamagedRange { end: end as i64, store_timestamp: neighbor.unwrap_or(1), is_lost: false };
+                let mut state = self.findings.0.lock();
+                state.ranges.insert(at as i64, found);
+                state.wake();
+                return Ok(Located::Damaged(at as i64..found.end, found));
+            }
+            at = end;
+        }
+    }
+
+    fn is_damaged_at(&self, checker: &mut Checker<'_>, position: i64) -> Result<bool, LogError> {
+        let at = u64::try_from(position).ok().filter(|at| (self.log.start()..checker.log.end()).contains(at));
+        Ok(matches!(at.map(|at| self.locate(checker, at)).transpose()?, Some(Located::Damaged(..))))
+    }
+}
+
+/// The start of an intact record at or not far before a position, or else of its file.
+fn start_before(checker: &mut Checker<'_>, file_start: u64, position: u64) -> Result<u64, LogError> {
+    let (mut until, mut distance) = (position, NEAR_BYTES);
+    while until > file_start {
+        let from = until.saturating_sub(distance).max(file_start);
+        if let Some(found) = checker.find(from, until)? {
+            return Ok(found);
+        }
+        (until, distance) = (from, distance * 2);
+    }
+    Ok(file_start)
+}
+
+impl MessageStore {
+    /// Examines the places at which checks have failed since the last call. What needs another replica is added to
+    /// [`damage`](Self::damage). Returns a description of each run of queue entries that was wrong, and whether it was repaired. Blocks.
+    pub fn examine_suspects(&self) -> Result<Vec<(String, bool)>, StoreError> {
+        let (findings, mut reports) = (&self.history.integrity.findings, Vec::new());
+        let suspects = findings.0.lock().suspects.clone();
+        for suspect in suspects {
+            // The log is not truncated, and no queue is deleted, between a finding and what is done about it.
+            let _unchanged = self.deleting.lock();
+            let is_damage = self.while_open(|| self.examine(&suspect, &mut reports))?;
+            let mut state = findings.0.lock();
+            state.suspects.remove(&suspect);
+            if !is_damage {
+                state.pass(suspect);
+            }
+        }
+        self.forget_deleted_damage();
+        Ok(reports)
+    }
+
+    fn examine(&self, suspect: &Suspect, reports: &mut Vec<(String, bool)>) -> Result<bool, StoreError> {
+        let integrity = &self.history.integrity;
+        match suspect {
+            Suspect::Record(position) => Ok(integrity.is_damaged_at(&mut integrity.checker(), *position)?),
+            Suspect::Entry(topic, queue_id, offset) => {
+                if let Some(queue) = self.queues.find(topic, *queue_id) {
+                    self.examine_entry(&queue, *offset, reports)?;
+                }
+                // An entry that is right now was only read at the wrong moment, and the next read succeeds.
+                Ok(true)
+            }
+            Suspect::Object(topic, log_file) => {
+                let object = self.history.archive.catalog().object(topic, *log_file).cloned();
+                let is_damaged = !object.map_or(Ok(true), |object| object.has_its_crc())?;
+                if is_damaged {
+                    integrity.findings.0.lock().objects.entry((topic.clone(), *log_file)).or_default();
+                }
+                Ok(is_damaged)
+            }
+        }
+    }
+
+    fn examine_entry(&self, queue: &Queue, offset: i64, reports: &mut Vec<(String, bool)>) -> Result<(), StoreError> {
+        let (integrity, (min, max)) = (&self.history.integrity, queue.offsets());
+        let (mut checker, mut ext) = (integrity.checker(), Window::default());
+        let Some(unit) = queue.unit_at(offset)? else { return Ok(()) };
+        let mut right_unit = |checker: &mut Checker<'_>, offset| {
+            let Some(unit) = queue.unit_at(offset)? else { return Ok(None) };
+            let unit = Unit { tags_code: queue.tags_code(unit.tags_code, &mut ext)?, ..unit };
+            Ok::<_, LogError>(checker.confirms((queue, offset), unit)?.then_some(unit))
+        };
+        if right_unit(&mut checker, offset)?.is_some()
+            || integrity.is_expired((queue, offset), unit)?
+            || integrity.is_damaged_at(&mut checker, unit.physical_offset)?
+        {
+            return Ok(());
+        }
+        let mut found = BTreeMap::new();
+        // The search below may have to read all of the log, so first try the position with each of its bits flipped.
+        for position in (0..63).map(|bit| 1 << bit).chain([0, i64::MIN]).map(|mask| unit.physical_offset ^ mask) {
+            if self.offset_at(&mut checker, queue, position)? == Some(offset) {
+                found.extend(checker.unit_at(position)?.map(|unit| (offset, unit)));
+            }
+        }
+        let mut wrong = offset..offset + 1;
+        if found.is_empty() {
+            let before = (min..offset).rev().find_map(|at| Some((at, right_unit(&mut checker, at).transpose()?)));
+            let after = (offset + 1..max).find_map(|at| Some((at, right_unit(&mut checker, at).transpose()?)));
+            wrong = before.as_ref().map_or(min, |(at, _)| at + 1)..after.as_ref().map_or(max, |(at, _)| *at);
+            let from = before.map(|(_, unit)| unit).transpose()?.map_or(0, Unit::end);
+            let to = after.map(|(_, unit)| unit).transpose()?.map_or(i64::MAX, |unit| unit.physical_offset);
+            let Some(searched) = self.search(&mut checker, queue, from..to, &wrong)? else { return Ok(()) };
+            found = searched;
+        }
+        drop(checker);
+        queue.rewrite(&found)?;
+        let (count, mut state) = (found.len() as i64, integrity.findings.0.lock());
+        let (topic, queue_id, first, last) = (queue.topic(), queue.queue_id(), wrong.start, wrong.end - 1);
+        let place = format!("the entries {first} to {last} in queue {queue_id} of topic {topic}");
+        if count > 0 {
+            reports.push((place.clone(), true));
+        }
+        if count < wrong.end - wrong.start {
+            state.lost_entries.insert((topic.into(), queue_id, wrong.start), wrong.end);
+            // A damaged record has a report of its own.
+            if state.ranges.is_empty() {
+                reports.push((place, false));
+            }
+        }
+        Ok(())
+    }
+
+    /// The units of a queue's records at some offsets, from a range of the log. `None` if they may be in damage that waits for its repair,
+    /// or if nobody attends to damage any more.
+    fn search(
+        &self,
+        checker: &mut Checker<'_>,
+        queue: &Queue,
+        positions: Range<i64>,
+        offsets: &Range<i64>,
+    ) -> Result<Option<BTreeMap<i64, Unit>>, StoreError> {
+        let (integrity, mut found, mut at) = (&self.history.integrity, BTreeMap::new(), positions.start as u64);
+        let mut is_waiting = false;
+        loop {
+            at = at.max(integrity.log.start());
+            if at >= checker.log.end().min(positions.end as u64) {
+                return Ok(Some(found).filter(|found| !is_waiting || found.len() as i64 == offsets.end - offsets.start));
+            }
+            if integrity.findings.0.lock().attendant.is_none() {
+                return Ok(None);
+            }
+            if let Some(offset) = self.offset_at(checker, queue, at as i64)?.filter(|offset| offsets.contains(offset)) {
+                // Of two with one offset, the first is from before Apache's broker deleted the topic.
+                found.extend(checker.unit_at(at as i64)?.map(|unit| (offset, unit)));
+            }
+            at = match checker
+                .end_of(at)?
+                .map_or_else(|| integrity.locate(checker, at), |end| Ok(Located::Intact(end)))?
+            {
+                Located::Intact(end) => end,
+                Located::Damaged(range, damaged) => {
+                    is_waiting |= !damaged.is_lost;
+                    range.end as u64
+                }
+            };
+        }
+    }
+
+    /// The offset in a queue of the intact record at a position.
+    fn offset_at(&self, checker: &mut Checker<'_>, queue: &Queue, position: i64) -> Result<Option<i64>, LogError> {
+        let offset =
+            checker.with_record(position, |it| offset_in(queue, it).filter(|_| has_queue_offset(it.sys_flag)))?;
+        Ok(offset.flatten().filter(|_| !self.is_deleted(queue.topic(), position)))
+    }
+
+    /// Damage ends with its file.
+    fn forget_deleted_damage(&self) {
+        let (log_start, catalog) = (self.min_physical_offset(), self.history.archive.catalog());
+        let mut state = self.history.integrity.findings.0.lock();
+        state.ranges.retain(|start, _| *start >= log_start);
+        state.objects.retain(|(topic, log_file), _| catalog.object(topic, *log_file).is_some());
+        drop(catalog);
+        let runs: Vec<_> = state.lost_entries.iter().map(|(run, end)| (run.clone(), *end)).collect();
+        drop(state);
+        for (run, end) in runs {
+            let offsets = self.queues.find(&run.0, run.1).map(|queue| queue.offsets());
+            if offsets.is_none_or(|(min, max)| end <= min || end > max) {
+                self.history.integrity.findings.0.lock().lost_entries.remove(&run);
+            }
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! What the checks have found, and whether a read waits for its repair or passes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use parking_lot::Mutex;
+use smol_str::SmolStr;
+
+use crate::StoreError;
+use crate::queue::Queue;
+
+/// The most suspects that are kept. Reads note the others again.
+const MAX_SUSPECTS: usize = 1_024;
+
+/// Where a check has failed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Suspect {
+    /// A position of the log.
+    Record(i64),
+    /// Topic, queue and offset of an entry, which may be wrong itself or point to a damaged record.
+    Entry(SmolStr, i32, i64),
+    /// Topic and log file of an object of the archive.
+    Object(String, i64),
+}
+
+impl Suspect {
+    pub(crate) fn entry(queue: &Queue, offset: i64) -> Self {
+        Self::Entry(queue.topic().into(), queue.queue_id(), offset)
+    }
+
+    fn place(&self) -> String {
+        match self {
+            Self::Record(position) => format!("the message at position {position} of the commit log"),
+            Self::Entry(topic, queue_id, offset) => format!("message {offset} in queue {queue_id} of topic {topic}"),
+            Self::Object(topic, _) => format!("a file in the archive of topic {topic}"),
+        }
+    }
+}
+
+/// Damage that only another replica can repair.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Damage {
+    /// The start and end of a range of the commit log. It lies in one file, and has no intact record.
+    Log(i64, i64),
+    /// Topic and log file of an object of the archive.
+    Object(String, i64),
+}
+
+/// How much damage a store knows of. Each place is a range of the log, an object, or a run of queue entries.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DamageCounts {
+    /// Places that wait for a repair.
+    pub waiting: usize,
+    /// Places for which no good copy was found, and that retention has not deleted yet.
+    pub lost: usize,
+}
+
+/// A range of the log.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DamagedRange {
+    pub(super) end: i64,
+    /// That of a record next to it.
+    pub(super) store_timestamp: i64,
+    pub(super) is_lost: bool,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    /// Wakes the store's owner. Without one, nothing would repair what a read waits for.
+    pub(super) attendant: Option<Box<dyn Fn() + Send + Sync>>,
+    pub(super) suspects: BTreeSet<Suspect>,
+    /// Suspects in which no damage was found that a repair could undo.
+    pub(super) passed: BTreeSet<Suspect>,
+    /// Runs of entries whose records are not in the log: topic, queue and first offset, and the end.
+    pub(super) lost_entries: BTreeMap<(SmolStr, i32, i64), i64>,
+    /// By their start.
+    pub(super) ranges: BTreeMap<i64, DamagedRange>,
+    /// With whether each is lost.
+    pub(super) objects: BTreeMap<(String, i64), bool>,
+}
+
+/// Of a running store.
+#[derive(Default)]
+pub(crate) struct Findings(pub(super) Mutex<State>);
+
+impl std::fmt::Debug for Findings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Findings").finish_non_exhaustive()
+    }
+}
+
+impl Findings {
+    /// Notes a failed check. `position` is where in the log the record should be. The read may pass the message if this succeeds.
+    ///
+    /// # Errors
+    /// [`StoreError::Repairing`] as long as the message may come back.
+    pub(crate) fn meet(&self, suspect: Suspect, position: Option<i64>) -> Result<(), StoreError> {
+        let mut state = self.0.lock();
+        let is_lost = match &suspect {
+            Suspect::Object(topic, log_file) => state.objects.get(&(topic.clone(), *log_file)).copied(),
+            _ => position.and_then(|position| state.range_at(position)).map(|(_, range)| range.is_lost),
+        };
+        if is_lost.unwrap_or_else(|| state.is_passed(&suspect)) {
+            return Ok(());
+        }
+        let place = suspect.place();
+        if is_lost.is_none() && state.suspects.len() < MAX_SUSPECTS && state.suspects.insert(suspect) {
+            state.wake();
+        }
+        if state.attendant.is_some() { Err(StoreError::Repairing { place }) } else { Ok(()) }
+    }
+
+    /// Forgets what was found from a position of the log on, where it is being truncated.
+    pub(crate) fn cut(&self, end: i64) {
+        let mut state = self.0.lock();
+        state.ranges.retain(|_, range| range.end <= end);
+        state.recheck();
+    }
+}
+
+impl State {
+    pub(super) fn wake(&self) {
+        self.attendant.iter().for_each(|wake| wake());
+    }
+
+    pub(super) fn range_at(&self, position: i64) -> Option<(Range<i64>, DamagedRange)> {
+        let (start, range) = self.ranges.range(..=position).next_back().filter(|(_, range)| position < range.end)?;
+        Some((*start..range.end, *range))
+    }
+
+    fn is_passed(&self, suspect: &Suspect) -> bool {
+        let is_lost_entry = match suspect {
+            Suspect::Entry(topic, queue_id, offset) => {
+                let runs = (topic.clone(), *queue_id, i64::MIN)..=(topic.clone(), *queue_id, *offset);
+                self.lost_entries.range(runs).next_back().is_some_and(|(_, end)| offset < end)
+            }
+            _ => false,
+        };
+        is_lost_entry || self.passed.contains(suspect)
+    }
+
+    pub(super) fn pass(&mut self, suspect: Suspect) {
+        if self.passed.len() >= MAX_SUSPECTS {
+            self.passed.clear();
+        }
+        self.passed.insert(suspect);
+    }
+
+    /// The log has changed, so an examination may come to another result.
+    pub(super) fn recheck(&mut self) {
+        self.passed.clear();
+        self.lost_entries.clear();
+    }
+
+    /// All that needs another replica, with whether it is lost.
+    pub(super) fn damage(&self) -> Vec<(Damage, bool)> {
+        let ranges = self.ranges.iter().map(|(start, range)| (Damage::Log(*start, range.end), range.is_lost));
+        let objects = self.objects.iter().map(|((topic, at), is_lost)| (Damage::Object(topic.clone(), *at), *is_lost));
+        ranges.chain(objects).collect()
+    }
+}

@@ -1,0 +1,213 @@
+//! Both ends of a repair from another replica, and what a replica may send of a log that has damage.
+
+use serde::{Deserialize, Serialize};
+
+use super::check::{intact, is_blank};
+use super::examine::Located;
+use super::{Damage, DamageCounts, Suspect, filler};
+use crate::archive::Description;
+use crate::commit_log::BLANK_BYTES;
+use crate::{MessageStore, StoreError};
+
+/// The most queues that a description names.
+const SHOWN_QUEUES: usize = 20;
+
+/// Identifies a record. Two logs that both have it have one history up to there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprint {
+    /// Where it starts.
+    pub position: i64,
+    crc: u32,
+}
+
+impl MessageStore {
+    /// From now on a read of a damaged message fails with [`StoreError::Repairing`] until it is repaired or [lost](Self::give_up), and
+    /// `wake` is called when there is something to [examine](Self::examine_suspects). It must not block. With `None`, reads pass
+    /// damaged messages at once.
+    pub fn attend_to_damage(&self, wake: Option<Box<dyn Fn() + Send + Sync>>) {
+        self.history.integrity.findings.0.lock().attendant = wake;
+    }
+
+    /// All damage that needs another replica, with whether it was given up.
+    pub fn damage(&self) -> Vec<(Damage, bool)> {
+        self.history.integrity.findings.0.lock().damage()
+    }
+
+    /// How much there is.
+    pub fn damage_counts(&self) -> DamageCounts {
+        let state = self.history.integrity.findings.0.lock();
+        let (lost, waiting): (Vec<_>, Vec<_>) = state.damage().into_iter().partition(|(_, is_lost)| *is_lost);
+        // Entries without a record are usually those of a damaged range.
+        let lost = lost.len() + if state.ranges.is_empty() { state.lost_entries.len() } else { 0 };
+        DamageCounts { waiting: waiting.len(), lost }
+    }
+
+    /// Lets reads pass some damage. It can still be repaired.
+    pub fn give_up(&self, damage: &Damage) {
+        let state = &mut *self.history.integrity.findings.0.lock();
+        let is_lost = match damage {
+            Damage::Log(start, _) => state.ranges.get_mut(start).map(|range| &mut range.is_lost),
+            Damage::Object(topic, log_file) => state.objects.get_mut(&(topic.clone(), *log_file)),
+        };
+        is_lost.into_iter().for_each(|is_lost| *is_lost = true);
+    }
+
+    /// Names the file of some damage, and the messages in it. Blocks.
+    pub fn describe_damage(&self, damage: &Damage) -> Result<String, StoreError> {
+        let (start, end) = match damage {
+            Damage::Log(start, end) => (*start, *end),
+            Damage::Object(topic, log_file) => {
+                let path = self.history.archive.catalog().object(topic, *log_file).map(|object| object.path.clone());
+                return Ok(format!("{} (archived messages of topic {topic})", path.unwrap_or_default().display()));
+            }
+        };
+        let mut messages = Vec::new();
+        for queue in self.queues.all().into_iter().filter(|queue| queue.max_physical_offset() > start) {
+            let (min, max) = queue.offsets();
+            let first = queue.first_at_or_behind(start, min, max)?;
+            let (topic, queue_id) = (queue.topic(), queue.queue_id());
+            match queue.first_at_or_behind(end, first, max)? - 1 {
+                last if last < first => {}
+                last if last == first => messages.push(format!("message {first} in queue {queue_id} of topic {topic}")),
+                last => messages.push(format!("messages {first} to {last} in queue {queue_id} of topic {topic}")),
+            }
+        }
+        match messages.len() {
+            0 => messages.push("no queue has an entry for them".to_owned()),
+            count if count > SHOWN_QUEUES => {
+                messages.truncate(SHOWN_QUEUES);
+                messages.push(format!("messages in {} more queues", count - SHOWN_QUEUES));
+            }
+            _ => {}
+        }
+        let (file, at) = self.commit_log.log.files().place(start as u64);
+        Ok(format!("{} bytes at byte {at} of {} ({})", end - start, file.display(), messages.join(", ")))
+    }
+
+    /// That of the intact record at a position.
+    pub fn fingerprint(&self, position: i64) -> Result<Option<Fingerprint>, StoreError> {
+        let crc = self.history.integrity.checker().with_record(position, |record| crc32fast::hash(record.record))?;
+        Ok(crc.map(|crc| Fingerprint { position, crc }))
+    }
+
+    /// That of the record after a damaged range, or else of one before it.
+    pub fn fingerprint_beside(&self, start: i64, end: i64) -> Result<Option<Fingerprint>, StoreError> {
+        self.fingerprint(end)?.map_or_else(|| self.fingerprint(self.record_before(start, 1)?), |found| Ok(Some(found)))
+    }
+
+    /// The intact records from `start` on that end by `end`, up to about `max_bytes`, for another replica's repair.
+    pub fn read_intact(&self, start: i64, end: i64, max_bytes: usize) -> Result<Vec<u8>, StoreError> {
+        self.while_open(|| {
+            let (mut checker, mut at, mut bytes) = (self.history.integrity.checker(), start.max(0) as u64, Vec::new());
+            while (at as i64) < end && bytes.len() < max_bytes {
+                // The other replica has yet to archive what this one has.
+                if at < self.commit_log.log.start() {
+                    let mut record = Vec::new();
+                    let archive = &self.history.archive;
+                    let is_there = archive.record_at(&self.history.integrity.findings, at as i64, &mut record)?;
+                    if !is_there || at as i64 + record.len() as i64 > end {
+                        break;
+                    }
+                    at += record.len() as u64;
+                    bytes.append(&mut record);
+                    continue;
+                }
+                let Some(next) = checker.end_of(at)?.filter(|next| *next as i64 <= end) else { break };
+                let len = if next == checker.log.next_segment(at) { BLANK_BYTES } else { (next - at) as usize };
+                checker.log.with_bytes(at, len, |piece| bytes.extend_from_slice(piece))?;
+                at = next;
+            }
+            Ok(bytes)
+        })
+    }
+
+    /// Durably replaces the damaged range at `start`, or its first part, by what another replica [has there](Self::read_intact). Returns
+    /// false if these are not the records that were there.
+    pub fn repair_log(&self, start: i64, bytes: &[u8]) -> Result<bool, StoreError> {
+        let (integrity, _not_truncated) = (&self.history.integrity, self.deleting.lock());
+        self.queues.health.ensure_running()?;
+        let Some(range) = integrity.findings.0.lock().ranges.get(&start).copied() else { return Ok(false) };
+        let (mut checker, mut at, mut len) = (integrity.checker(), start, 0);
+        let file_end = checker.log.next_segment(start as u64) as i64;
+        while at < range.end {
+            let (piece_len, piece_end) = match intact(&mut checker.slots, &bytes[len..], at)? {
+                Some(record) => (record.record.len(), at + record.record.len() as i64),
+                None if is_blank(&bytes[len..], (file_end - at) as u64) => (BLANK_BYTES, file_end),
+                None => break,
+            };
+            if piece_end > range.end {
+                break;
+            }
+            (len, at) = (len + piece_len, piece_end);
+        }
+        drop(checker);
+        if len == 0 {
+            return Ok(false);
+        }
+        self.commit_log.log.overwrite(start as u64, &bytes[..len])?;
+        let mut state = integrity.findings.0.lock();
+        state.ranges.remove(&start);
+        state.recheck();
+        if at < range.end {
+            state.ranges.insert(at, range);
+        }
+        Ok(true)
+    }
+
+    /// Whether another replica's object has the same history as this one's, and all of its messages that are still readable.
+    pub fn can_replace_object(&self, other: &Description) -> bool {
+        let Some(own) = self.history.archive.catalog().object(&other.topic, other.log_file).cloned() else {
+            return false;
+        };
+        own.description.runs.iter().all(|run| {
+            let first = self.queues.find(&other.topic, run.queue_id).map_or(0, |queue| queue.readable().0);
+            let (from, to) = (run.first_offset.max(first), run.end_offset());
+            let theirs = other.runs.iter().filter(|it| it.queue_id == run.queue_id);
+            let covered: i64 = theirs.map(|it| (it.end_offset().min(to) - it.first_offset.max(from)).max(0)).sum();
+            covered >= to - from
+        }) && own.description.last_physical_offset() <= other.last_physical_offset()
+    }
+
+    /// Notes that an object was replaced, by an intact copy or by a damaged one.
+    pub(crate) fn note_object(&self, topic: &str, log_file: i64, is_intact: bool) {
+        let mut state = self.history.integrity.findings.0.lock();
+        state.objects.remove(&(topic.to_owned(), log_file));
+        state.passed.remove(&Suspect::Object(topic.to_owned(), log_file));
+        if !is_intact {
+            state.objects.insert((topic.to_owned(), log_file), false);
+            state.wake();
+        }
+    }
+
+    /// Checks about `max_bytes` of the log from `position` on, and returns up to where it may be [sent](Self::read_log) to a replica. That
+    /// is `position` while damage there waits for its repair.
+    pub fn check_log(&self, position: i64, max_bytes: usize) -> Result<i64, StoreError> {
+        let mut checker = self.history.integrity.checker();
+        // What is not flushed has not come from the disk.
+        if position >= self.flushed_physical_offset() {
+            return Ok(position.max(checker.log.end() as i64));
+        }
+        let (mut at, end) = (position.max(0) as u64, checker.log.end().min(position as u64 + max_bytes as u64));
+        while at < end {
+            at = match checker.end_of(at)? {
+                Some(next) => next,
+                None => match self.history.integrity.locate(&mut checker, at)? {
+                    Located::Intact(next) => next,
+                    Located::Damaged(range, damaged) if damaged.is_lost => range.end as u64,
+                    Located::Damaged(..) => break,
+                },
+            };
+        }
+        Ok(at as i64)
+    }
+
+    /// Puts fillers where `bytes`, which are at `position` of the log, have lost ranges.
+    pub(crate) fn fill_lost_ranges(&self, position: u64, bytes: &mut [u8]) {
+        let (state, end) = (self.history.integrity.findings.0.lock(), position as i64 + bytes.len() as i64);
+        let reaching = state.ranges.range(..end).rev().take_while(|(_, range)| range.end > position as i64);
+        for (start, range) in reaching.filter(|(_, range)| range.is_lost) {
+            let ends_file = (range.end as u64).is_multiple_of(self.config().commit_log_segment_bytes);
+            filler::overlay(bytes, position, *start as u64..range.end as u64, ends_file, range.store_timestamp);
+        }
+    }
+}
