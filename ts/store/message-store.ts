@@ -52,6 +52,8 @@ const DEFAULT_COUNT = 32
 const DEFAULT_BYTES = 256 * 1024
 /** Messages read at a time by an iteration. */
 const ITERATION_COUNT = 256
+/** The addon adds this to the status of a get that has passed damaged messages. */
+const DAMAGED = 0x100
 
 /**
  * Reads and writes Apache's store files in this process, without a broker.
@@ -244,7 +246,14 @@ export class MessageStore {
     const { status, messages, next, min, max } = this.#read((into, at) =>
       this.#native.get(number, queueId, low, high, count, bytes, tags, into, at)
     )
-    return { status: GET_STATUSES[status]!, messages, nextBeginOffset: next, minOffset: min, maxOffset: max }
+    const result = {
+      status: GET_STATUSES[status % DAMAGED]!,
+      messages,
+      nextBeginOffset: next,
+      minOffset: min,
+      maxOffset: max
+    }
+    return status < DAMAGED ? result : { ...result, damaged: true }
   }
 
   /** Reads the message with a commit log offset or an `offsetMsgId`. Returns `undefined` if no message starts there. */
@@ -321,13 +330,17 @@ export class MessageStore {
     return [...new Set(this.queues().map(({ topic }) => topic))]
   }
 
-  /** Iterates over the messages of a queue. Skips deleted messages. */
+  /** Iterates over the messages of a queue. Skips deleted messages, and damaged ones with a process warning. */
   async *queue(topic: string, queueId = 0, range: Range = {}): AsyncGenerator<MessageExt, void, void> {
     checkObject('range', range)
     const end = range.to === undefined ? this.maxOffset(topic, queueId) : toLong('to', range.to)
     let offset = range.from === undefined ? this.minOffset(topic, queueId) : toLong('from', range.from)
     while (offset.lt(end)) {
-      const { messages, nextBeginOffset } = this.get({ topic, queueId, offset, maxCount: ITERATION_COUNT })
+      const { messages, nextBeginOffset, damaged } = this.get({ topic, queueId, offset, maxCount: ITERATION_COUNT })
+      if (damaged === true) {
+        const which = `${offset.toString()} to ${nextBeginOffset.subtract(1).toString()} in queue ${queueId} of topic ${topic}`
+        process.emitWarning(`the messages ${which} are damaged and were skipped; \`store verify\` names the file`)
+      }
       for (const message of messages) {
         if (message.queueOffset.gte(end)) return
         yield message

@@ -123,6 +123,8 @@ export interface GetRequest {
 /** The messages that a get found. */
 export interface GetMessageResult {
   readonly status: GetMessageStatus
+  /** Set if the messages before `nextBeginOffset` are damaged on disk. The status is then `MESSAGE_WAS_REMOVING`. */
+  readonly damaged?: true
   readonly messages: MessageExt[]
   /** The offset for the next get. */
   readonly nextBeginOffset: Long

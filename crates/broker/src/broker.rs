@@ -179,6 +179,7 @@ impl Broker {
             outgoing_tls,
             fs: Arc::clone(fs),
             loops: Arc::clone(loops),
+            has_had_slave: false.into(),
             registered_run: Default::default(),
         });
         let replicate = || {

@@ -354,7 +354,12 @@ impl Room<'_> {
 }
 
 fn head(result: &GetResult) -> [u8; HEAD_BYTES] {
-    let words = [result.status as i64, result.next_begin_offset, result.min_offset, result.max_offset];
+    let words = [
+        result.status as i64 | i64::from(result.is_damaged) << 8,
+        result.next_begin_offset,
+        result.min_offset,
+        result.max_offset,
+    ];
     let mut head = [0; HEAD_BYTES];
     for (target, word) in head.as_chunks_mut().0.iter_mut().zip(words) {
         *target = word.to_le_bytes();

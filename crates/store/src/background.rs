@@ -73,7 +73,7 @@ impl Background {
             if written.is_ok() && is_due && written_to.is_none() && !self.syncer.is_busy() {
                 thorough_at = now + self.thorough_interval;
                 thorough_end = self.commit_log.log.end();
-                self.save_checksums(false);
+                self.save_checksums();
                 let progress = self.dispatcher.progress();
                 // Failed writes are retried.
                 *written_to = self.queues.write_tails().is_ok().then(|| (self.commit_log.log.end(), progress));
@@ -94,8 +94,8 @@ impl Background {
     }
 
     /// After a failure, the next start only has to compute more of them.
-    pub(crate) fn save_checksums(&self, is_all_flushed: bool) {
-        if let Err(error) = self.history.integrity.checksums.save(self.commit_log.log.start(), is_all_flushed) {
+    pub(crate) fn save_checksums(&self) {
+        if let Err(error) = self.history.integrity.checksums.save(self.commit_log.log.start(), self.flusher.flushed()) {
             tracing::warn!(event = "checksums_behind", "the checksums cannot be saved: {}", with_causes(&error));
         }
     }

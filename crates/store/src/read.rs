@@ -1,13 +1,12 @@
 //! Reading: by queue offset, by commit log offset, by time.
 
 use rocketmq_codec::message::RecordParts;
-use rocketmq_log::{Cursor, LogError, LogReader};
+use rocketmq_log::LogError;
 
 use crate::get::{GetResult, GetStatus, MessageFilter};
 use crate::integrity::{Checker, Integrity, Suspect};
 use crate::queue::Queue;
 use crate::queue::ext::Window;
-use crate::record::record_head;
 use crate::unit::{UNIT_BYTES, Unit};
 use crate::{SizeLimits, StoreError};
 
@@ -214,35 +213,39 @@ enum StoreTime {
     At(i64),
     /// Its file was deleted: it was stored before all that are left.
     Gone,
-    /// No record starts where the unit points; use the following units.
+    /// The unit or its record is damaged; use the following units.
     Damaged,
 }
 
-fn timestamp_of(log: &LogReader, reader: &mut Cursor<'_>, queue: &Queue, offset: i64) -> Result<StoreTime, LogError> {
+fn timestamp_of(
+    integrity: &Integrity,
+    checker: &mut Checker<'_>,
+    queue: &Queue,
+    offset: i64,
+) -> Result<StoreTime, LogError> {
     let Some(unit) = queue.unit_at(offset)? else { return Ok(StoreTime::Gone) };
-    let head = record_head(reader, unit.physical_offset)?;
-    // Checked after the read, because files may be deleted concurrently.
-    let is_gone = || log.files().first_offset().is_none_or(|first| unit.physical_offset < first as i64);
-    Ok(head.map_or_else(
-        || if is_gone() { StoreTime::Gone } else { StoreTime::Damaged },
-        |head| StoreTime::At(head.store_timestamp),
-    ))
+    Ok(match checker.time_of((queue, offset), unit)? {
+        Some(stored) => StoreTime::At(stored),
+        // Checked after the read, because files may be deleted concurrently.
+        None if integrity.is_expired((queue, offset), unit)? => StoreTime::Gone,
+        None => StoreTime::Damaged,
+    })
 }
 
 /// The offset of a queue's first message in the log whose store timestamp `is_reached`. Timestamps never decrease along a queue, so
 /// one binary search over all its units gives what Apache finds by choosing a file first. (`ConsumeQueue#getOffsetInQueueByTime`)
 pub(crate) fn first_by_time(
-    log: &LogReader,
+    integrity: &Integrity,
     queue: &Queue,
     is_reached: impl Fn(i64) -> bool,
 ) -> Result<i64, StoreError> {
-    let mut reader = log.cursor();
+    let mut checker = integrity.checker();
     let (mut low, mut high) = queue.offsets();
     while low < high {
         let middle = low + (high - low) / 2;
         let (mut at, mut found) = (middle, StoreTime::Damaged);
         while at < high && matches!(found, StoreTime::Damaged) {
-            found = timestamp_of(log, &mut reader, queue, at)?;
+            found = timestamp_of(integrity, &mut checker, queue, at)?;
             at += 1;
         }
         let is_before = match found {

@@ -13,7 +13,7 @@ const PHYSICAL_OFFSET_AT: usize = 28;
 pub(crate) const PLACE_BYTES: usize = PHYSICAL_OFFSET_AT + 8;
 
 /// Bytes to the end of its store timestamp, with the longest born host.
-const HEAD_BYTES: usize = 76;
+pub(crate) const HEAD_BYTES: usize = 76;
 
 /// Read size when searching for records.
 const CHUNK_BYTES: u64 = 64 * 1024;
@@ -33,12 +33,25 @@ pub(crate) fn begins_at(bytes: &[u8], physical_offset: i64) -> bool {
 /// Reads the head of the record that starts at `offset`; `None` if no record does. (`CommitLog#pickupStoreTimestamp`)
 pub(crate) fn record_head(reader: &mut Cursor<'_>, offset: i64) -> Result<Option<RecordHead>, LogError> {
     let Ok(at) = u64::try_from(offset) else { return Ok(None) };
-    let head = reader.with_bytes(at, HEAD_BYTES, |bytes| {
+    Ok(reader.with_bytes(at, HEAD_BYTES, |bytes| RecordHead::of(bytes, offset))?.flatten())
+}
+
+impl RecordHead {
+    /// The head at the start of `bytes`, if it is that of the record at `offset`.
+    pub(crate) fn of(bytes: &[u8], offset: i64) -> Option<Self> {
         let is_v6 = i32_at(bytes, 36)? & sys_flag::BORN_HOST_V6 != 0;
         let (size, store_timestamp) = (i32_at(bytes, 0)?, i64_at(bytes, if is_v6 { 68 } else { 56 })?);
-        begins_at(bytes, offset).then_some(RecordHead { size, store_timestamp })
-    })?;
-    Ok(head.flatten())
+        begins_at(bytes, offset).then_some(Self { size, store_timestamp })
+    }
+}
+
+/// Whether the record at `offset` has left its magic or its physical offset, so that it is damaged and not gone.
+pub(crate) fn has_traces(reader: &mut Cursor<'_>, offset: u64) -> Result<bool, LogError> {
+    let has_either = |bytes: &[u8]| {
+        matches!(i32_at(bytes, 4), Some(MAGIC_V1 | MAGIC_V2))
+            || offset > 0 && i64_at(bytes, PHYSICAL_OFFSET_AT) == Some(offset as i64)
+    };
+    Ok(reader.with_bytes(offset, PLACE_BYTES, has_either)? == Some(true))
 }
 
 /// Likely record starts in `bytes`, which are at position `at` of the log.

@@ -26,6 +26,7 @@ use crate::dispatch::Progress;
 use crate::error::ignore_disk_full;
 use crate::queue::{Durability, Kept, Queue};
 use crate::queues::Queues;
+use crate::record::has_traces;
 use crate::recovery_progress::{RecoveryPhase, Reporter};
 use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
@@ -97,7 +98,21 @@ impl Recovery<'_> {
             self.refuse_to_cut(&scan)?;
         }
         ignore_disk_full(self.queues.write_tails())?;
-        self.cut_queues(scan.end)?;
+        let has_cut = self.cut_queues(scan.end)?;
+        if has_cut && self.was_clean && self.records().flushed_position() == Some(scan.end) {
+            // The log has lost nothing, so a unit that pointed beyond it was damaged.
+            self.checkpoint.queues_lost()?;
+            from = first;
+            self.scan(from, true, dispatched_to)?;
+            ignore_disk_full(self.queues.write_tails())?;
+        }
+        if scan.last == Progress::default() && from > first {
+            let values = self.checkpoint.values();
+            scan.last = Progress {
+                physical_offset: values.logics_physical_offset,
+                store_timestamp: values.logics_msg_timestamp,
+            };
+        }
         self.log.truncate(scan.end)?;
         self.queues.for_each(|queue, _| {
             if first > 0 {
@@ -176,15 +191,20 @@ impl Recovery<'_> {
         })
     }
 
-    /// The last record that was dispatched before this store was closed. `None` if Apache's was the last.
+    /// The last record that was dispatched before this store was closed, or the end of the log if that record is damaged: it is then
+    /// repaired or reported like any other. `None` if Apache's was the last.
     fn closed_start(&self) -> Result<Option<u64>, StoreError> {
         let (records, values) = (self.records(), self.checkpoint.values());
-        if values.logics_physical_offset <= 0 || records.was_apache_last()? {
+        if values.logics_physical_offset < 0 || records.was_apache_last()? {
             return Ok(None);
         }
         let at = values.logics_physical_offset as u64;
         let found = records.record_at(&mut self.log.reader().cursor(), at, |record| records.is_on_disk(record))?;
-        Ok(matches!(found, Found::Record(true, _)).then_some(at))
+        Ok(match found {
+            Found::Record(is_on_disk, _) => (is_on_disk && at > 0).then_some(at),
+            _ if has_traces(&mut self.log.reader().cursor(), at)? => records.flushed_position().filter(|end| *end > at),
+            _ => None,
+        })
     }
 
     /// The checkpoint's record if the log is known to be on disk up to there, else the start of the last file that is older
@@ -217,14 +237,17 @@ impl Recovery<'_> {
         Ok(None)
     }
 
-    fn cut_queues(&self, at: u64) -> Result<(), StoreError> {
+    /// Returns whether any unit was removed.
+    fn cut_queues(&self, at: u64) -> Result<bool, StoreError> {
+        let mut has_cut = false;
         for queue in self.queues.all() {
             if queue.truncate(at as i64)? {
                 // The truncation itself must reach the disk, or an old unit could reappear after newer ones.
                 self.queues.note_unsynced(&queue);
+                has_cut = true;
             }
         }
-        Ok(())
+        Ok(has_cut)
     }
 
     /// Fails if a valid, flushed record follows the corruption. Records newer than the checkpoint do not count: they

@@ -15,7 +15,6 @@ use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
 use crate::history::{Archiving, Expiry, ExpiryLimits, Progress};
 use crate::queue::Queue;
-use crate::record::record_head;
 use crate::{RetentionConfig, StoreError};
 
 /// From the start of the store to the first deletion (`DefaultMessageStore#addScheduleTask`).
@@ -279,8 +278,8 @@ fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, St
     let end = store.first_file_end();
     let Some(now_ms) = now_ms.filter(|_| (log_start + 1..=log_end).contains(&end)) else { return Ok(end <= log_start) };
     // The time of the file comes from this machine's clock. The record that closed it has the master's.
-    let next = record_head(&mut store.commit_log.log.cursor(), end)?;
-    let closed_ms = next.map_or_else(|| store.commit_log.last_store_timestamp(), |head| head.store_timestamp);
+    let next = store.history.integrity.checker().store_timestamp(end)?;
+    let closed_ms = next.unwrap_or_else(|| store.commit_log.last_store_timestamp());
     Ok(now_ms >= closed_ms.saturating_add(reserved_ms) || closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS))
 }
 

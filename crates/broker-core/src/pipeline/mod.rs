@@ -28,5 +28,12 @@ pub mod writer;
 
 /// A failure of the store as a refusal, with its causes.
 pub(crate) fn store_error(error: rocketmq_store::StoreError) -> rocketmq_codec::Refusal {
-    rocketmq_codec::Refusal::system_error(rocketmq_log::with_causes(&error))
+    use rocketmq_codec::response_code::{SERVICE_NOT_AVAILABLE, SYSTEM_ERROR};
+    // Clients wait for a broker that is not available.
+    let code = if matches!(error, rocketmq_store::StoreError::Repairing { .. }) {
+        SERVICE_NOT_AVAILABLE
+    } else {
+        SYSTEM_ERROR
+    };
+    rocketmq_codec::Refusal::new(code, rocketmq_log::with_causes(&error))
 }

@@ -85,6 +85,7 @@ impl Runtime {
             }
             write_changes(last)
         };
+        core.store.expect_attendance();
         let mut housekeeping = driver.start_services()?;
         housekeeping.extend([
             start_service("expiry", expiry, stats, expire)?,

@@ -72,6 +72,13 @@ pub(super) fn open_core(
         // It has taken effect in memory, which is what the controller gets.
         tracing::warn!(cause = %error, "cannot record that this replica is incomplete");
     }
+    if store.has_lost_flushed_records() {
+        let cause = format!(
+            "it ends at position {}, before the last message that was flushed, so the messages after that are lost here; check the disk",
+            store.max_physical_offset()
+        );
+        live_config.get().events.emit(BrokerEvent::Repaired { files: "commitlog", cause });
+    }
     save_runs(runs.as_ref(), None);
     // Nothing is deleted before it is known which messages wait.
     store.set_retention_guard(|_| Ok(true));

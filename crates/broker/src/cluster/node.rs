@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use rocketmq_auth::{AccessControl, AuditLog, Credentials};
@@ -39,6 +40,8 @@ pub(crate) struct Node {
     pub(crate) fs: Arc<dyn Fs>,
     /// The broker's main event loops, which never wait for the disk.
     pub(crate) loops: Arc<EventLoops>,
+    /// Whether a slave has connected since the start.
+    pub(crate) has_had_slave: AtomicBool,
     /// The last run that the controller has recorded.
     pub(crate) registered_run: watch::Sender<Option<u64>>,
 }

@@ -1,17 +1,16 @@
 //! The other replicas of this broker's group, as sources of what its own store lacks. Their roles do not matter.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rocketmq_broker_core::config::BrokerRole;
 use rocketmq_broker_core::role::repair::{RepairRequest, Wanted};
-use rocketmq_codec::body::BrokerReplicasInfo;
-use rocketmq_codec::request_code::{CONTROLLER_GET_SYNC_STATE_DATA, EXCHANGE_BROKER_HA_INFO};
-use rocketmq_codec::{json, response_code};
+use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
+use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
 use rocketmq_store::StoreError;
 
-use super::controller::api::ControllerApi;
 use super::node::{Attempt, Node, successful};
 use super::user_sync::replicas_at;
 use crate::fields::Fields;
@@ -29,21 +28,18 @@ pub(super) struct Peers<'n> {
 }
 
 impl<'n> Peers<'n> {
-    /// The controller also knows the replicas that are down. Without it, the name servers know those that are up.
-    pub(super) async fn find(node: &'n Node, controller: Option<&ControllerApi>) -> Self {
+    /// `known` comes from the controller, and includes those that are down. Without it, the name servers know those that are up.
+    pub(super) async fn find(node: &'n Node, known: Option<Vec<String>>) -> Self {
         let (config, client) = (node.core.meta.config(), node.client(node.access.config().inner_credentials.as_ref()));
-        let known = match controller {
-            Some(controller) => replicas_of(controller, &config.broker_name).await.ok(),
-            None => None,
-        };
         let mut addresses: BTreeSet<_> = known.iter().flatten().cloned().collect();
         for name_server in config.namesrv_addrs.iter().filter(|_| known.is_none() && node.config.is_enabled()) {
             addresses.extend(replicas_at(&client, name_server, &config.broker_name).await.unwrap_or_default());
         }
         addresses.remove(&node.core.meta.advertised().address());
         // Apache's sample file for a single broker names the role of an asynchronous master.
-        let may_be_alone = node.config.fixed_role() == Some(BrokerRole::AsyncMaster);
-        let is_complete = known.is_some() || controller.is_none() && (may_be_alone || !addresses.is_empty());
+        let may_be_alone =
+            node.config.fixed_role() == Some(BrokerRole::AsyncMaster) && !node.has_had_slave.load(Ordering::Relaxed);
+        let is_complete = known.is_some() || !node.config.controller_mode && (may_be_alone || !addresses.is_empty());
         Self { node, client, addresses, is_complete }
     }
 
@@ -87,11 +83,4 @@ impl Drop for Peers<'_> {
     fn drop(&mut self) {
         self.client.close();
     }
-}
-
-async fn replicas_of(controller: &ControllerApi, broker_name: &str) -> Attempt<Vec<String>> {
-    let response = controller.call(CONTROLLER_GET_SYNC_STATE_DATA, &(), &json::to_vec(&[broker_name])).await?;
-    let mut info: BrokerReplicasInfo = json::from_slice(&successful(CONTROLLER_GET_SYNC_STATE_DATA, response)?.body)?;
-    let group = info.replicas_info_table.remove(broker_name).ok_or("the controller does not know this broker")?;
-    Ok(group.in_sync_replicas.into_iter().chain(group.not_in_sync_replicas).map(|it| it.broker_address).collect())
 }

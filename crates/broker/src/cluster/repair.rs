@@ -140,7 +140,7 @@ enum Outcome {
     Unknown,
 }
 
-impl Repairs<'_> {
+impl<'n> Repairs<'n> {
     async fn round(&mut self) -> Attempt {
         let core = &self.node.core;
         // On another thread, because a long search ends only when this task does.
@@ -170,7 +170,7 @@ impl Repairs<'_> {
             };
             let peers = match &mut peers {
                 Some(peers) => peers,
-                none => none.insert(Peers::find(self.node, self.controller.as_deref()).await),
+                none => none.insert(self.find_peers().await),
             };
             let outcome = ask(peers, &damage).await;
             match &outcome {
@@ -183,7 +183,7 @@ impl Repairs<'_> {
                 _ if is_lost => {}
                 Ok(Outcome::Unknown) | Err(_) if now < case.found + PATIENCE => {}
                 _ => {
-                    core.store.give_up(&damage);
+                    core.store.give_up(&damage)?;
                     core.stats.health.report_loss(format!("no good copy was found of {}", case.description));
                     core.writer.replicas.changed.notify_waiters();
                 }
@@ -193,6 +193,14 @@ impl Repairs<'_> {
             outcome?;
         }
         Ok(())
+    }
+
+    async fn find_peers(&self) -> Peers<'n> {
+        let known = match &self.controller {
+            Some(controller) => controller.replicas().await.ok(),
+            None => None,
+        };
+        Peers::find(self.node, known).await
     }
 
     fn open_case(&self, damage: &Damage, now: Duration) -> Attempt<Case> {

@@ -118,6 +118,7 @@ impl Archive {
         if offset == run.first_offset || offset == run.end_offset() - 1 {
             return Ok(Some(if offset == run.first_offset { run.first } else { run.last }));
         }
-        Ok(object.entries(&run, offset, 1)?.pop().filter(|entry| object.holds(&run, entry)).map(|entry| entry.stamp))
+        let Some(entry) = object.entries(&run, offset, 1)?.pop() else { return Ok(None) };
+        Ok(object.confirms(&run, &entry)?.then_some(entry.stamp))
     }
 }

@@ -11,7 +11,7 @@ use super::format::{Description, ENTRY_BYTES, Entry, PAIR_BYTES, Run, Stamp, Tab
 use crate::StoreError;
 use crate::directory::io_at;
 use crate::integrity::{Findings, Suspect, has_its_body};
-use crate::record::begins_at;
+use crate::record::{HEAD_BYTES, RecordHead, begins_at};
 
 /// Pairs of a lookup table that one read takes.
 const BLOCK_PAIRS: u64 = 512;
@@ -67,13 +67,24 @@ impl Object {
         while low < high && !is_reached(run.first) {
             let middle = low + (high - low) / 2;
             // A damaged entry must not drop the messages before it.
-            if self.entries(run, middle, 1)?.iter().all(|entry| !self.holds(run, entry) || is_reached(entry.stamp)) {
+            let entry = self.entries(run, middle, 1)?.pop().filter(|entry| !is_reached(entry.stamp));
+            if !entry.map_or(Ok(false), |entry| self.confirms(run, &entry))? {
                 high = middle;
             } else {
                 low = middle + 1;
             }
         }
         Ok(low)
+    }
+
+    /// Whether the head of an entry's record has the same stamp.
+    pub(super) fn confirms(&self, run: &Run, entry: &Entry) -> Result<bool, StoreError> {
+        let mut bytes = Vec::new();
+        if self.holds(run, entry) {
+            self.read(entry.position, HEAD_BYTES, &mut bytes)?;
+        }
+        let head = RecordHead::of(&bytes, entry.stamp.physical_offset);
+        Ok(head.is_some_and(|head| head.store_timestamp == entry.stamp.store_timestamp))
     }
 
     /// Whether an entry is plausible for a run. It bounds what is allocated for the record.

@@ -8,7 +8,6 @@ use crate::get::{Boundary, GetResult, GetStatus, QueueEntry};
 use crate::index::IndexKey;
 use crate::queue::Queue;
 use crate::read::{self, Get};
-use crate::record::record_head;
 use crate::{SizeLimits, StoreError};
 
 /// A size is exact up to this many messages in a queue, and estimated from that many above.
@@ -97,9 +96,9 @@ impl History {
         }
         if offset >= queue.archive_end()
             && let Some(unit) = queue.unit_at(offset)?
-            && let Some(head) = record_head(&mut self.log.cursor(), unit.physical_offset)?
+            && let Some(store_timestamp) = self.integrity.checker().time_of((queue, offset), unit)?
         {
-            return Ok(Some(Stamp { physical_offset: unit.physical_offset, store_timestamp: head.store_timestamp }));
+            return Ok(Some(Stamp { physical_offset: unit.physical_offset, store_timestamp }));
         }
         if offset < queue.archive_end() { self.archive.stamp_at(queue, offset) } else { Ok(None) }
     }
@@ -114,7 +113,7 @@ impl History {
         let is_reached =
             |stored: i64| if boundary == Boundary::Lower { stored >= timestamp } else { stored > timestamp };
         // The log first: what leaves it meanwhile is in the archive by then.
-        let mut first = read::first_by_time(&self.log, queue, is_reached)?;
+        let mut first = read::first_by_time(&self.integrity, queue, is_reached)?;
         if queue.archive_end() > 0 {
             let archived =
                 self.archive.first_where(queue.topic(), queue.queue_id(), |it| is_reached(it.store_timestamp));

@@ -61,6 +61,24 @@ impl<'a> Checker<'a> {
         Ok(with_intact(&mut self.log, &mut self.slots, unit.physical_offset, unit.size, look)?.flatten())
     }
 
+    /// The store timestamp of the record at a position, unless its head is damaged. Its body is not read.
+    pub(crate) fn store_timestamp(&mut self, position: i64) -> Result<Option<i64>, LogError> {
+        let Some(head) = record_head(&mut self.log, position)? else { return Ok(None) };
+        let is_right = self.log.with_bytes(position as u64, head.size.max(0) as usize, |bytes| {
+            RecordParts::of(bytes).map_or(Ok(false), |record| self.slots.contradict(&record).map(|is_wrong| !is_wrong))
+        })?;
+        Ok(is_right.unwrap_or(Ok(false))?.then_some(head.store_timestamp))
+    }
+
+    /// As [`store_timestamp`](Self::store_timestamp), of the message at `offset` of the queue.
+    pub(crate) fn time_of(&mut self, (queue, offset): (&Queue, i64), unit: Unit) -> Result<Option<i64>, LogError> {
+        let Ok(at) = u64::try_from(unit.physical_offset) else { return Ok(None) };
+        let named =
+            self.log.with_bytes(at, PLACE_BYTES, |head| (i32_at(head, QUEUE_ID_AT), i64_at(head, QUEUE_OFFSET_AT)))?;
+        let is_its = named == Some((Some(queue.queue_id()), Some(offset))) || is_light(queue.topic());
+        if is_its { self.store_timestamp(unit.physical_offset) } else { Ok(None) }
+    }
+
     /// Whether a unit, with its tags code resolved, can be used without its record. That is read only if the checksum has doubts.
     pub(crate) fn trusts(&mut self, (queue, offset): (&Queue, i64), unit: Unit) -> Result<bool, LogError> {
         let position = u64::try_from(unit.physical_offset).ok().filter(|at| unit.is_valid() && *at < self.log.end());

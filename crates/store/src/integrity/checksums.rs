@@ -1,8 +1,8 @@
 //! `checksums/`: a checksum for what Apache's leaves out, which is all of a record but its body, and its queue entry.
 //!
 //! ```text
-//! 0          20         28     32 bits, big endian; those of the record at position p of the log are at byte 4 × (p / 90)
-//! | of record | of entry | parity |
+//! 0           16         24       32 bits, big endian; those of the record at position p of the log are at byte 4 × (p / 90)
+//! | of record | of entry | CRC-8 |
 //! ```
 //!
 //! They are beside the log, so that its bytes stay Apache's. The flush thread computes them before the records reach the disk.
@@ -168,12 +168,12 @@ impl Checksums {
         writer.slots.cut(slot_of(position))
     }
 
-    /// Makes those of the flushed records durable, and removes those before `log_start`. `is_all_flushed` if no record waits for a flush.
-    pub(crate) fn save(&self, log_start: u64, is_all_flushed: bool) -> Result<(), StoreError> {
+    /// Makes those of the records before `flushed` durable, and removes those before `log_start`.
+    pub(crate) fn save(&self, log_start: u64, flushed: u64) -> Result<(), StoreError> {
         let mut saved = self.saved.lock();
         let last = {
             let writer = self.writer.lock();
-            let last = if is_all_flushed { writer.last } else { writer.flushed };
+            let last = writer.last.filter(|last| last.position + last.size <= flushed).or(writer.flushed);
             last.map(|last| Saved { start: self.start.load(Ordering::Acquire), last })
         };
         let files = self.slots.files();
@@ -247,23 +247,23 @@ impl Checksum {
         let (queue_id, offset) = (i32_at(record.record, QUEUE_ID_AT), i64_at(record.record, QUEUE_OFFSET_AT));
         let entry = entry_hash(record.topic, queue_id.unwrap_or_default(), offset.unwrap_or_default(), unit);
         let value = record_hash(record) << 8 | entry;
-        Self(value << 4 | parity(value))
+        Self(value << 8 | crc8(value))
     }
 
     fn is_well_formed(self) -> bool {
-        self.0 & 0xF == parity(self.0 >> 4)
+        self.0 & 0xFF == crc8(self.0 >> 8)
     }
 
     pub(super) fn matches_entry(self, topic: &str, queue_id: i32, offset: i64, unit: Unit) -> bool {
-        self.is_well_formed() && self.0 >> 4 & 0xFF == entry_hash(topic.as_bytes(), queue_id, offset, unit)
+        self.is_well_formed() && self.0 >> 8 & 0xFF == entry_hash(topic.as_bytes(), queue_id, offset, unit)
     }
 }
 
-/// 20 bits.
+/// 16 bits.
 fn record_hash(record: &RecordParts<'_>) -> u32 {
     let (head, rest) = record.record.split_at(record.body_offset);
     let hash = XxHash3_64::oneshot(head) ^ XxHash3_64::oneshot(&rest[record.body.len()..]).rotate_left(1);
-    (hash >> 44) as u32
+    (hash >> 48) as u32
 }
 
 /// 8 bits, which change with every single bit of the unit.
@@ -275,11 +275,18 @@ fn entry_hash(topic: &[u8], queue_id: i32, offset: i64, unit: Unit) -> u32 {
     bits.to_le_bytes().into_iter().fold(0, |hash, byte| hash ^ u32::from(byte))
 }
 
-/// 4 bits, with which neither zeros nor ones are well formed.
-fn parity(value: u32) -> u32 {
-    let value = value ^ value >> 16;
-    let value = value ^ value >> 8;
-    (value ^ value >> 4 ^ 0xA) & 0xF
+/// Of 24 bits. It shows any damage within one byte, and with it neither zeros nor ones are well formed.
+fn crc8(value: u32) -> u32 {
+    const TABLE: [u8; 256] = {
+        let (mut table, mut step) = ([0; 256], 0);
+        while step < 256 * 8 {
+            let crc = if step % 8 == 0 { (step / 8) as u8 } else { table[step / 8] };
+            table[step / 8] = crc << 1 ^ if crc < 0x80 { 0 } else { 0x07 };
+            step += 1;
+        }
+        table
+    };
+    value.to_be_bytes()[1..].iter().fold(0xA5, |crc: u8, byte| TABLE[usize::from(crc ^ byte)]).into()
 }
 
 /// Reads checksums.
@@ -309,7 +316,7 @@ impl Slots<'_> {
     /// Whether a record has a trustworthy checksum, and that is another.
     pub(crate) fn contradict(&mut self, record: &RecordParts<'_>) -> Result<bool, LogError> {
         let position = record.physical_offset() as u64;
-        let differs = self.at(position)?.is_some_and(|slot| slot.0 >> 12 != record_hash(record));
+        let differs = self.at(position)?.is_some_and(|slot| slot.0 >> 16 != record_hash(record));
         Ok(differs && self.have_record_near(position)?)
     }
 

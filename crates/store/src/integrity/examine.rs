@@ -48,9 +48,9 @@ impl Integrity {
             }
             if end > position {
                 let neighbor = checker.with_record(before.unwrap_or(end) as i64, |record| record.store_timestamp())?;
-                let found = DamagedRange { end: end as i64, store_timestamp: neighbor.unwrap_or(1), is_lost: false };
+                let found = DamagedRange { end: end as i64, store_timestamp: neighbor.unwrap_or(1), lost: None };
                 let mut state = self.findings.0.lock();
-                state.ranges.insert(at as i64, found);
+                state.ranges.insert(at as i64, found.clone());
                 state.wake();
                 return Ok(Located::Damaged(at as i64..found.end, found));
             }
@@ -94,6 +94,11 @@ impl MessageStore {
             }
         }
         self.forget_deleted_damage();
+        // Otherwise the start after a crash would compute the checksum of a damaged record again.
+        if findings.0.lock().ranges.values().any(|range| range.lost.is_none()) {
+            let _not_truncated = self.deleting.lock();
+            self.queues.health.ensure_running().iter().for_each(|()| self.background.save_checksums());
+        }
         Ok(reports)
     }
 
@@ -198,7 +203,7 @@ impl MessageStore {
             {
                 Located::Intact(end) => end,
                 Located::Damaged(range, damaged) => {
-                    is_waiting |= !damaged.is_lost;
+                    is_waiting |= damaged.lost.is_none();
                     range.end as u64
                 }
             };

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use smol_str::SmolStr;
@@ -56,18 +57,20 @@ pub struct DamageCounts {
 }
 
 /// A range of the log.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct DamagedRange {
     pub(super) end: i64,
     /// That of a record next to it.
     pub(super) store_timestamp: i64,
-    pub(super) is_lost: bool,
+    /// Once it is given up: the last entry that each queue has in it, as [fillers](super::filler) list them.
+    pub(super) lost: Option<Arc<[Vec<u8>]>>,
 }
 
 #[derive(Default)]
 pub(super) struct State {
     /// Wakes the store's owner. Without one, nothing would repair what a read waits for.
     pub(super) attendant: Option<Box<dyn Fn() + Send + Sync>>,
+    pub(super) expects_attendant: bool,
     pub(super) suspects: BTreeSet<Suspect>,
     /// Suspects in which no damage was found that a repair could undo.
     pub(super) passed: BTreeSet<Suspect>,
@@ -95,10 +98,21 @@ impl Findings {
     /// # Errors
     /// [`StoreError::Repairing`] as long as the message may come back.
     pub(crate) fn meet(&self, suspect: Suspect, position: Option<i64>) -> Result<(), StoreError> {
+        self.meet_if(suspect, position, |state| state.attendant.is_some())
+    }
+
+    /// As [`meet`](Self::meet), for a reader that never comes back to a record. It also waits for an attendant that is yet to come.
+    pub(crate) fn meet_once(&self, position: i64) -> Result<(), StoreError> {
+        self.meet_if(Suspect::Record(position), Some(position), |state| {
+            state.attendant.is_some() || state.expects_attendant
+        })
+    }
+
+    fn meet_if(&self, suspect: Suspect, position: Option<i64>, waits: fn(&State) -> bool) -> Result<(), StoreError> {
         let mut state = self.0.lock();
         let is_lost = match &suspect {
             Suspect::Object(topic, log_file) => state.objects.get(&(topic.clone(), *log_file)).copied(),
-            _ => position.and_then(|position| state.range_at(position)).map(|(_, range)| range.is_lost),
+            _ => position.and_then(|position| state.range_at(position)).map(|(_, range)| range.lost.is_some()),
         };
         if is_lost.unwrap_or_else(|| state.is_passed(&suspect)) {
             return Ok(());
@@ -107,7 +121,7 @@ impl Findings {
         if is_lost.is_none() && state.suspects.len() < MAX_SUSPECTS && state.suspects.insert(suspect) {
             state.wake();
         }
-        if state.attendant.is_some() { Err(StoreError::Repairing { place }) } else { Ok(()) }
+        if waits(&state) { Err(StoreError::Repairing { place }) } else { Ok(()) }
     }
 
     /// Forgets what was found from a position of the log on, where it is being truncated.
@@ -125,7 +139,7 @@ impl State {
 
     pub(super) fn range_at(&self, position: i64) -> Option<(Range<i64>, DamagedRange)> {
         let (start, range) = self.ranges.range(..=position).next_back().filter(|(_, range)| position < range.end)?;
-        Some((*start..range.end, *range))
+        Some((*start..range.end, range.clone()))
     }
 
     fn is_passed(&self, suspect: &Suspect) -> bool {
@@ -154,7 +168,7 @@ impl State {
 
     /// All that needs another replica, with whether it is lost.
     pub(super) fn damage(&self) -> Vec<(Damage, bool)> {
-        let ranges = self.ranges.iter().map(|(start, range)| (Damage::Log(*start, range.end), range.is_lost));
+        let ranges = self.ranges.iter().map(|(start, range)| (Damage::Log(*start, range.end), range.lost.is_some()));
         let objects = self.objects.iter().map(|((topic, at), is_lost)| (Damage::Object(topic.clone(), *at), *is_lost));
         ranges.chain(objects).collect()
     }

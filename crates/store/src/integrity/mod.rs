@@ -23,7 +23,7 @@ use crate::{QueueEntry, StoreError};
 
 pub(crate) use check::{Checker, has_its_body};
 pub(crate) use checksums::Checksums;
-pub(crate) use filler::is_filler;
+pub(crate) use filler::{is_filler, listed as listed_in_filler};
 pub use findings::{Damage, DamageCounts};
 pub(crate) use findings::{Findings, Suspect};
 pub use repair::Fingerprint;

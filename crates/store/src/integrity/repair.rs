@@ -1,12 +1,17 @@
 //! Both ends of a repair from another replica, and what a replica may send of a log that has damage.
 
+use std::ops::Range;
+use std::sync::Arc;
+
+use rocketmq_codec::message::RecordParts;
 use serde::{Deserialize, Serialize};
 
 use super::check::{intact, is_blank};
 use super::examine::Located;
 use super::{Damage, DamageCounts, Suspect, filler};
 use crate::archive::Description;
-use crate::commit_log::BLANK_BYTES;
+use crate::commit_log::{BLANK_BYTES, MAPPED_READ_BYTES};
+use crate::queue::Queue;
 use crate::{MessageStore, StoreError};
 
 /// The most queues that a description names.
@@ -28,6 +33,49 @@ impl MessageStore {
         self.history.integrity.findings.0.lock().attendant = wake;
     }
 
+    /// Announces that call, so that [`follow_log`](Self::follow_log) waits for repairs from now on.
+    pub fn expect_attendance(&self) {
+        self.history.integrity.findings.0.lock().expects_attendant = true;
+    }
+
+    /// As [`walk_log`](Self::walk_log), for a state that is derived from every record. It stops before a damaged one.
+    ///
+    /// # Errors
+    /// [`StoreError::Repairing`] if that is the first, until it is repaired or lost.
+    pub fn follow_log(
+        &self,
+        from: i64,
+        max_bytes: u64,
+        mut visit: impl FnMut(&RecordParts<'_>) -> bool,
+    ) -> Result<i64, StoreError> {
+        let (integrity, flushed) = (&self.history.integrity, self.flushed_physical_offset());
+        // What is not flushed has not come from the disk.
+        if from >= flushed {
+            return self.walk_log(from, max_bytes, visit);
+        }
+        let (mut checker, from) = (integrity.checker(), from.max(self.min_physical_offset()) as u64);
+        let (mut at, mut goes_on) = (from, true);
+        while goes_on && at < checker.log.end().min(from.saturating_add(max_bytes)) {
+            let seen = checker.with_record(at as i64, |record| (record.record.len() as u64, visit(record)))?;
+            (at, goes_on) = match seen {
+                Some((size, goes_on)) => (at + size, goes_on),
+                None => match checker
+                    .end_of(at)?
+                    .map_or_else(|| integrity.locate(&mut checker, at), |end| Ok(Located::Intact(end)))?
+                {
+                    Located::Intact(end) => (end, true),
+                    Located::Damaged(..) if at > from => (at, false),
+                    Located::Damaged(range, _) => {
+                        integrity.findings.meet_once(at as i64).map(|()| (range.end as u64, true))?
+                    }
+                },
+            };
+        }
+        drop(checker);
+        integrity.log.files().release_maps(MAPPED_READ_BYTES);
+        self.while_open(|| Ok(at.min(integrity.log.end()) as i64))
+    }
+
     /// All damage that needs another replica, with whether it was given up.
     pub fn damage(&self) -> Vec<(Damage, bool)> {
         self.history.integrity.findings.0.lock().damage()
@@ -42,14 +90,37 @@ impl MessageStore {
         DamageCounts { waiting: waiting.len(), lost }
     }
 
-    /// Lets reads pass some damage. It can still be repaired.
-    pub fn give_up(&self, damage: &Damage) {
-        let state = &mut *self.history.integrity.findings.0.lock();
-        let is_lost = match damage {
-            Damage::Log(start, _) => state.ranges.get_mut(start).map(|range| &mut range.is_lost),
-            Damage::Object(topic, log_file) => state.objects.get_mut(&(topic.clone(), *log_file)),
-        };
-        is_lost.into_iter().for_each(|is_lost| *is_lost = true);
+    /// Lets reads pass some damage. It can still be repaired. Blocks.
+    pub fn give_up(&self, damage: &Damage) -> Result<(), StoreError> {
+        let findings = &self.history.integrity.findings;
+        match damage {
+            Damage::Log(start, end) => {
+                let mut listed = Vec::new();
+                for (queue, offsets) in self.messages_between(*start, *end)? {
+                    let last = queue
+                        .unit_at(offsets.end - 1)?
+                        .filter(|unit| *start <= unit.physical_offset && unit.end() <= *end);
+                    listed.extend(last.map(|unit| filler::list(&queue, offsets.end - 1, unit)));
+                }
+                findings.0.lock().ranges.entry(*start).and_modify(|range| range.lost = Some(listed.into()));
+            }
+            Damage::Object(topic, log_file) => {
+                findings.0.lock().objects.entry((topic.clone(), *log_file)).and_modify(|is_lost| *is_lost = true);
+            }
+        }
+        Ok(())
+    }
+
+    /// The queues that have entries for a range of the log, with their offsets.
+    fn messages_between(&self, start: i64, end: i64) -> Result<Vec<(Arc<Queue>, Range<i64>)>, StoreError> {
+        let mut found = Vec::new();
+        for queue in self.queues.all().into_iter().filter(|queue| queue.max_physical_offset() > start) {
+            let (min, max) = queue.offsets();
+            let first = queue.first_at_or_behind(start, min, max)?;
+            let offsets = first..queue.first_at_or_behind(end, first, max)?;
+            found.extend((!offsets.is_empty()).then_some((queue, offsets)));
+        }
+        Ok(found)
     }
 
     /// Names the file of some damage, and the messages in it. Blocks.
@@ -61,17 +132,12 @@ impl MessageStore {
                 return Ok(format!("{} (archived messages of topic {topic})", path.unwrap_or_default().display()));
             }
         };
-        let mut messages = Vec::new();
-        for queue in self.queues.all().into_iter().filter(|queue| queue.max_physical_offset() > start) {
-            let (min, max) = queue.offsets();
-            let first = queue.first_at_or_behind(start, min, max)?;
-            let (topic, queue_id) = (queue.topic(), queue.queue_id());
-            match queue.first_at_or_behind(end, first, max)? - 1 {
-                last if last < first => {}
-                last if last == first => messages.push(format!("message {first} in queue {queue_id} of topic {topic}")),
-                last => messages.push(format!("messages {first} to {last} in queue {queue_id} of topic {topic}")),
-            }
-        }
+        let name = |(queue, Range { start, end }): (Arc<Queue>, Range<i64>)| {
+            let which =
+                if end - start == 1 { format!("message {start}") } else { format!("messages {start} to {}", end - 1) };
+            format!("{which} in queue {} of topic {}", queue.queue_id(), queue.topic())
+        };
+        let mut messages: Vec<_> = self.messages_between(start, end)?.into_iter().map(name).collect();
         match messages.len() {
             0 => messages.push("no queue has an entry for them".to_owned()),
             count if count > SHOWN_QUEUES => {
@@ -126,7 +192,7 @@ impl MessageStore {
     pub fn repair_log(&self, start: i64, bytes: &[u8]) -> Result<bool, StoreError> {
         let (integrity, _not_truncated) = (&self.history.integrity, self.deleting.lock());
         self.queues.health.ensure_running()?;
-        let Some(range) = integrity.findings.0.lock().ranges.get(&start).copied() else { return Ok(false) };
+        let Some(range) = integrity.findings.0.lock().ranges.get(&start).cloned() else { return Ok(false) };
         let (mut checker, mut at, mut len) = (integrity.checker(), start, 0);
         let file_end = checker.log.next_segment(start as u64) as i64;
         while at < range.end {
@@ -193,7 +259,7 @@ impl MessageStore {
                 Some(next) => next,
                 None => match self.history.integrity.locate(&mut checker, at)? {
                     Located::Intact(next) => next,
-                    Located::Damaged(range, damaged) if damaged.is_lost => range.end as u64,
+                    Located::Damaged(range, damaged) if damaged.lost.is_some() => range.end as u64,
                     Located::Damaged(..) => break,
                 },
             };
@@ -205,9 +271,10 @@ impl MessageStore {
     pub(crate) fn fill_lost_ranges(&self, position: u64, bytes: &mut [u8]) {
         let (state, end) = (self.history.integrity.findings.0.lock(), position as i64 + bytes.len() as i64);
         let reaching = state.ranges.range(..end).rev().take_while(|(_, range)| range.end > position as i64);
-        for (start, range) in reaching.filter(|(_, range)| range.is_lost) {
+        for (start, range) in reaching {
+            let Some(listed) = &range.lost else { continue };
             let ends_file = (range.end as u64).is_multiple_of(self.config().commit_log_segment_bytes);
-            filler::overlay(bytes, position, *start as u64..range.end as u64, ends_file, range.store_timestamp);
+            filler::overlay(bytes, position, *start as u64..range.end as u64, ends_file, range.store_timestamp, listed);
         }
     }
 }

@@ -13,6 +13,9 @@ const NEAR_BYTES: usize = 4096 / UNIT_BYTES * UNIT_BYTES;
 /// Read size for a full scan.
 const CHUNK_BYTES: usize = 64 * 1024 / UNIT_BYTES * UNIT_BYTES;
 
+/// How many blanks and zeroed units the check of a search passes.
+const MAX_PASSED_UNITS: i64 = 256;
+
 /// What is known of the files of all queues before they are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Durability {
@@ -67,7 +70,7 @@ impl Queue {
         &self,
         known: Durability,
         log_end: i64,
-        is_unit_of: impl FnOnce(i64, Unit) -> Result<bool, LogError>,
+        is_unit_of: impl Fn(i64, Unit) -> Result<bool, LogError>,
     ) -> Result<(), LogError> {
         let mut state = self.state.lock();
         let state = &mut *state;
@@ -79,7 +82,7 @@ impl Queue {
         let end = match known {
             Durability::Nothing => scan(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?,
             Durability::Closed => search(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?.0,
-            Durability::Below(physical_offset) => {
+            Durability::Below(physical_offset) => loop {
                 let is_below = |unit: Unit| unit.physical_offset < physical_offset;
                 let (end, is_near) = search(&files, is_below)?;
                 // Bytes past the end are arbitrary, so a long search may have been misled.
@@ -87,8 +90,12 @@ impl Queue {
                     Some(last) if !is_near => is_unit_of(end.position as i64 / UNIT_BYTES as i64 - 1, last)?,
                     _ => true,
                 };
-                if is_certain { end } else { scan(&files, is_below)? }
-            }
+                let end = if is_certain { end } else { scan(&files, is_below)? };
+                match flipped_unit(&files, &end, physical_offset, &is_unit_of)? {
+                    Some(right) => files.write(end.position, &right.encode())?,
+                    None => break end,
+                }
+            },
         };
         let last = end.last.filter(|last| *last != Unit::BLANK);
         drop(files);
@@ -151,7 +158,7 @@ impl Queue {
         if self.max_physical_offset() <= physical_offset {
             return Ok(false);
         }
-        let cut = self.first_at_or_behind(physical_offset, min, max)?;
+        let cut = self.bisect(physical_offset, min, max)?;
         if cut == max {
             // The last unit is damaged. It must not make later messages seem to be older ones.
             self.state.lock().max_physical_offset = physical_offset;
@@ -202,20 +209,32 @@ impl Queue {
         Ok(())
     }
 
-    /// First offset in `low..high` whose message starts at or after `physical_offset` (blanks lie before everything).
-    pub(crate) fn first_at_or_behind(
-        &self,
-        physical_offset: i64,
-        mut low: i64,
-        mut high: i64,
-    ) -> Result<i64, LogError> {
+    /// First offset in `low..high` whose message starts at or after `physical_offset`. A damaged unit or a blank can mislead the search
+    /// to a later one, and messages before the result are dropped, so the units before it have to agree.
+    pub(crate) fn first_at_or_behind(&self, physical_offset: i64, low: i64, mut high: i64) -> Result<i64, LogError> {
+        loop {
+            let first = self.bisect(physical_offset, low, high)?;
+            let (mut agreeing, mut later) = (0, None);
+            for offset in (low.max(first - MAX_PASSED_UNITS)..first).rev() {
+                let Some(unit) = self.unit_at(offset)? else { break };
+                if unit.is_valid() && unit != Unit::BLANK {
+                    later = (unit.physical_offset >= physical_offset).then_some(offset);
+                    agreeing += 1;
+                }
+                if later.is_some() || agreeing == 2 {
+                    break;
+                }
+            }
+            let Some(later) = later else { return Ok(first) };
+            high = later;
+        }
+    }
+
+    /// Blanks lie before everything.
+    fn bisect(&self, physical_offset: i64, mut low: i64, mut high: i64) -> Result<i64, LogError> {
         while low < high {
             let middle = low + (high - low) / 2;
-            let before = match self.unit_at(middle)? {
-                Some(unit) => unit == Unit::BLANK || unit.physical_offset < physical_offset,
-                None => false,
-            };
-            if before {
+            if self.unit_at(middle)?.is_some_and(|unit| unit == Unit::BLANK || unit.physical_offset < physical_offset) {
                 low = middle + 1;
             } else {
                 high = middle;
@@ -237,6 +256,28 @@ impl State {
         let ext = self.ext.as_mut().filter(|_| has_units);
         ext.map_or(Ok(()), |ext| ext.settle(last.map(|last| last.tags_code)))
     }
+}
+
+/// What the unit after `end` should be, if one flipped bit hides that its record lies before `below`. No scan would bring it back.
+fn flipped_unit(
+    files: &Segments,
+    end: &End,
+    below: i64,
+    is_unit_of: impl Fn(i64, Unit) -> Result<bool, LogError>,
+) -> Result<Option<Unit>, LogError> {
+    let Some(unit) = read_unit(files, end.position)?.filter(|unit| unit.physical_offset != 0 || unit.size != 0) else {
+        return Ok(None);
+    };
+    let after = end.last.map_or(-1, |last| last.physical_offset);
+    let moved = (0..64).map(|bit| Unit { physical_offset: unit.physical_offset ^ 1 << bit, ..unit });
+    // Any size will do until a check repairs it.
+    for other in moved.chain([Unit { size: unit.size.max(1), ..unit }]) {
+        let is_possible = other != unit && other.is_valid() && (after + 1..below).contains(&other.physical_offset);
+        if is_possible && is_unit_of(end.position as i64 / UNIT_BYTES as i64, other)? {
+            return Ok(Some(other));
+        }
+    }
+    Ok(None)
 }
 
 /// Reads on from the start of the third last file, to the first unit that does not follow the one before or is not

@@ -7,6 +7,7 @@ use rocketmq_codec::message::{MessageRecord, properties, sys_flag};
 use crate::batch::has_queue_offset;
 use crate::deletion::DeletedTopicsFile;
 use crate::dispatch::Progress;
+use crate::integrity::listed_in_filler;
 use crate::light::{self, light_queues};
 use crate::queue::Queue;
 use crate::queues::Queues;
@@ -108,6 +109,14 @@ impl Units<'_> {
     pub(crate) fn add(&self, record: &MessageRecord<'_>, run: &mut Run) -> Result<(), StoreError> {
         run.last = Progress { physical_offset: record.physical_offset, store_timestamp: record.store_timestamp };
         run.end = record.physical_offset as u64 + record.total_size as u64;
+        if sys_flag::transaction_type(record.sys_flag) == sys_flag::TRANSACTION_ROLLBACK {
+            for (topic, queue_id, queue_offset, unit) in listed_in_filler(record) {
+                if !self.deleted_topics.covers(topic, unit.physical_offset) {
+                    let queue = run.queue(topic, queue_id, || self.queues.get(topic, queue_id))?;
+                    run.units.push(PendingUnit { queue, queue_offset, unit, store_timestamp: record.store_timestamp });
+                }
+            }
+        }
         // Inner batches belong to queues of another kind.
         if !has_queue_offset(record.sys_flag) || record.sys_flag & sys_flag::INNER_BATCH != 0 {
             return Ok(());

@@ -264,7 +264,7 @@ impl MessageStore {
             self.background.index.close()?;
         }
         self.history.cutoffs.save()?;
-        self.background.save_checksums(true);
+        self.background.save_checksums();
         self.background.checkpoint.closed(self.queues.totals())?;
         self.background.checkpoint.sync()?;
         self.queues.health.trusted()?;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rocketmq_env::{FaultFs, Fs, VirtualClock};
-use rocketmq_store::{Damage, DamageCounts, MessageStore, StoreError, TagFilter, verify};
+use rocketmq_store::{Boundary, Damage, DamageCounts, MessageStore, StoreError, TagFilter, verify};
 
 use crate::common::*;
 
@@ -184,19 +184,23 @@ fn a_peer_with_another_record_or_the_same_damage_repairs_nothing() {
 
 #[test]
 fn without_a_good_copy_readers_and_a_new_replica_go_on_and_a_later_copy_brings_the_message_back() {
+    [17, COUNT - 1].into_iter().for_each(lose_and_repair);
+}
+
+fn lose_and_repair(lost: i64) {
     let (master, new) = (Replica::filled(), Replica::open(FaultFs::new()));
-    let record = master.record(17);
+    let record = master.record(lost);
     master.flip_log(record.end - 3, 8);
     new.copy_from(&master);
     assert_eq!(new.store.max_physical_offset(), record.start, "it waits for the repair");
-    master.store.give_up(&Damage::Log(record.start, record.end));
-    let without = ((0..COUNT).filter(|offset| *offset != 17).collect(), vec![17]);
+    master.store.give_up(&Damage::Log(record.start, record.end)).unwrap();
+    let without = ((0..COUNT).filter(|offset| *offset != lost).collect(), vec![lost]);
     assert_eq!(master.consume().unwrap(), without);
     new.copy_from(&master);
     let new = new.reopen();
     new.scrub();
     assert_eq!(new.store.damage(), [(Damage::Log(record.start, record.end), false)]);
-    new.store.give_up(&Damage::Log(record.start, record.end));
+    new.store.give_up(&Damage::Log(record.start, record.end)).unwrap();
     new.scrub();
     assert_eq!(new.consume().unwrap(), without);
     new.repair_from(&Replica::filled());
@@ -208,10 +212,11 @@ fn without_a_good_copy_readers_and_a_new_replica_go_on_and_a_later_copy_brings_t
 fn checksums_that_are_damaged_missing_or_of_another_log_accuse_no_record() {
     let replica = Replica::filled();
     let file = PathBuf::from("/store/checksums/00000000000000000000");
-    for bit in 0..128 {
-        replica.fs.corrupt(&file, 196 + bit / 8, 1 << (bit % 8)).unwrap();
-        replica.assert_whole(&format!("bit {bit}"));
-        replica.fs.corrupt(&file, 196 + bit / 8, 1 << (bit % 8)).unwrap();
+    let slot = replica.record(17).start as u64 / 90 * 4;
+    for (at, mask) in (slot..slot + 4).flat_map(|at| (1..=255).map(move |mask| (at, mask))) {
+        replica.fs.corrupt(&file, at, mask).unwrap();
+        assert_eq!(get(&replica.store, "T", 0, 17).0.count, 3, "byte {at}, mask {mask}");
+        replica.fs.corrupt(&file, at, mask).unwrap();
     }
     (0..500_u64).for_each(|at| replica.fs.corrupt(&file, at, (at.wrapping_mul(0x9E37_79B9) >> 13) as u8).unwrap());
     replica.assert_whole("random bytes");
@@ -254,4 +259,59 @@ fn checksums_follow_a_truncation_and_outlive_a_kill_and_verify_uses_them() {
     let report = verify(&small("/store"), &replica.fs.process(), |_, _| ()).unwrap();
     assert_eq!(report.fault_count, 3, "{:?}", report.faults);
     assert!(report.faults[0].what.contains("not those that were written"));
+}
+
+#[test]
+fn a_flipped_time_or_position_moves_no_search_past_intact_messages() {
+    let replica = Replica::filled();
+    // The first byte of the store timestamp that is not zero.
+    replica.flip_log(replica.record(COUNT / 2).start + 58, 1);
+    assert_eq!(replica.store.offset_by_time("T", 0, START_MS, Boundary::Lower).unwrap(), 0);
+    let replica = Replica::filled();
+    let cutoff = replica.record(16).start;
+    replica.flip_queue(20 * 20 + 6, 0x10);
+    replica.store.purge("T", cutoff).unwrap();
+    assert_eq!(replica.store.min_offset("T", 0).unwrap(), 16);
+}
+
+#[test]
+fn a_start_keeps_a_last_record_that_is_damaged() {
+    for at in [1, 5, 30, 100] {
+        let replica = Replica::filled();
+        let record = replica.record(COUNT - 1);
+        replica.store.close().unwrap();
+        replica.flip_log(record.start + at, 4);
+        let replica = Replica::open(replica.fs).reopen();
+        replica.scrub();
+        replica.repair_from(&Replica::filled());
+        replica.assert_whole(&format!("byte {at}"));
+    }
+}
+
+#[test]
+fn a_start_restores_the_last_entry_of_a_queue() {
+    for (is_clean, bit) in [true, false].into_iter().flat_map(|is_clean| (0..96).map(move |bit| (is_clean, bit))) {
+        let replica = Replica::filled();
+        put(&replica.store, "Later", 0, b"later").unwrap();
+        let replica = replica.reopen();
+        if is_clean {
+            replica.store.close().unwrap()
+        } else {
+            replica.fs.kill_process()
+        }
+        replica.flip_queue((COUNT as u64 - 1) * 20 + bit / 8, 1 << (bit % 8));
+        let replica = Replica::open(replica.fs.clone());
+        replica.scrub();
+        assert_eq!(replica.store.max_offset("T", 0).unwrap(), COUNT, "bit {bit}, clean {is_clean}");
+        replica.assert_whole(&format!("bit {bit}, clean {is_clean}"));
+    }
+}
+
+#[test]
+fn a_follower_waits_before_a_damaged_record() {
+    let replica = Replica::filled();
+    let record = replica.record(17);
+    replica.flip_log(record.end - 3, 1);
+    assert_eq!(replica.store.follow_log(0, u64::MAX, |_| true).unwrap(), record.start);
+    assert!(is_repairing(replica.store.follow_log(record.start, u64::MAX, |_| true)));
 }

@@ -77,7 +77,7 @@ impl Mending {
     ) -> Result<bool, StoreError> {
         let end = store.max_physical_offset();
         while from < end.min(store.max_physical_offset()) && !is_stopping() {
-            from = store.walk_log(from, STEP_BYTES, |record| {
+            from = store.follow_log(from, STEP_BYTES, |record| {
                 offer(self, record);
                 true
             })?;

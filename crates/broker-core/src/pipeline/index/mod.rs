@@ -80,7 +80,7 @@ impl<T> Index<T> {
     ) -> Result<bool, StoreError> {
         let Some(from) = self.followed else { return Ok(true) };
         let end = store.max_physical_offset();
-        let next = store.walk_log(from, max_bytes, |record| {
+        let next = store.follow_log(from, max_bytes, |record| {
             add(self, record);
             !self.is_full()
         })?;

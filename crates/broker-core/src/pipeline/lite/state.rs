@@ -127,7 +127,7 @@ impl State {
     /// Applies the records that it lacks, at least up to `end` if the log has them.
     pub(super) fn apply_log(&mut self, store: &MessageStore, end: i64) -> Result<(), StoreError> {
         while let Some(from) = self.applied.filter(|from| *from < end.min(store.max_physical_offset())) {
-            let applied = store.walk_log(from, end.abs_diff(from), |record| {
+            let applied = store.follow_log(from, end.abs_diff(from), |record| {
                 self.apply_record(store, record);
                 true
             });

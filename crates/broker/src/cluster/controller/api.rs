@@ -10,8 +10,9 @@ use parking_lot::Mutex;
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::pipeline::replicas::Standing;
+use rocketmq_codec::body::BrokerReplicasInfo;
 use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, CONTROLLERS_FIELD, ReplicaGroupHeader, StoreClaim};
-use rocketmq_codec::{EncodeHeader, FrameWriter, request_code, response_code};
+use rocketmq_codec::{EncodeHeader, FrameWriter, json, request_code, response_code};
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
 use rocketmq_store::StoreError;
@@ -103,7 +104,7 @@ impl ControllerApi {
     }
 
     /// The leader's response, whatever its code.
-    pub(crate) async fn call(
+    pub(super) async fn call(
         &self,
         code: i32,
         header: &(impl EncodeHeader + Sync),
@@ -129,6 +130,15 @@ impl ControllerApi {
     /// The leader's response if it is a success.
     pub(super) async fn ask(&self, code: i32, header: &(impl EncodeHeader + Sync)) -> Attempt<OwnedCommand> {
         successful(code, self.call(code, header, &[]).await?)
+    }
+
+    /// The addresses of all replicas of this broker's group.
+    pub(crate) async fn replicas(&self) -> Attempt<Vec<String>> {
+        let (code, name) = (request_code::CONTROLLER_GET_SYNC_STATE_DATA, &self.config.broker_name);
+        let response = successful(code, self.call(code, &(), &json::to_vec(&[name])).await?)?;
+        let mut info: BrokerReplicasInfo = json::from_slice(&response.body)?;
+        let group = info.replicas_info_table.remove(name).ok_or("the controller does not know this broker")?;
+        Ok(group.in_sync_replicas.into_iter().chain(group.not_in_sync_replicas).map(|it| it.broker_address).collect())
     }
 
     pub(super) fn forget_leader(&self) {

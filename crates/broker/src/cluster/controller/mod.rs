@@ -1,6 +1,7 @@
 //! A broker in controller mode: takes the role that the controller assigns, and as master maintains the in-sync set (`ReplicasManager`).
 
 pub(super) mod api;
+mod archive;
 mod clock;
 mod identity;
 
@@ -23,9 +24,9 @@ use rocketmq_store::RunFile;
 use tokio::sync::{Notify, watch};
 
 use super::node::{Attempt, Node, Retry, parsed, successful};
-use super::slave::archive::complete_from_peers;
 use super::slave::follow;
 use api::ControllerApi;
+use archive::complete_from_peers;
 use clock::ClockCheck;
 
 const MAX_RETRY_PAUSE: Duration = Duration::from_millis(250);

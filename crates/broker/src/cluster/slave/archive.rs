@@ -5,15 +5,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use rocketmq_broker_core::role::archive::{ArchivePage, ArchiveRequest};
-use rocketmq_broker_core::role::repair::Wanted;
 use rocketmq_env::sleep;
 use rocketmq_store::{IncomingObject, MessageStore, ObjectDescription, ObjectName};
 use tokio::sync::Notify;
 
 use super::master_api::MasterApi;
-use crate::cluster::controller::api::ControllerApi;
 use crate::cluster::node::{Attempt, Failure, Node, Retry};
-use crate::cluster::peers::Peers;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const NEED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -102,36 +99,8 @@ impl<'a> ArchiveCopy<'a> {
     }
 }
 
-/// Completes the archive of a replica that was elected without it. It waits for a replica that is down, which may have the only copy.
-pub(in crate::cluster) async fn complete_from_peers(node: &Node, controller: &ControllerApi) {
-    let mut retry = Retry::new(node, "archive replication", MAX_RETRY_PAUSE);
-    while let Err(cause) = try_peers(node, controller).await {
-        retry.failed(cause).await;
-    }
-}
-
-async fn try_peers(node: &Node, controller: &ControllerApi) -> Attempt {
-    let (store, mut peers) = (&node.core.store, Peers::find(node, Some(controller)).await);
-    let own_start = store.min_physical_offset();
-    for address in peers.addresses() {
-        let copied = copy_objects(node, 0..own_start, |wanted| peers.request(&address, Wanted::Archive(wanted))).await;
-        if peers.settle(&address, copied.map(|complete_to| complete_to >= own_start))? {
-            return Ok(store.set_archive_incomplete(false)?);
-        }
-    }
-    if !peers.have_all_responded() {
-        return Err("this replica is elected, but lacks a part of the archive, and no replica that responds has all of it; start the \
-                    others. `replicas remove` gives up one that is lost for good, with the messages that only it has"
-            .into());
-    }
-    node.warn(
-        "no replica has all of the archive, so messages from before the start of this log may be lost".to_owned(),
-    );
-    Ok(store.set_archive_incomplete(false)?)
-}
-
 /// Copies what is missing of some log files. Returns up to where the other replica's archive has all it will get.
-async fn copy_objects<F: Future<Output = Attempt<Vec<u8>>>>(
+pub(in crate::cluster) async fn copy_objects<F: Future<Output = Attempt<Vec<u8>>>>(
     node: &Node,
     Range { start: mut from, end: to }: Range<i64>,
     request: impl Fn(ArchiveRequest) -> F,
