@@ -17,6 +17,9 @@ use crate::{MessageStore, StoreError};
 /// The most queues that a description names.
 const SHOWN_QUEUES: usize = 20;
 
+/// Offsets of a queue.
+type Messages = (Arc<Queue>, Range<i64>);
+
 /// Identifies a record. Two logs that both have it have one history up to there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
@@ -112,7 +115,7 @@ impl MessageStore {
     }
 
     /// The queues that have entries for a range of the log, with their offsets.
-    fn messages_between(&self, start: i64, end: i64) -> Result<Vec<(Arc<Queue>, Range<i64>)>, StoreError> {
+    fn messages_between(&self, start: i64, end: i64) -> Result<Vec<Messages>, StoreError> {
         let mut found = Vec::new();
         for queue in self.queues.all().into_iter().filter(|queue| queue.max_physical_offset() > start) {
             let (min, max) = queue.offsets();
@@ -132,7 +135,7 @@ impl MessageStore {
                 return Ok(format!("{} (archived messages of topic {topic})", path.unwrap_or_default().display()));
             }
         };
-        let name = |(queue, Range { start, end }): (Arc<Queue>, Range<i64>)| {
+        let name = |(queue, Range { start, end }): Messages| {
             let which =
                 if end - start == 1 { format!("message {start}") } else { format!("messages {start} to {}", end - 1) };
             format!("{which} in queue {} of topic {}", queue.queue_id(), queue.topic())
