@@ -55,6 +55,8 @@ export class TopicPublishInfo {
     this.#brokerNames = writableBrokers(topic, route)
     this.#liteQueues = liteQueues(topic, route)
     if (before === undefined) return
+    // Otherwise two sends around a change of the route could go to one queue.
+    this.#index = before.#index
     for (const name of before.#idBrokers()) {
       if (route.queueDatas.some(({ brokerName }) => brokerName === name)) continue
       this.#absent.set(name, before.#absent.get(name) ?? timers.now() + MAX_ABSENCE_MS)
