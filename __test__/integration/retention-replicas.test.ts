@@ -26,7 +26,8 @@ async function minOffset(address: string, topic: string): Promise<number> {
   return Number((await rawCommand(port, RequestCode.GET_MIN_OFFSET, { topic, queueId: '0' })).extFields!['offset'])
 }
 
-describe('retention in a cluster', { concurrency: true }, () => {
+// It runs alone, because its changes have to be confirmed in time.
+describe('retention in several replica groups', () => {
   it('expires and purges on every replica of every group, also on one that was down, and a failover keeps that', async () => {
     await using cluster = await startCluster({ replicaGroups: 2 })
     await using admin = await startAdmin(cluster)
@@ -52,7 +53,9 @@ describe('retention in a cluster', { concurrency: true }, () => {
     await cluster.ready()
     assert.deepEqual([await bodiesOf(admin, 'Short'), await bodiesOf(admin, 'Purged')], [[], []])
   })
+})
 
+describe('retention in a cluster', { concurrency: true }, () => {
   it('gives the archive to a replica that retention has passed, and to an empty one', async () => {
     await using cluster = await startCluster({ config: SHORT_LOG })
     await using admin = await startAdmin(cluster)

@@ -94,6 +94,13 @@ impl Runtime {
         let text =
             format!("truncated the commit log at {position}: the master does not have the {bytes} bytes behind that");
         let end = self.core.store.record_boundary(position).map_err(|error| with_causes(&error))?;
+        // Its progress may count what is cut off, such as the delivery of a delayed message. So it must not be elected as a complete
+        // replica before it is in sync again, and has the master's.
+        if let Some(Err(error)) = self.core.runs.as_deref().map(RunFile::start_anew) {
+            // It has taken effect in memory, which is what the controller gets.
+            tracing::warn!(cause = %error, "cannot record that this replica is incomplete");
+        }
+        self.core.writer.replicas.review.notify_one();
         self.shorten_log(end, text, |store| store.truncate(end))
     }
 

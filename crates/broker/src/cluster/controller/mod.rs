@@ -215,7 +215,7 @@ impl Member<'_> {
             && !assigned.set.awaits_first_copy;
         let change = standing.lock().decide(id, self.run_id(), self.api.last_epoch(), &assigned)?;
         match change {
-            RoleChange::Register => return Err("the controller does not know yet that the log was discarded".into()),
+            RoleChange::Register => return Err("the controller does not know yet that the log was cut".into()),
             RoleChange::Keep => _ = self.update_set(&assigned.set, false),
             RoleChange::Lead if self.clock.is_awaited() => return Ok(true),
             RoleChange::Lead if core.store.is_archive_incomplete() => {

@@ -41,6 +41,8 @@ pub(super) async fn open_link<'n>(
             Some(file) => node.in_time(truncate_by_epochs(node, id, file, &mut stream)).await?,
             None => (Vec::new(), false),
         };
+        // A truncation has begun a new run.
+        node.until_registered().await?;
         let end = store.max_physical_offset();
         if is_passed() && shares_epoch {
             node.runtime.discard_log()?;
