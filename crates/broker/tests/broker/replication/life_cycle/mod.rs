@@ -192,6 +192,26 @@ fn a_truncation_takes_back_what_its_records_did() {
     scene.check(&one, "truncation", |_| false);
 }
 
+/// Otherwise it could be elected with progress that counts the truncated records.
+#[test]
+fn a_replica_that_truncates_is_not_complete_until_it_has_rejoined() {
+    let scene = Scene::at(START_MS, 0);
+    let one = scene.master(1, scene.first_run(), "");
+    let two = scene.slave(2, Arc::default()).stop();
+    let one = scene.write_and_stop(scene.master(1, one.stop(), ""), "truncated");
+    let two = scene.write_and_stop(scene.master(2, two, ""), "second");
+    let two = scene.master(2, two, "");
+    let state = || scene.controller.0.lock();
+    let at_start = state().registrations + 1;
+    state().max_registrations = Some(at_start);
+    let one = scene.controller.start(1, one, SETTINGS);
+    one.until_says("truncated the commit log");
+    until("it has tried to register a new run", || state().registrations > at_start + 1);
+    assert!(one.end() < two.end());
+    state().max_registrations = None;
+    scene.controller.until_in_sync(&[1, 2]);
+}
+
 #[test]
 fn a_missing_checkpoint_is_restored_or_its_loss_is_reported() {
     for with_backup in [false, true] {
