@@ -47,6 +47,8 @@ export class SentMessage {
   acknowledgedAt: Instant
   /** By how much the servers' time has outrun the producer's during the send. */
   serverLeadMs = 0
+  /** An earlier send with its key that was acknowledged with a later offset, which may be that of a second copy. */
+  follows: SentMessage | undefined
   /** How far its store timestamp may be ahead, because the clock had been set back. */
   readonly #stampAheadMs: number
   #lateMs = 0

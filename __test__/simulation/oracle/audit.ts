@@ -1,3 +1,4 @@
+import type { SentMessage } from '../model/message.js'
 import type { Subscriber } from '../model/subscriber.js'
 import { MINUTE, SECOND } from '../model/time.js'
 import { type QueueLog, type Topic, keyOf } from '../model/topic.js'
@@ -20,6 +21,7 @@ export async function audit(world: World): Promise<void> {
       await readTopic(world, topic, subscribers)
       checkNoneResurrected(topic)
       checkStoredOnce(world, topic)
+      checkFirstCopiesInOrder(topic)
       for (const [at, subscriber] of subscribers.entries()) {
         for (const [queue, offset] of offsets[at]!) {
           if (world.mode === 'replicated') excuseReportedExpiry(world, subscriber, topic, queue, offset)
@@ -70,11 +72,21 @@ function checkStoredOnce({ model }: World, topic: Topic): void {
   for (const { message, brokerName } of topic.entries) {
     const copy = `${message.id} ${brokerName}`
     const isExcused = (message.delay ?? message.transaction) !== undefined && message.id < model.masterChangedAt
-    const isRetriedTooLate =
-      message.acknowledgedAt.elapsed - message.sentAt.elapsed > RETRY_WINDOW_MS ||
-      message.serverLeadMs > RETRY_MARGIN_MS
-    if (seen.has(copy) && !isExcused && !isRetriedTooLate) throw new Violation('once', `${message} is stored twice`)
+    if (seen.has(copy) && !isExcused && !isRetriedTooLate(message))
+      throw new Violation('once', `${message} is stored twice`)
     seen.add(copy)
+  }
+}
+
+/** Whether the broker may have failed to recognize a retry of it. */
+export function isRetriedTooLate({ acknowledgedAt, sentAt, serverLeadMs }: SentMessage): boolean {
+  return acknowledgedAt.elapsed - sentAt.elapsed > RETRY_WINDOW_MS || serverLeadMs > RETRY_MARGIN_MS
+}
+
+function checkFirstCopiesInOrder({ entries }: Topic): void {
+  for (const [at, { message }] of entries.entries()) {
+    if (message.follows !== undefined && entries.findIndex(entry => entry.message === message.follows) > at)
+      throw new Violation('order', `${message} overtook an earlier send`)
   }
 }
 

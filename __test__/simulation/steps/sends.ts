@@ -3,6 +3,7 @@ import * as fc from 'fast-check'
 import { type MessageInit, type Producer, type SendResult, selectMessageQueueByHash } from '../../../ts/index.js'
 import { toInit } from '../clients/producers.js'
 import type { MessageSpec, SentMessage } from '../model/message.js'
+import { isRetriedTooLate } from '../oracle/audit.js'
 import { Violation } from '../oracle/violation.js'
 import type { World } from '../world.js'
 import { step } from './define.js'
@@ -100,13 +101,17 @@ export function checkOrder(
   messages: readonly SentMessage[],
   keyOf: (message: SentMessage) => string | undefined
 ): void {
-  const last = new Map<string, number>()
+  const earlier = new Map<string, SentMessage[]>()
   for (const message of messages) {
     const [key, { position }] = [keyOf(message), message]
     if (key === undefined || position === undefined) continue
     const lane = `${key} ${position.brokerName} ${position.queueId}`
-    if (position.offset < (last.get(lane) ?? 0)) throw new Violation('order', `${message} overtook an earlier send`)
-    last.set(lane, position.offset)
+    if (!earlier.has(lane)) earlier.set(lane, [])
+    const overtaken = earlier.get(lane)!.filter(each => each.position!.offset > position.offset)
+    if (!overtaken.every(isRetriedTooLate)) throw new Violation('order', `${message} overtook an earlier send`)
+    // The audit looks for its first copy.
+    message.follows = overtaken.at(-1)
+    earlier.get(lane)!.push(message)
   }
 }
 
