@@ -45,13 +45,16 @@ impl RecordHead {
     }
 }
 
-/// Whether the record at `offset` has left its magic or its physical offset, so that it is damaged and not gone.
-pub(crate) fn has_traces(reader: &mut Cursor<'_>, offset: u64) -> Result<bool, LogError> {
+/// Whether the records from `offset` to `end` are damaged, and not torn or gone: the first has its magic or its physical offset, and the
+/// last does not end in more zeros than the length of empty properties.
+pub(crate) fn has_traces(reader: &mut Cursor<'_>, offset: u64, end: u64) -> Result<bool, LogError> {
     let has_either = |bytes: &[u8]| {
         matches!(i32_at(bytes, 4), Some(MAGIC_V1 | MAGIC_V2))
             || offset > 0 && i64_at(bytes, PHYSICAL_OFFSET_AT) == Some(offset as i64)
     };
-    Ok(reader.with_bytes(offset, PLACE_BYTES, has_either)? == Some(true))
+    Ok(offset < end
+        && reader.with_bytes(offset, PLACE_BYTES, has_either)? == Some(true)
+        && reader.with_bytes(end.saturating_sub(3), 3, |last| last != [0; 3])? == Some(true))
 }
 
 /// Likely record starts in `bytes`, which are at position `at` of the log.

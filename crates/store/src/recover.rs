@@ -200,9 +200,9 @@ impl Recovery<'_> {
         }
         let at = values.logics_physical_offset as u64;
         let found = records.record_at(&mut self.log.reader().cursor(), at, |record| records.is_on_disk(record))?;
-        Ok(match found {
-            Found::Record(is_on_disk, _) => (is_on_disk && at > 0).then_some(at),
-            _ if has_traces(&mut self.log.reader().cursor(), at)? => records.flushed_position().filter(|end| *end > at),
+        Ok(match (found, records.flushed_position()) {
+            (Found::Record(is_on_disk, _), _) => (is_on_disk && at > 0).then_some(at),
+            (_, Some(end)) if has_traces(&mut self.log.reader().cursor(), at, end)? => Some(end),
             _ => None,
         })
     }

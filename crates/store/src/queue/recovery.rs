@@ -271,7 +271,7 @@ fn flipped_unit(
     let after = end.last.map_or(-1, |last| last.physical_offset);
     let moved = (0..64).map(|bit| Unit { physical_offset: unit.physical_offset ^ 1 << bit, ..unit });
     // Any size will do until a check repairs it.
-    for other in moved.chain([Unit { size: unit.size.max(1), ..unit }]) {
+    for other in moved.chain([Unit { size: unit.size.max(SMALLEST_RECORD_BYTES as i32), ..unit }]) {
         let is_possible = other != unit && other.is_valid() && (after + 1..below).contains(&other.physical_offset);
         if is_possible && is_unit_of(end.position as i64 / UNIT_BYTES as i64, other)? {
             return Ok(Some(other));

@@ -360,9 +360,11 @@ fn damage_before_whole_records_is_refused_and_named_after_either_kind_of_stop() 
         }
         if clean {
             store.close().unwrap();
-            // Where the checkpoint points to: with a whole record there nobody would look at those before.
+            // Where the checkpoint points to: with a record there nobody would look at those before.
             let file = last_at as u64 / 4096 * 4096;
-            fs.corrupt(Path::new(&segment(file)), last_at as u64 - file + 90, 0x10).unwrap();
+            for at in [5, 30] {
+                fs.corrupt(Path::new(&segment(file)), last_at as u64 - file + at, 0x10).unwrap();
+            }
         } else {
             fs.kill_process();
         }
