@@ -21,8 +21,10 @@ const SLOW = [
  * They run several clusters at once. Even an idle cluster needs a tenth of a core with assertions, and one that gets less holds
  * elections, which need more. So only one of these files runs at a time, and it takes the place of two others.
  */
-const CLUSTERS = ['retention-replicas', 'cluster-identity', 'deduplication', 'elections', 'lite-archive', 'peers'].map(
-  name => `integration/${name}`
+const CLUSTERS = new Set(
+  ['retention-replicas', 'cluster-identity', 'deduplication', 'elections', 'lite-archive', 'peers'].map(
+    name => `integration/${name}`
+  )
 )
 
 const allFiles = readdirSync('__test__', { recursive: true })
@@ -49,12 +51,12 @@ export function selectFiles(names) {
 /** Calls `run` for each file, in their order as far as that keeps `jobs` places busy. */
 export async function runFiles(files, jobs, run) {
   const [waiting, running] = [[...files], new Map()]
-  const places = file => Math.min(CLUSTERS.includes(file) ? 2 : 1, jobs)
+  const places = file => Math.min(CLUSTERS.has(file) ? 2 : 1, jobs)
   while (waiting.length > 0 || running.size > 0) {
     const started = [...running.keys()]
     const free = jobs - started.reduce((sum, file) => sum + places(file), 0)
-    const hasClusters = started.some(file => CLUSTERS.includes(file))
-    const next = waiting.find(file => !(hasClusters && CLUSTERS.includes(file)))
+    const hasClusters = started.some(file => CLUSTERS.has(file))
+    const next = waiting.find(file => !(hasClusters && CLUSTERS.has(file)))
     if (next === undefined || places(next) > free) await Promise.race(running.values())
     else {
       waiting.splice(waiting.indexOf(next), 1)

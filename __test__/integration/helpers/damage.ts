@@ -2,14 +2,15 @@ import assert from 'node:assert/strict'
 import { closeSync, openSync, readSync, readdirSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 
+function head(path: string): Buffer {
+  const [file, bytes] = [openSync(path, 'r'), Buffer.alloc(1 << 20)]
+  readSync(file, bytes, 0, bytes.length, 0)
+  closeSync(file)
+  return bytes
+}
+
 /** Flips a bit in the first byte of `text`, where a file of `directory` first has it. Returns whether the byte is right again. */
 export function flipBit(directory: string, text: string): () => boolean {
-  const head = (path: string): Buffer => {
-    const [file, bytes] = [openSync(path, 'r'), Buffer.alloc(1 << 20)]
-    readSync(file, bytes, 0, bytes.length, 0)
-    closeSync(file)
-    return bytes
-  }
   const find = (): string | undefined =>
     readdirSync(directory)
       .map(name => join(directory, name))
