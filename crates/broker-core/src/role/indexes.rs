@@ -11,24 +11,24 @@ use crate::pipeline::lite::Lite;
 use crate::pipeline::writer::Writer;
 
 impl Runtime {
-    /// Whether [`mend_indexes`](Self::mend_indexes) has anything to check.
+    /// Whether [`restore_indexes`](Self::restore_indexes) has anything to check.
     pub fn has_index_files(&self) -> bool {
         self.core.writer.deduplication.has_index_files() || self.core.writer.lite.has_index_files()
     }
 
     /// Checks under a megabyte of each index, and restores the files in which that or a lookup has found damage. Blocks.
-    pub fn mend_indexes(&self) -> Attempt {
+    pub fn restore_indexes(&self) -> Attempt {
         let (Writer { deduplication, lite, meta, stats, .. }, is_stopping) =
             (&*self.core.writer, || self.core.is_stopping());
-        let report = |files, mended: Option<std::path::PathBuf>| {
-            if let Some(file) = mended {
+        let report = |files, restored: Option<std::path::PathBuf>| {
+            if let Some(file) = restored {
                 stats
                     .health
                     .report_repair(files, format!("{} was damaged, and is restored from the log", file.display()));
             }
         };
-        report("deduplication", deduplication.mend_index(meta, is_stopping)?);
-        report("lite", lite.mend_index(is_stopping)?);
+        report("deduplication", deduplication.restore_index(meta, is_stopping)?);
+        report("lite", lite.restore_index(is_stopping)?);
         Ok(())
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn start(node: &Arc<Node>, controller: Option<Arc<ControllerApi>>) ->
     let tasks = Tasks::new(own_loop, Arc::clone(&node.core.stats));
     tasks.spawn("repair", repair(Arc::clone(node), controller, Attendance::begin(&node.core.store)));
     tasks.spawn("scrub", scrub(Arc::clone(node)));
-    tasks.spawn("index repair", mend_indexes(Arc::clone(node)));
+    tasks.spawn("index repair", restore_indexes(Arc::clone(node)));
     Ok(tasks)
 }
 
@@ -80,14 +80,14 @@ async fn scrub(node: Arc<Node>) {
 }
 
 /// Does the same for the indexes of ids and of lite topics, which are restored from the log.
-async fn mend_indexes(node: Arc<Node>) {
+async fn restore_indexes(node: Arc<Node>) {
     let mut retry = Retry::new(&node, "index repair", INDEX_STEP_PAUSE);
     loop {
         sleep(&node.core.connection_clock, INDEX_STEP_PAUSE).await;
         if node.runtime.has_index_files() {
             let runtime = Arc::clone(&node.runtime);
-            let mend = move || runtime.mend_indexes().map_err(|error| with_causes(&*error));
-            match tokio::task::spawn_blocking(mend).await.unwrap_or_else(|panic| Err(panic.to_string())) {
+            let restore = move || runtime.restore_indexes().map_err(|error| with_causes(&*error));
+            match tokio::task::spawn_blocking(restore).await.unwrap_or_else(|panic| Err(panic.to_string())) {
                 Ok(()) => retry.succeeded(),
                 Err(cause) => retry.failed(cause.into()).await,
             }

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use super::batch::Batch;
 use super::cluster_clock::ClusterClock;
 use super::duplicates::Duplicate;
-use super::index::{self, Entry, Files, Mending};
+use super::index::{self, Entry, Files, Restoration};
 use super::{half_message, store_error};
 use crate::error::Attempt;
 use crate::meta::Meta;
@@ -245,17 +245,17 @@ impl Deduplication {
     }
 
     /// Checks a part of the index, and restores a file that is damaged. Returns its path. Blocks until that is done, or `is_stopping`.
-    pub(crate) fn mend_index(&self, meta: &Meta, is_stopping: impl Fn() -> bool) -> Attempt<Option<PathBuf>> {
-        let Some(mut mending) = Mending::find(&self.index)? else { return Ok(None) };
+    pub(crate) fn restore_index(&self, meta: &Meta, is_stopping: impl Fn() -> bool) -> Attempt<Option<PathBuf>> {
+        let Some(mut restoration) = Restoration::find(&self.index)? else { return Ok(None) };
         let now_ms = reached_ms(&*self.clock, self.cluster_clock.as_deref(), &self.store);
         let from = self.store.position_at_time(needed_from_ms(meta, now_ms))?;
-        let offer = |mending: &mut Mending, record: &RecordParts<'_>| {
-            entries_of(&Marked::of(*record), record).for_each(|entry| mending.offer(entry));
+        let offer = |restoration: &mut Restoration, record: &RecordParts<'_>| {
+            entries_of(&Marked::of(*record), record).for_each(|entry| restoration.offer(entry));
         };
-        if !mending.read_log(&self.store, from, offer, is_stopping)? {
+        if !restoration.read_log(&self.store, from, offer, is_stopping)? {
             return Ok(None);
         }
-        Ok(Some(self.files.lock().mend(&self.index, mending)?))
+        Ok(Some(self.files.lock().restore(&self.index, restoration)?))
     }
 
     /// Whether a record before this position may have an id whose window is open.

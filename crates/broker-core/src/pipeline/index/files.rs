@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::run::{Entry, Run, Summary, merged};
-use super::{Index, Mending};
+use super::{Index, Restoration};
 use crate::event::{BrokerEvent, EventSink};
 
 const MANIFEST: &str = "manifest.json";
@@ -157,10 +157,10 @@ impl<T: Copy + Default + Ord + Serialize + DeserializeOwned> Files<T> {
     }
 
     /// Replaces a damaged run, unless it has been dropped meanwhile. Returns the path of its file.
-    pub(crate) fn mend(&mut self, index: &Mutex<Index<T>>, mut mending: Mending) -> io::Result<PathBuf> {
-        let (mut runs, number) = (index.lock().runs.clone(), mending.number());
+    pub(crate) fn restore(&mut self, index: &Mutex<Index<T>>, mut restoration: Restoration) -> io::Result<PathBuf> {
+        let (mut runs, number) = (index.lock().runs.clone(), restoration.number());
         if let Some(damaged) = runs.iter_mut().find(|run| run.summary.number == number) {
-            let (most, entries) = mending.entries();
+            let (most, entries) = restoration.entries();
             *damaged = self.write(most, entries)?;
             self.install(index, runs)?;
         }

@@ -5,7 +5,7 @@
 
 mod files;
 mod filter;
-mod mending;
+mod restoration;
 mod run;
 mod table;
 
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 pub(super) use files::Files;
 pub(crate) use files::{discard, verify};
-pub(super) use mending::Mending;
+pub(super) use restoration::Restoration;
 use rocketmq_codec::message::RecordParts;
 use rocketmq_store::{MessageStore, StoreError};
 pub(super) use run::{Entry, Run};

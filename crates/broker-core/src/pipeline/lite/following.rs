@@ -16,7 +16,7 @@ use crate::error::{Attempt, BrokerError};
 use crate::meta::Meta;
 use crate::names;
 use crate::persist::follower::Follower;
-use crate::pipeline::index::{Files, Index, Mending};
+use crate::pipeline::index::{Files, Index, Restoration};
 use crate::pipeline::waiters::QueueWaiters;
 
 /// How much of the log is read under a lock.
@@ -276,20 +276,20 @@ impl Lite {
     }
 
     /// Checks a part of the index, and restores a file that is damaged. Returns its path. Blocks until that is done, or `is_stopping`.
-    pub(crate) fn mend_index(&self, is_stopping: impl Fn() -> bool) -> Attempt<Option<PathBuf>> {
-        let Some(mut mending) = Mending::find(&self.index)? else { return Ok(None) };
-        let offer = |mending: &mut Mending, record: &RecordParts<'_>| {
+    pub(crate) fn restore_index(&self, is_stopping: impl Fn() -> bool) -> Attempt<Option<PathBuf>> {
+        let Some(mut restoration) = Restoration::find(&self.index)? else { return Ok(None) };
+        let offer = |restoration: &mut Restoration, record: &RecordParts<'_>| {
             LitePlace::of(record)
                 .into_iter()
-                .for_each(|place| mending.offer(index_entry(place, record.physical_offset())));
+                .for_each(|place| restoration.offer(index_entry(place, record.physical_offset())));
         };
         // The log first: what leaves it meanwhile is in the archive by then.
-        if !mending.read_log(&self.store, self.first_position()?, offer, &is_stopping)? {
+        if !restoration.read_log(&self.store, self.first_position()?, offer, &is_stopping)? {
             return Ok(None);
         }
         let pause = || if is_stopping() { Err("the broker is stopping".into()) } else { Ok(()) };
-        self.each_archived(i64::MAX, |record| offer(&mut mending, record), pause)?;
-        Ok(self.index_files.lock().as_mut().map(|files| files.mend(&self.index, mending)).transpose()?)
+        self.each_archived(i64::MAX, |record| offer(&mut restoration, record), pause)?;
+        Ok(self.index_files.lock().as_mut().map(|files| files.restore(&self.index, restoration)).transpose()?)
     }
 
     /// Runs `restore`, which makes archived records readable, and has them indexed afterwards. `before` returns the position before

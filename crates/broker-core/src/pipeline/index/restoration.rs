@@ -16,14 +16,14 @@ use super::run::{Entry, Run, STREAM_ENTRIES, merge};
 const STEP_BYTES: u64 = 16 << 20;
 
 /// A damaged run, and the entries that may be missing from it.
-pub(crate) struct Mending {
+pub(crate) struct Restoration {
     run: Run,
     /// Ascending.
     gaps: Vec<RangeInclusive<u64>>,
     found: Vec<Entry>,
 }
 
-impl Mending {
+impl Restoration {
     /// Checks the next entries of an index. Returns a run in which that or a lookup has found damage.
     pub(crate) fn find<T>(index: &Mutex<Index<T>>) -> io::Result<Option<Self>> {
         let (runs, (number, start)) = {
