@@ -3,6 +3,7 @@ import { after, before, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MessageQueue, Producer, Server } from '../../../ts/index.js'
 import { Admin, PushConsumer } from '../../../ts/index.js'
+import { TemporaryDirectory } from '../../interop/helpers/owned.js'
 import { until } from '../../interop/helpers/until.js'
 import { TestConsumer, numbered, repetitive, startProducer } from './clients.js'
 import { LONG_MS, poll, startPullConsumer, topicWith, untilHeld } from './pulling.js'
@@ -60,6 +61,28 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
       texts.filter(text => text !== 'old'),
       numbered('new', 5)
     )
+  })
+
+  it('a broadcasting member reads a topic from its first message that was recreated while it had none of its queues', async () => {
+    const topic = 'RecreatedUnassigned'
+    await topicWith(producer, topic, 1, ['old'])
+    using directory = new TemporaryDirectory()
+    await using member = await TestConsumer.start(server(), {
+      topic,
+      consumerGroup: topic,
+      messageModel: 'BROADCASTING',
+      localOffsetStoreDir: directory.path,
+      onError
+    })
+    await member.untilReceived(1)
+    member.consumer.unsubscribe(topic)
+    await member.untilAssigned(0)
+    await admin.topics.delete(topic)
+    const [queue] = await topicWith(producer, topic, 1, ['first', 'second'])
+    await untilEndsAt(queue!, 2)
+    member.consumer.subscribe(topic)
+    await until('the second message arrives', () => member.bodies.includes('second'))
+    assert.deepEqual(member.bodies, ['first', 'old', 'second'])
   })
 
   it('a new group begins at consumeTimestamp', async () => {

@@ -135,6 +135,7 @@ export class GroupMember {
     this.assignment = new Assignment({
       offsets,
       explicitCommit: kind.explicitCommit === true,
+      isBroadcasting: !this.clustering,
       report,
       handOver: this.#handOver(),
       isRunning: () => this.#running,

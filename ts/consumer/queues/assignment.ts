@@ -2,6 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
+import type { Continuity } from './continuity.js'
 import type { HandOver } from './hand-over.js'
 import { pause } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
@@ -34,6 +35,8 @@ export interface AssignmentContext {
   readonly handOver: HandOver
   /** Whether offsets move only when the application commits. */
   readonly explicitCommit: boolean
+  /** Whether the offsets are this member's alone, so that no broker removes them with their topic. */
+  readonly isBroadcasting: boolean
   readonly report: ErrorReporter
   /** False once the member is shutting down; it then only releases queues. */
   isRunning(): boolean
@@ -56,6 +59,8 @@ export class Assignment {
   readonly #shares = new Map<string, ReadonlySet<string>>()
   /** How often each queue was taken from this member since the group's members last changed. */
   readonly #superseded = new Map<string, number>()
+  /** What a broadcasting member last read of the queues that it gave up. Their topic may be recreated before they return. */
+  readonly #formerQueues = new Map<string, Continuity>()
   #closed = false
 
   constructor(context: AssignmentContext) {
@@ -215,6 +220,7 @@ export class Assignment {
   #revoke(reader: QueueReader): void {
     reader.drop()
     this.#readers.delete(reader.messageQueue.key)
+    if (this.#context.isBroadcasting) this.#formerQueues.set(reader.messageQueue.key, reader.continuity)
     this.#startLeaving(reader)
   }
 
@@ -288,7 +294,8 @@ export class Assignment {
     const isNewGroup = offsets.readFromMemory(mq) < 0
     // Recorded now, so that the next owner continues here if nothing is consumed until then.
     if (!explicitCommit) offsets.update(mq, offset, false)
-    this.#startReader(mq, { offset, isNewGroup, continuity: previous?.continuity }, previous)
+    const continuity = previous?.continuity ?? this.#formerQueues.get(mq.key)
+    this.#startReader(mq, { offset, isNewGroup, continuity }, previous)
   }
 
   /** Discards what was fetched and reads from `offset`. Unlike Java, it does not wait for the next rebalance. */
@@ -319,6 +326,7 @@ export class Assignment {
       processQueue.began()
       void previous.processQueue.drain(handOver.drainTimeoutMs).then(() => processQueue.ended())
     }
+    this.#formerQueues.delete(mq.key)
     this.#readers.set(mq.key, reader)
     reader.read()
   }
