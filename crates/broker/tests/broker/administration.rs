@@ -49,6 +49,22 @@ fn ten_thousand_topics_and_a_thousand_groups_come_with_one_request_each_and_are_
 }
 
 #[test]
+fn more_than_ten_thousand_groups_are_listed_in_pages() {
+    let server = TestBroker::start();
+    let mut peer = server.connect();
+    let groups: Vec<_> = (0..10_000).map(|n| format!("G{n}")).collect();
+    make_groups(&mut peer, &groups.iter().map(String::as_str).collect::<Vec<_>>());
+    let mut page = |fields: &[(&str, &str)]| {
+        let response = ask(&mut peer, request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, fields, &Value::Null);
+        (crate::support::parse::<SubscriptionGroupWrapper>(&response.body), response.number("totalGroupNum"))
+    };
+    let (first, _) = page(&[("groupSeq", "0")]);
+    let version = serde_json::to_string(&first.data_version).unwrap();
+    let (rest, total) = page(&[("groupSeq", "10000"), ("dataVersion", &version)]);
+    assert_eq!((first.subscription_group_table.len(), rest.subscription_group_table.len(), total), (10_000, 8, 10_008));
+}
+
+#[test]
 fn one_topic_that_cannot_be_keeps_a_list_from_being_made() {
     let server = TestBroker::start();
     let mut peer = server.connect();

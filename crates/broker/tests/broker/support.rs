@@ -16,8 +16,8 @@ use rocketmq_env::{Clock, Clocks, Fs, OsFs, SystemClock};
 use rocketmq_remoting::EventLoops;
 use tempfile::TempDir;
 
-/// How long a test waits for what must happen.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// How long a test waits for what must happen. Beside the other steps of CI, a test may get a tenth of a core.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A broker that is not registered anywhere, with its directory.
 pub struct TestBroker {

@@ -171,18 +171,18 @@ fn tables_larger_than_a_page_reach_a_new_slave() {
     let controller = Controller::default();
     let a = controller.start(1, Arc::default(), "");
     controller.elect(1, &a);
-    let groups: Vec<_> = (0..12_000).map(|number| json!({"groupName": format!("{number:0100}")})).collect();
+    // A few large groups fill a page in far less time than many small ones.
+    let subscriptions = json!([{"topic": "T", "expression": "t".repeat(45_000)}]);
+    let groups: Vec<_> = (0..100)
+        .map(|number| json!({"groupName": format!("G{number}"), "subscriptionDataSet": subscriptions}))
+        .collect();
     let body = json!({"groupConfigList": groups}).to_string();
     assert_eq!(a.peer().call(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, &[], body.as_bytes()).code, SUCCESS);
     let first_page = a.call(EXCHANGE_BROKER_HA_INFO, &[("part", "tables"), ("snapshot", "1"), ("from", "0")]);
     assert!(first_page.number("length") > first_page.body.len() as i64);
     let b = controller.start(2, Arc::default(), "");
     controller.until_in_sync(&[1, 2]);
-    let first = b.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[("groupSeq", "0")]);
-    let version = parse::<Value>(&first.body)["dataVersion"].to_string();
-    let rest = b.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[("groupSeq", "10000"), ("dataVersion", &version)]);
-    let count = |page: &Received| parse::<Value>(&page.body)["subscriptionGroupTable"].as_object().unwrap().len();
-    assert_eq!((count(&first), count(&rest), rest.number("totalGroupNum")), (10_000, 2_008, 12_008));
+    assert_eq!(b.call(GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[]).number("totalGroupNum"), 108);
 }
 
 #[test]
