@@ -11,6 +11,7 @@ import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
 import { flipBit } from './helpers/damage.js'
+import { makeMaster } from './helpers/masters.js'
 import { createTopic } from './helpers/retention.js'
 
 const [topic, onError] = ['Payments', (): void => undefined]
@@ -69,8 +70,7 @@ describe('a flipped bit', () => {
     rmSync(fresh.dataDir, { recursive: true })
     for (const node of cluster.nodes) if (node !== fresh) flipBit(logOf(node), victim)
     await fresh.restart()
-    await cluster.ready()
-    await admin.replicas.handOver(cluster.brokerNames[0]!, { to: fresh.brokerAddress })
+    await makeMaster(cluster, admin, fresh)
     const errors: Error[] = []
     await using consumer = await TestConsumer.start(cluster, { topic, onError: error => errors.push(error) })
     await consumer.untilReceived(2)

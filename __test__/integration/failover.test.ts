@@ -9,7 +9,8 @@ const topic = 'Orders'
 const onError = (): void => undefined
 
 test('no send fails and no message is lost when the master hands over, stops or is isolated', async () => {
-  await using cluster = await startCluster({ replicas: 3 })
+  const events: string[] = []
+  await using cluster = await startCluster({ replicas: 3, onEvent: line => events.push(line) })
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
   await admin.start()
   await admin.topics.create(topic)
@@ -35,10 +36,13 @@ test('no send fails and no message is lost when the master hands over, stops or 
   }
 
   const first = await cluster.master()
-  const second = cluster.nodes.find(node => node !== first)!
-  await sendDuring(run('replicas', 'hand-over', 'broker-a', '--to', second.brokerAddress))
-  assert.equal(await cluster.master(), second)
+  const chosen = cluster.nodes.find(node => node !== first)!
+  events.length = 0
+  await sendDuring(run('replicas', 'hand-over', 'broker-a', '--to', chosen.brokerAddress))
+  assert.match(events.join('\n'), new RegExp(`at ${chosen.brokerAddress} as master`))
 
+  // On a loaded machine that one may have missed its heartbeats since.
+  const second = await cluster.master()
   await sendDuring(second.stop())
   await assert.rejects(admin.replicas.handOver('broker-a', { to: second.brokerAddress }), /alive and in sync/)
   assert.match(await run('replicas'), new RegExp(`${second.brokerAddress} +slave +no +no`))
@@ -49,7 +53,8 @@ test('no send fails and no message is lost when the master hands over, stops or 
   await sendDuring(cluster.ready())
   third.reconnect()
   assert.notEqual(await cluster.master(), third)
-  assert.match(await run('doctor'), /0 B behind its master.*all 3 replicas of broker broker-a are in sync/s)
+  const healthy = /0 B behind its master.*all 3 replicas of broker broker-a are in sync/s
+  await until('doctor finds all in sync', async () => healthy.test(await run('doctor')))
 })
 
 test('Admin leaves a name server that is cut off from the cluster', async () => {

@@ -9,6 +9,7 @@ import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
 import { startProducer } from './helpers/clients.js'
 import { bodies, take } from './helpers/lite-topics.js'
+import { makeMaster } from './helpers/masters.js'
 import { DAY_MS, SHORT_LOG, filesIn, fillLogFile } from './helpers/retention.js'
 
 const onError = (): void => undefined
@@ -61,8 +62,7 @@ describe('a returned replica serves the lite messages of', { concurrency: true }
       }
       await cluster.ready()
       await producer.send({ ...at, body: 'd' })
-      await admin.replicas.handOver(cluster.brokerNames[0]!, { to: replica.brokerAddress })
-      assert.equal(await cluster.master(), replica)
+      await makeMaster(cluster, admin, replica)
       assert.deepEqual(bodies(await take(4, { ...client, ...at })), ['a', 'b', 'c', 'd'])
     })
   }

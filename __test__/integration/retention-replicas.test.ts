@@ -9,6 +9,7 @@ import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
 import { numbered, startProducer } from './helpers/clients.js'
 import { flipBit } from './helpers/damage.js'
+import { makeMaster } from './helpers/masters.js'
 import { DAY_MS, SHORT_LOG, bodiesOf, createTopic, filesIn, fillLogFile, sendNamed } from './helpers/retention.js'
 
 const onError = (): void => undefined
@@ -75,9 +76,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
     await until('retention has run', () => objects().length === 3, { timeoutMs: 120_000, everyMs: 500 })
 
     const readAt = async (node: ClusterNode): Promise<string[]> => {
-      await cluster.ready()
-      await admin.replicas.handOver(cluster.brokerNames[0]!, { to: node.brokerAddress })
-      assert.equal(await cluster.master(), node)
+      await makeMaster(cluster, admin, node)
       return bodiesOf(admin, 'Audit')
     }
     await passed.restart()
@@ -115,11 +114,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
       away.reconnect()
       await cluster.ready()
       await until('it deletes again', () => hasDeletedLog(away))
-      // So soon after the isolation it may drop out once more, and the controller then refuses it.
-      await until('it takes the role', () =>
-        admin.replicas.handOver(cluster.brokerNames[0]!, { to: away.brokerAddress })
-      )
-      assert.equal(await cluster.master(), away)
+      await makeMaster(cluster, admin, away)
       assert.deepEqual(await bodiesOf(admin, 'Audit'), ['a'])
     })
   }
