@@ -152,7 +152,10 @@ impl Election<'_> {
     /// A replica that could accept sends, if the master cannot. Both must have been so for a while: replicas notice a common
     /// problem, and its end, at different moments, and a slave that has just started needs time to join.
     fn better_than(&self, master: i64) -> Option<i64> {
-        self.report(master).filter(|report| report.impairment.is_some() && report.steady_for >= report.timeout / 2)?;
+        let own = self.report(master).filter(|report| report.steady_for >= report.timeout / 2)?;
+        // A slow master learns late that its slaves have joined.
+        let has_slaves = own.min_in_sync.is_some_and(|min| self.group.in_sync.len() >= min);
+        own.impairment.filter(|impairment| *impairment != Impairment::TooFewSlaves || !has_slaves)?;
         let can_copy = |(_, report): &(i64, Report)| {
             matches!(report.impairment, None | Some(Impairment::TooFewSlaves | Impairment::WrongClock))
         };
@@ -230,6 +233,9 @@ impl Election<'_> {
         }
         if self.preferred_successor() == Some(id) {
             return "; it is the preferred master".to_owned();
+        }
+        if let Some(master) = group.master.filter(|master| self.status(*master) == Status::Dead) {
+            return format!("; replica {master} sends no heartbeats");
         }
         let impaired = group.master.and_then(|master| Some((master, self.report(master)?.impairment?)));
         impaired.map_or_else(String::new, |(master, impairment)| match impairment {
@@ -373,6 +379,20 @@ mod tests {
             beat_with_full_disks(&mut liveness, &[1, 2, 3, 4], full, 23..30);
             assert_eq!(winner(&liveness), Some(expected), "{full:?}");
         }
+    }
+
+    #[test]
+    fn a_master_that_reports_too_few_slaves_stays_if_they_have_joined_since() {
+        let mut liveness = all_alive();
+        for tenth in 20..30 {
+            beat(&mut liveness, &[2, 3], tenth..tenth + 1);
+            let impairment = Some(Impairment::TooFewSlaves);
+            liveness.record(1, &BrokerHeartbeatRequestHeader { impairment, ..heartbeat(1) });
+        }
+        assert_eq!(winner(&liveness), Some(1));
+        let (in_sync, based_on) = ([1].into(), group().epochs);
+        let group = group().changed(Change::AlterInSync { master: 1, in_sync, based_on, is_too_small: true }).unwrap();
+        assert_eq!(Election { broker_name: "b", group: &group, liveness: &liveness }.winner(), Ok(3));
     }
 
     #[test]
