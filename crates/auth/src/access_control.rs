@@ -143,7 +143,7 @@ impl AccessControl {
     /// returns whether they differed. Blocks until that is on disk.
     ///
     /// # Errors
-    /// It was sealed for another pair, or the file cannot be written. Nothing has changed then.
+    /// It was sealed for another pair, or the file cannot be written. In that case it applies, and the next copy writes it.
     pub fn adopt_users(&self, sealed: &[u8]) -> Result<bool, SecurityError> {
         let part = parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?;
         self.adopt(&mut self.file.lock(), part)
@@ -194,12 +194,14 @@ impl AccessControl {
         imported.extend(file.imported.iter().filter(|name| !scope.contains(name)).cloned());
         self.nodes.complete(&mut users);
         let encoded = encode(users.stored(), &imported);
-        if encoded == encode(before.stored(), &file.imported) {
+        if !file.is_outdated && encoded == encode(before.stored(), &file.imported) {
             return Ok(false);
         }
-        file.write(&encoded)?;
-        file.imported = imported;
+        // The master has it on disk, and a disk that fails or hangs here must not hold up a revocation.
+        (file.imported, file.is_outdated) = (imported, true);
         self.publish(users);
+        file.write(&encoded)?;
+        file.is_outdated = false;
         Ok(true)
     }
 }

@@ -83,11 +83,13 @@ pub(crate) struct UserFile {
     directory: PathBuf,
     /// Accounts that were imported from a `plain_acl.yml`. Remembered so that a deleted one does not return at the next start.
     pub(crate) imported: BTreeSet<String>,
+    /// A copy from the master applies, but could not be written.
+    pub(crate) is_outdated: bool,
 }
 
 impl UserFile {
     pub(crate) fn new(fs: Arc<dyn Fs>, directory: PathBuf) -> Self {
-        Self { fs, directory, imported: BTreeSet::new() }
+        Self { fs, directory, imported: BTreeSet::new(), is_outdated: false }
     }
 
     pub(crate) fn path(&self) -> PathBuf {

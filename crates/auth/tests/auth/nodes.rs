@@ -2,6 +2,7 @@
 
 use ring::hmac::{HMAC_SHA1_FOR_LEGACY_USE_ONLY, Key, sign};
 use rocketmq_auth::{Selection, User};
+use rocketmq_env::{Fault, Operation};
 
 use super::*;
 
@@ -156,4 +157,27 @@ fn a_digest_shows_any_difference_and_an_export_never_undoes_a_later_update() {
     assert_eq!(slave.adopt_users_unless_updated(&with_shop, slave.updates()).unwrap(), Some(true));
     master.apply(&Change::CreateUser(UserInfo { password: Some("another".into()), ..user("shop") }), None).unwrap();
     assert!(!is_current());
+}
+
+#[test]
+fn a_revocation_applies_on_a_slave_that_cannot_write_it_and_the_next_copy_is_written() {
+    let (master, fs) = (node(&["nodes:old"]), FaultFs::new());
+    let start = || open(&fs.process(), &settings(&["nodes:old"])).unwrap().0;
+    let (slave, requester) = (start(), sign_in(&master, "nodes:old").unwrap());
+    let export = || master.export_users(&Selection::After(String::new()), &requester).unwrap().sealed;
+    master.apply(&Change::CreateUser(user("shop")), None).unwrap();
+    slave.adopt_users(&export()).unwrap();
+    master.apply(&Change::DeleteUser("shop".to_owned()), None).unwrap();
+    fs.inject(Fault {
+        operation: Operation::Sync,
+        path_contains: "users".into(),
+        after: 0,
+        times: 1,
+        os_error: Some(5),
+    });
+    assert!(slave.adopt_users(&export()).is_err());
+    let has_shop = |access: &AccessControl| access.users().get("shop").is_some();
+    assert!(!has_shop(&slave) && has_shop(&start()));
+    slave.adopt_users(&export()).unwrap();
+    assert!(!has_shop(&start()));
 }
