@@ -23,7 +23,7 @@ function refuse({ pending }: FakeSend, extFields: Record<string, string> = {}): 
   pending.onResponse({ code, version: 0, remark: 'too few replicas', extFields, body: Buffer.alloc(0) })
 }
 
-async function setUp(t: TestContext) {
+async function setUp(t: TestContext, fields = {}) {
   mockTimers(t)
   const remoting = new FakeRemoting()
   let epoch = 1
@@ -36,11 +36,12 @@ async function setUp(t: TestContext) {
     extFields: { masterEpoch: String(epoch) },
     body: json({ brokerMemberGroup: broker() })
   }))
+  remoting.answers.set(RequestCode.GET_BROKER_READINESS, () => ({}))
   const options = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', sendMsgTimeout: 60_000 }
   const producer = new Producer(options, registryOf(remoting))
   await producer.start()
   const send = (body: string, timeoutMs = 60_000, orderingKey = 'k') =>
-    producer.send({ topic: 'T', orderingKey, body }, timeoutMs)
+    producer.send({ topic: 'T', orderingKey, body, ...fields }, timeoutMs)
   /** Lets time pass, and returns the attempts since the last call, which have to have these bodies. */
   const attempts = async (bodies: string, afterMs = 0): Promise<FakeSend[]> => {
     await settle()
@@ -56,22 +57,24 @@ async function setUp(t: TestContext) {
 }
 
 describe('sends with one ordering key', () => {
-  it('do not go to a new master while earlier ones are in flight to the former', async t => {
-    const { producer, send, attempts, elect } = await setUp(t)
-    const sends = [send('1'), send('2')]
-    const former = await attempts('12')
-    elect()
-    await attempts('', 500)
-    sends.push(send('3'))
-    await attempts('')
-    former.toReversed().forEach(lose)
-    const [probe] = await attempts('1', 100)
-    assert.equal(probe!.address, 'master:2')
-    store(probe!)
-    for (const each of await attempts('23')) store(each)
-    await Promise.all(sends)
-    await producer.shutdown()
-  })
+  for (const fields of [{}, { liteTopic: 'name' }]) {
+    it(`do not go to a new master while earlier ones are in flight to the former: ${JSON.stringify(fields)}`, async t => {
+      const { producer, send, attempts, elect } = await setUp(t, fields)
+      const sends = [send('1'), send('2')]
+      const former = await attempts('12')
+      elect()
+      await attempts('', 500)
+      sends.push(send('3'))
+      await attempts('')
+      former.toReversed().forEach(lose)
+      const [probe] = await attempts('1', 100)
+      assert.equal(probe!.address, 'master:2')
+      store(probe!)
+      for (const each of await attempts('23')) store(each)
+      await Promise.all(sends)
+      await producer.shutdown()
+    })
+  }
 
   it('wait while the retry of an earlier one hangs', async t => {
     const { producer, send, attempts } = await setUp(t)

@@ -10,7 +10,7 @@ const BURST_INTERVAL_MS = 1_000
 type Stage = 'waiting' | 'held' | 'inFlight' | 'ended'
 
 /**
- * Keeps the sends with ordering keys in call order while a broker fails over, from their first attempt to their end.
+ * Keeps the sends with ordering keys or lite topics in call order while a broker fails over, from their first attempt to their end.
  *
  * The sends to a queue share one connection, and a master stores them in that order, so normally all are in flight together. Once one
  * has to be repeated, or the master has another address, the later ones are held. When none is in flight any more, the first is tried

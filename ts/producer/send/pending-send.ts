@@ -99,6 +99,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   #dropsPriority = false
   /** Topic and lite topic, if it has one. */
   readonly #turn: string | undefined
+  #hasHadTurn = false
+  /** A lite topic takes the place of the message's own key. */
   readonly #orderingKey: string | undefined
   /** Set while it is kept in order with the other sends to its queue. */
   #place: Place | undefined
@@ -154,7 +156,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.#ids = content.deduplicationIds
     this.#priority = content.priority
     this.#turn = content.liteTopic === undefined ? undefined : `${content.topic} ${content.liteTopic}`
-    this.#orderingKey = oneway || this.#turn !== undefined ? undefined : content.orderingKey
+    this.#orderingKey = oneway ? undefined : (this.#turn ?? content.orderingKey)
     this.mode = oneway ? 'oneway' : callback === undefined ? 'promise' : 'callback'
     this.#timeoutMs = timeoutMs
     this.#signal = signal
@@ -423,10 +425,12 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   #startAttempt(mq: MessageQueue): void {
-    const { instance, table, waiting } = this.#context
-    if (this.#orderingKey !== undefined && !this.#mayGoInOrder(mq)) return
+    const { instance, table, waiting, order } = this.#context
+    if (this.#orderingKey !== undefined)
+      this.#place ??= order.enter(mq, this, this.#batch ? undefined : this.#orderingKey)
     if (waiting.any && this.#place === undefined && this.#joinsThoseWaiting()) return
-    if (this.#turn !== undefined && !this.#context.turns.take(this.#turn, this, this.#address)) return this.#limitWait()
+    if (this.#turn !== undefined && !this.#takeTurn(this.#turn)) return this.#limitWait()
+    if (this.#place !== undefined && !this.#mayGoInOrder(this.#place)) return
     if (this.#timer && this.#refuseTimer()) return
     const isLiteHalf = this.#turn !== undefined && (this.sysFlag & MessageSysFlag.TRANSACTION_PREPARED) !== 0
     if (isLiteHalf) return void this.#sendLiteHalf(mq)
@@ -446,11 +450,14 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     }
   }
 
+  /** A send in a lane asks only once. Its retry could otherwise wait for a later send, which the lane holds behind it. */
+  #takeTurn(turn: string): boolean {
+    if (this.#hasHadTurn && this.#place !== undefined) return true
+    return (this.#hasHadTurn = this.#context.turns.take(turn, this, this.#address))
+  }
+
   /** Returns false if it has to wait for earlier sends to its queue, or has failed. */
-  #mayGoInOrder(mq: MessageQueue): boolean {
-    this.#place ??= this.#context.order.enter(mq, this, this.#batch ? undefined : this.#orderingKey)
-    const place = this.#place
-    if (place === undefined) return true
+  #mayGoInOrder(place: Place): boolean {
     if (!mayRepeatInOrder(place, this.lastError, this.#context.waiting.isOver)) this.#giveUp()
     else if (place.lane.admit(place, this.#address)) return true
     else this.#limitWait()
