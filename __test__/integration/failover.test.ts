@@ -77,6 +77,17 @@ test('Admin leaves a name server that is cut off from the cluster', async () => 
   assert.equal((await admin.topics.config(topic, 'broker-a')).writeQueueNums, 2)
 })
 
+test('dead letters are not counted as none while no replica has a role', async () => {
+  await using cluster = await startCluster()
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await admin.start()
+  assert.equal(await admin.messages.countDeadLetters('workers'), 0)
+  await Promise.all(cluster.nodes.map(node => node.stop()))
+  await cluster.nodes[0]!.restart()
+  const failure = (): Promise<string> => admin.messages.countDeadLetters('workers').then(String, String)
+  await until('it says why', async () => (await failure()).includes('no master is registered'))
+})
+
 test('a list of peers that cannot form a cluster is refused', async () => {
   const peers = ['127.0.0.1:1', '127.0.0.1:2', '127.0.0.1:3']
   await assert.rejects(startServer({ peers: peers.slice(1) }), /at least 3/)

@@ -1,17 +1,23 @@
 import Long from 'long'
 import { checkTopic } from '../client/validators.js'
+import { RouteError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
 import { deadLetterTopicOf } from '../message/topics.js'
+import { MASTER_ID } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
 import { TOOLS_GROUP, readQueue } from './read-queue.js'
 import { ReplayLog } from './replay-log.js'
-import type { AdminCallOptions, AdminRequests } from './requests.js'
+import { type AdminCallOptions, type AdminRequests, unlessRefused } from './requests.js'
 
 /** How often a selective replay saves its progress. A killed process repeats the letters of this interval. */
 const SAVE_EVERY_MS = 1_000
 
-/** The dead-letter queues of a group; none before its first dead letter creates the topic. */
+/**
+ * The dead-letter queues of a group; none before its first dead letter creates the topic.
+ *
+ * @throws RouteError while no broker has a master, because no topic has a route then
+ */
 export async function deadLetterQueuesOf(
   requests: AdminRequests,
   group: string,
@@ -20,6 +26,14 @@ export async function deadLetterQueuesOf(
   const topic = deadLetterTopicOf(group)
   checkTopic(topic)
   const route = await requests.instance.nameServerApi.getTopicRoute(topic, requests.limits(options))
+  if (route === undefined) {
+    const brokers = await unlessRefused(requests.allBrokers(options))
+    if (brokers?.some(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID)) === false) {
+      throw new RouteError(
+        `the dead letters of group ${group} are unknown: no master is registered; start the brokers, or try again`
+      )
+    }
+  }
   return (route?.queueDatas ?? []).flatMap(({ brokerName, readQueueNums }) =>
     Array.from({ length: readQueueNums }, (_, id) => new MessageQueue(topic, brokerName, id))
   )
