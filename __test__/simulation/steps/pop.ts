@@ -64,7 +64,11 @@ export async function drainWorker(world: World): Promise<void> {
   if (Object.values(worker.limits).some(Boolean)) await setLimits(world, { maxInFlight: null, rateLimit: null })
   await cluster.advance(LONGEST_INVISIBLE_MS)
   await wait.until('delivered', SECOND, async () => {
-    for (const job of await worker.receive(32, 30 * SECOND)) await worker.ack(job)
+    // A long backlog is no stall, however slow the machine is.
+    for (let before = -1; worker.acked.size > before;) {
+      before = worker.acked.size
+      for (const job of await worker.receive(32, 30 * SECOND)) await worker.ack(job)
+    }
     await audit(world)
     const live = [...model.topics.values()].flatMap(({ queues, onceExpired }) =>
       queues.flatMap(queue => queue.live).filter(({ message }) => !onceExpired.has(message))
