@@ -12,6 +12,8 @@ export interface Replica {
   readonly inSync: boolean
   /** Whether it is known to have every acknowledged message, and so can be elected. The same as `inSync` under Apache's controller. */
   readonly eligible: boolean
+  /** True if it is alive but would be a poor master, for example because its disk hangs or its clock is wrong. */
+  readonly impaired?: boolean
   /** True if it is alive and the master role belongs on its node, which is so only with several replica groups. */
   readonly preferred?: boolean
 }

@@ -128,7 +128,7 @@ export class ReplicaAdmin {
    * Moves the master role to an in-sync slave. Resolves once the former master is in sync with the new one, and the name servers
    * list the new roles or have had 2 s to do so.
    *
-   * @param options `to` is the id or address of the new master; by default any in-sync slave
+   * @param options `to` is the id or address of the new master; by default an in-sync slave, if possible one that is not `impaired`
    * @throws InvalidArgumentError if there is no such in-sync slave
    * @throws TimeoutError if the role has moved, but the replicas are not in sync after 30 s
    */
@@ -139,9 +139,10 @@ export class ReplicaAdmin {
     const { to } = options
     const before = await this.get(brokerName, options)
     const eligible = before.replicas.filter(({ alive, inSync }) => alive && inSync)
-    const target = eligible.find(each =>
+    const targets = eligible.filter(each =>
       to === undefined ? each !== before.master : each.id === to || each.address === to
     )
+    const target = targets.find(({ impaired }) => !impaired) ?? targets[0]
     if (target === undefined) {
       const wanted = to === undefined ? 'slave' : `replica ${quoted(to)}`
       throw new InvalidArgumentError(
@@ -275,6 +276,7 @@ function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
       alive: each.flag('alive'),
       inSync,
       eligible: 'eligible' in each.members ? each.flag('eligible') : inSync,
+      ...(each.flag('impaired') && { impaired: true }),
       ...(each.flag('preferred') && { preferred: true })
     }))
   const replicas = [...members('inSyncReplicas', true), ...members('notInSyncReplicas', false)].sort(

@@ -165,6 +165,14 @@ function judge({ brokerName, address, runtime, config, period }: Examined): Find
           )
         ]),
     ...(repaired === undefined ? [] : [warning(`${who} ${repaired}`, 'check its disk and memory')]),
+    ...(runtime['diskProblem'] === undefined
+      ? []
+      : [
+          warning(
+            `${who} ${runtime['diskProblem']}`,
+            'check its disk; until then it is the master only if no other replica can be'
+          )
+        ]),
     ...sendsOf(who, runtime, settings),
     ...diskOf(who, runtime, settings),
     ...permissionOf(who, brokerName, settings),

@@ -185,6 +185,10 @@ impl Election<'_> {
         self.report(id).is_some_and(|report| report.is_preferred)
     }
 
+    pub(crate) fn is_impaired(&self, id: i64) -> bool {
+        self.report(id).is_some_and(|report| report.impairment.is_some())
+    }
+
     /// Whether the role stays with a master that is not the preferred one, because an operator may have chosen it.
     pub(crate) fn is_held(&self) -> bool {
         self.group.is_held != Some(false) && self.group.master.is_some_and(|master| !self.is_preferred(master))

@@ -284,6 +284,7 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
             broker_id: *id,
             broker_name: name.clone(),
             eligible: Some(group.is_complete(*id)),
+            impaired: node.decide(&name, &group, |election| election.is_impaired(*id)),
             preferred: node.decide(&name, &group, |election| election.is_preferred(*id)),
         });
         let (in_sync_replicas, not_in_sync_replicas) =

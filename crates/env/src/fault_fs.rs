@@ -24,6 +24,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::Clock;
 use crate::fs::{DirEntry, DiskSpace, File, Fs, Metadata, OpenMode};
+use crate::syncs::Syncs;
 pub(crate) use handle::FaultMap;
 use handle::Handle;
 use world::World;
@@ -42,11 +43,12 @@ type Hook = dyn Fn(Operation, &Path) + Send + Sync;
 
 /// See [`FaultFs::process_with`].
 #[derive(Clone, Default)]
-struct BeforeCall(Option<Arc<Hook>>);
+struct BeforeCall(Option<Arc<Hook>>, Arc<Syncs>);
 
 impl BeforeCall {
     fn run(&self, operation: Operation, path: &Path) {
-        self.0.iter().for_each(|hook| hook(operation, path));
+        let run = || self.0.iter().for_each(|hook| hook(operation, path));
+        if matches!(operation, Operation::Sync | Operation::SyncDir) { self.1.count(run) } else { run() }
     }
 }
 
@@ -117,7 +119,11 @@ impl FaultFs {
     /// as a slow disk does.
     pub fn process_with(&self, before: impl Fn(Operation, &Path) + Send + Sync + 'static) -> Arc<dyn Fs> {
         let epoch = Some(self.world.lock().epoch());
-        Arc::new(Self { world: Arc::clone(&self.world), epoch, before: BeforeCall(Some(Arc::new(before))) })
+        Arc::new(Self {
+            world: Arc::clone(&self.world),
+            epoch,
+            before: BeforeCall(Some(Arc::new(before)), Arc::default()),
+        })
     }
 
     /// An independent copy of the current state.
@@ -268,6 +274,10 @@ impl Fs for FaultFs {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.before.run(Operation::SyncDir, path);
         self.world()?.sync_dir(path)
+    }
+
+    fn awaited_sync(&self) -> Option<u64> {
+        self.before.1.awaited()
     }
 
     fn send_dir_to_drive(&self, path: &Path) -> io::Result<()> {

@@ -195,6 +195,10 @@ impl Fs for FilePool {
         self.shared.fs.remove_file(path)
     }
 
+    fn awaited_sync(&self) -> Option<u64> {
+        self.shared.fs.awaited_sync()
+    }
+
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         self.shared.fs.remove_dir(path)
     }

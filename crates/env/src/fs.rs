@@ -76,6 +76,12 @@ pub trait Fs: Send + Sync + Debug {
         None
     }
 
+    /// While syncs are in progress, how many others have ended. So the same number at two times means that none has ended in between.
+    /// [`OsFs`](crate::OsFs) counts those of the whole process.
+    fn awaited_sync(&self) -> Option<u64> {
+        None
+    }
+
     /// Whether file names follow the rules of Windows, which reserve some characters and device names.
     fn has_windows_names(&self) -> bool {
         cfg!(windows)

@@ -27,6 +27,7 @@ mod parker;
 mod prefetch;
 mod priority;
 mod sharing_violation;
+mod syncs;
 mod system_clock;
 mod timers;
 mod virtual_clock;

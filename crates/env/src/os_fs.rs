@@ -22,6 +22,9 @@ use crate::os_macos as os;
 #[cfg(windows)]
 use crate::os_windows as os;
 use crate::sharing_violation::retrying;
+use crate::syncs::Syncs;
+
+static SYNCS: Syncs = Syncs::new();
 
 /// The real file system.
 #[derive(Debug, Clone, Copy, Default)]
@@ -93,7 +96,11 @@ impl Fs for OsFs {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        if cfg!(unix) { fs::File::open(path).map_err(explain_open)?.sync_all() } else { Ok(()) }
+        if cfg!(unix) { File::sync_all(&fs::File::open(path).map_err(explain_open)?) } else { Ok(()) }
+    }
+
+    fn awaited_sync(&self) -> Option<u64> {
+        SYNCS.awaited()
     }
 
     #[cfg(target_os = "macos")]
@@ -154,11 +161,11 @@ impl File for fs::File {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        fs::File::sync_data(self)
+        SYNCS.count(|| fs::File::sync_data(self))
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        fs::File::sync_all(self)
+        SYNCS.count(|| fs::File::sync_all(self))
     }
 
     #[cfg(target_os = "macos")]
@@ -209,7 +216,7 @@ impl File for fs::File {
 
     #[cfg(target_os = "linux")]
     fn sync_file_system(&self) -> io::Result<bool> {
-        os::sync_file_system(self)
+        SYNCS.count(|| os::sync_file_system(self))
     }
 
     #[cfg(any(target_os = "linux", target_os = "macos", windows))]

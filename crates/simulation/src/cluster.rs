@@ -57,6 +57,14 @@ impl Cluster {
         if self.plan.is_cluster() { host_at(&self.group()?["masterAddress"]).ok_or("no master".into()) } else { Ok(1) }
     }
 
+    /// Whether both slaves could take the master role.
+    pub(crate) fn has_fit_slaves(&self) -> bool {
+        let group = self.group().unwrap_or_default();
+        let is_fit =
+            |it: &&Value| it["brokerId"] != group["masterBrokerId"] && it["alive"] == true && it["impaired"] != true;
+        group["inSyncReplicas"].as_array().into_iter().flatten().filter(is_fit).count() == 2
+    }
+
     pub(crate) fn hand_over(&self, to: Host) -> Attempt {
         let group = self.group()?;
         if host_at(&group["masterAddress"]) == Some(to) {

@@ -23,6 +23,10 @@ pub(crate) struct Disk {
 pub(crate) struct Behavior {
     /// Syncs of paths with this text take up to so many milliseconds.
     pub(crate) slow: Option<(&'static str, u64)>,
+    /// No sync ends.
+    pub(crate) hangs: bool,
+    /// A sync has met that.
+    pub(crate) has_hung: bool,
     /// The process dies after so many more calls on paths with this text.
     pub(crate) crash: Option<(&'static str, u64)>,
 }
@@ -47,7 +51,7 @@ impl Disk {
         self.files.process_with(move |operation, path| {
             let has = |text| path.to_string_lossy().contains(text);
             let (crashes, sync_ms) = {
-                let Behavior { slow, crash } = &mut *behavior.lock();
+                let Behavior { slow, crash, .. } = &mut *behavior.lock();
                 let counted = crash.as_mut().filter(|(text, _)| operation != Operation::Read && has(*text));
                 counted.into_iter().for_each(|(_, left)| *left -= 1);
                 (crash.take_if(|(_, left)| *left == 0).is_some(), slow.filter(|(text, _)| has(*text)).map(|it| it.1))
@@ -59,6 +63,10 @@ impl Disk {
             match operation {
                 Operation::Sync | Operation::SyncDir => {
                     kernel::sleep(Duration::from_micros(100) + random::millis(0..sync_ms.unwrap_or(2)));
+                    while behavior.lock().hangs {
+                        behavior.lock().has_hung = true;
+                        kernel::sleep(Duration::from_millis(200));
+                    }
                 }
                 _ => kernel::preempt(),
             }

@@ -49,7 +49,7 @@ const REPLACEABLE: [&str; 9] = [
 /// Its name, the runs that it suits, and what it does to a node.
 type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 18] = [
+const KINDS: [Kind; 19] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -59,6 +59,7 @@ const KINDS: [Kind; 18] = [
     ("a pause", |_| true, pause),
     ("a slow disk", |_| true, slow_down_disk),
     ("a log that stays slow", |plan| plan.is_cluster() && plan.sync_flush, slow_down_log),
+    ("a disk that hangs", Plan::is_cluster, hang_disk),
     ("a failing disk", |_| true, fail_disk),
     ("a full disk", |plan| !plan.expires, fill_disk),
     ("a damaged file", |_| true, damage_file),
@@ -77,6 +78,7 @@ struct Faults<'a> {
     /// The nodes whose disks have failed, which the manual says to restart.
     to_restart: BTreeSet<Host>,
     has_failed_sync: BTreeSet<Host>,
+    has_hung_master: bool,
     /// The one node whose clock is wrong, and by how many milliseconds.
     wrong_clock: Option<(Host, i64)>,
 }
@@ -91,6 +93,7 @@ pub(crate) fn disturb(cluster: &mut Cluster) {
         victim: None,
         to_restart: BTreeSet::new(),
         has_failed_sync: BTreeSet::new(),
+        has_hung_master: false,
         wrong_clock: None,
     };
     for _ in 0..number(2..5) {
@@ -131,12 +134,6 @@ impl Faults<'_> {
         trace!("HEAL");
         kernel::with(|kernel| kernel.heal());
         self.cluster.nodes.iter().for_each(|node| node.disk.heal());
-        // A node that starts with a wrong clock learns that only from a majority.
-        let will_start = |node: &&Node| node.pid().is_none() || self.to_restart.contains(&node.host);
-        let starting: Vec<_> = self.cluster.nodes.iter().filter(will_start).map(|node| node.host).collect();
-        if starting.len() > 1 && self.wrong_clock.is_some_and(|(host, _)| starting.contains(&host)) {
-            self.correct_clock();
-        }
         let (mut hosts, gap_ms) = (self.cluster.plan.hosts(), pick(&[1, 1, 4_000]));
         while !hosts.is_empty() {
             let node = self.cluster.node(hosts.remove(index(hosts.len())));
@@ -243,6 +240,25 @@ fn slow_down_disk(faults: &mut Faults<'_>, host: Host) {
 fn slow_down_log(faults: &mut Faults<'_>, host: Host) {
     faults.cluster.node(host).disk.behavior.lock().slow = Some(("commitlog", 1_400));
     kernel::sleep(millis(5_000..8_000));
+}
+
+/// A node whose sync hangs does not remain the master while the others are well. That takes long, so a run waits for it only once.
+fn hang_disk(faults: &mut Faults<'_>, host: Host) {
+    faults.heal();
+    let is_awaited = faults.cluster.settle() == host && !std::mem::replace(&mut faults.has_hung_master, true);
+    let behavior = faults.cluster.node(host).disk.behavior.clone();
+    behavior.lock().hangs = true;
+    kernel::sleep(millis(200..1_500));
+    let deadline = kernel::now() + Duration::from_secs(10);
+    while is_awaited
+        && behavior.lock().has_hung
+        && faults.cluster.master() == Ok(host)
+        && faults.cluster.has_fit_slaves()
+    {
+        assert!(kernel::now() < deadline, "node {host} is still the master, and its disk hangs");
+        kernel::sleep(Duration::from_millis(250));
+    }
+    faults.heal();
 }
 
 fn fail_disk(faults: &mut Faults<'_>, host: Host) {

@@ -42,7 +42,8 @@ pub(super) fn replication_facts(core: &Core) -> Vec<(String, String)> {
     let role =
         config.fixed_role().unwrap_or(if core.meta.is_master() { BrokerRole::SyncMaster } else { BrokerRole::Slave });
     let numbers = gauges(core).into_iter().map(|(key, _, _, value)| (key.to_owned(), value.to_string()));
-    numbers.chain([("brokerRole".to_owned(), role.name().to_owned())]).collect()
+    let problem = core.writer.replicas.fitness.problem().map(|problem| ("diskProblem".to_owned(), problem));
+    numbers.chain([("brokerRole".to_owned(), role.name().to_owned())]).chain(problem).collect()
 }
 
 pub(super) fn write_replication(core: &Core, page: &mut Page) {

@@ -16,7 +16,7 @@ pub(super) fn send_obstacle(core: &Core) -> Option<(&'static str, String)> {
     if let Err(error) = store.writable() {
         return Some((DISK, with_causes(&error)));
     }
-    if !writer.replicas.can_write() {
+    if writer.replicas.fitness.has_failed_write() {
         return Some((DISK, "a write to the commit log has failed, and none as large has succeeded since".to_owned()));
     }
     if !meta.is_master() {

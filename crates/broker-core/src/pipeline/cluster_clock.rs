@@ -12,6 +12,10 @@ use parking_lot::Mutex;
 use rocketmq_codec::header::{ClockVerdict, MAX_CLOCK_SKEW_MS};
 use rocketmq_env::{Clock, TimerId};
 
+/// What a [dispute](ClusterClock::is_disputed) means to an operator.
+pub(crate) const CLOCKS_DISAGREE: &str =
+    "the replicas' clocks disagree, and none has a majority; synchronize them, or start another replica";
+
 /// In place of an offset: the machine's clock counts, whatever it shows.
 const UNCHECKED: i64 = i64::MIN;
 
@@ -86,7 +90,7 @@ impl ClusterClock {
     }
 
     /// Whether another replica disagrees, and it is not known which is right.
-    pub(crate) fn is_disputed(&self) -> bool {
+    pub fn is_disputed(&self) -> bool {
         *self.trust.lock() == Trust::Disputed
     }
 

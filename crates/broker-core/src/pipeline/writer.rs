@@ -175,7 +175,7 @@ impl Writer {
         }
         let stored = self.store.put(&mut batch.records);
         let stored = stored
-            .inspect_err(|error| self.replicas.write_failed(error, batch.records.byte_len()))
+            .inspect_err(|error| self.replicas.fitness.write_failed(error, batch.records.byte_len()))
             .map_err(|error| self.store_refused(&error))?;
         // Under the lock, so that it cannot get a later term.
         let ticket = self.ticket(stored.end);
@@ -184,7 +184,8 @@ impl Writer {
         if self.store_failed.load(Ordering::Relaxed) {
             self.store_failed.store(false, Ordering::Relaxed);
         }
-        if stored.store_timestamp > began_ms {
+        // Without enough replicas the clock may not have been compared yet.
+        if stored.store_timestamp > began_ms && self.replicas.check_enough().is_ok() {
             self.store_times.observe(&self.store, &*self.clock);
         }
         self.stats.stored(&batch.records);
@@ -273,7 +274,7 @@ impl Writer {
 
     /// The refusal for a send whose queue cannot be created.
     pub(crate) fn queue_refused(&self, error: StoreError) -> Refusal {
-        self.replicas.queue_failed(&error);
+        self.replicas.fitness.queue_failed(&error);
         super::store_error(error)
     }
 

@@ -11,6 +11,7 @@ use crate::group::checkpoints::Reviver;
 use crate::group::{contested, stranded};
 use crate::ops::admin::{catalog_copier, delete};
 use crate::ops::{ack, lite, schedules};
+use crate::pipeline::cluster_clock::CLOCKS_DISAGREE;
 use crate::services::delay_levels;
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
@@ -83,10 +84,7 @@ fn by_clock(core: &Core, mut round: impl FnMut(bool) -> Attempt<Duration> + Send
     const RECHECK: Duration = Duration::from_millis(100);
     let (clock, replicas) = (core.cluster_clock.clone(), Arc::clone(&core.writer.replicas));
     Some(Box::new(move |is_last| match clock.as_deref().filter(|clock| !is_last && clock.is_doubtful()) {
-        Some(clock) if clock.is_disputed() => {
-            Err("the replicas' clocks disagree, and none has a majority; synchronize them, or start another replica"
-                .into())
-        }
+        Some(clock) if clock.is_disputed() => Err(CLOCKS_DISAGREE.into()),
         // No consumer would get its messages before a slave is back, and that brings a second clock.
         Some(_) if replicas.check_enough().is_err() => Ok(RECHECK),
         _ => round(is_last),

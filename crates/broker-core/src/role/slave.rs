@@ -51,7 +51,7 @@ impl Runtime {
             may_use_reserve
         };
         let appended = self.core.store.append_copy(position, bytes, each);
-        appended.inspect_err(|error| self.core.writer.replicas.write_failed(error, bytes.len()))
+        appended.inspect_err(|error| self.core.writer.replicas.fitness.write_failed(error, bytes.len()))
     }
 
     /// A slave that stopped at its limit would leave the in-sync set, and then not even a deletion could be confirmed. So it uses half

@@ -98,6 +98,9 @@ pub struct ReplicaIdentity {
     /// Not Apache's: whether it is known to have every confirmed message, so that it can be elected without loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eligible: Option<bool>,
+    /// Not Apache's: it is alive, but would be a poor master.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub impaired: bool,
     /// Not Apache's: it is alive, and the master role belongs on its node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub preferred: bool,

@@ -1,5 +1,6 @@
 //! How far the other replicas have the log, and what may therefore be acknowledged and consumed (`GroupTransferService`).
 
+mod fitness;
 mod in_sync;
 mod leadership;
 mod link;
@@ -9,31 +10,27 @@ mod standing;
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Instant;
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Clock;
-use rocketmq_log::with_causes;
-use rocketmq_store::{MessageStore, StoreError};
+use rocketmq_store::MessageStore;
 use tokio::sync::Notify;
 
 use super::acks::PendingAck;
+use super::cluster_clock::CLOCKS_DISAGREE;
 use super::waiters::QueueWaiters;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, ReplicationConfig};
 use crate::event::{BrokerEvent, EventSink};
+pub use fitness::Fitness;
 use leadership::REPLACED;
 pub use leadership::{Leadership, Moment, Proposal};
 pub use link::Link;
 pub use standing::{Assignment, RoleChange, Standing};
-
-/// For how long a replica whose disk made it a poor master is passed over, so that the role does not circle.
-const PASSED_OVER: Duration = Duration::from_secs(60);
-/// A queue that cannot be created for this long is no passing error.
-const QUEUE_PATIENCE: Duration = Duration::from_secs(1);
 
 /// What a slave knows about its master.
 #[derive(Debug, Clone, Default)]
@@ -66,6 +63,8 @@ pub struct Replicas {
     pub review: Notify,
     /// For a slave.
     pub upstream: Mutex<Upstream>,
+    /// Of its own disk.
+    pub fitness: Fitness,
     broker_name: String,
     config: ReplicationConfig,
     rule: AckRule,
@@ -77,12 +76,8 @@ pub struct Replicas {
     /// Incremented whenever this broker stops being the master.
     term: AtomicU32,
     are_too_few: AtomicBool,
-    /// Where the last write that failed would have ended.
-    unreached_end: AtomicI64,
-    /// The uptime until which it asks the controller for another master.
-    passed_over: Mutex<Duration>,
-    /// When the first of the recent attempts to create a queue failed.
-    queues_fail_since: Mutex<Option<Duration>>,
+    /// No majority has confirmed this broker's clock, and another replica disagrees with it.
+    is_clock_disputed: AtomicBool,
     /// When the contact with the others began, and when they were last heard. Real time, because a jump of a virtual clock starts
     /// retention and would also end the contact.
     contact: Mutex<Option<(Instant, Instant)>>,
@@ -107,27 +102,18 @@ impl Replicas {
         store: Arc<MessageStore>,
         waiters: Arc<QueueWaiters>,
     ) -> Self {
+        let fitness = Fitness::new(config, Arc::clone(&clock), Arc::clone(&store));
         let (broker_name, events, config) =
             (config.broker_name.clone(), config.events.clone(), config.replication.clone());
         if config.controller_mode {
             waiters.set_confirmed(0);
         }
-        let (
-            changed,
-            review,
-            upstream,
-            term,
-            are_too_few,
-            unreached_end,
-            passed_over,
-            queues_fail_since,
-            contact,
-            state,
-        ) = Default::default();
+        let (changed, review, upstream, term, are_too_few, is_clock_disputed, contact, state) = Default::default();
         Self {
             changed,
             review,
             upstream,
+            fitness,
             broker_name,
             rule: config.ack_rule(),
             config,
@@ -137,9 +123,7 @@ impl Replicas {
             waiters,
             term,
             are_too_few,
-            unreached_end,
-            passed_over,
-            queues_fail_since,
+            is_clock_disputed,
             contact,
             state,
         }
@@ -147,7 +131,7 @@ impl Replicas {
 
     /// Starts a term as master; in controller mode with this broker's id and the in-sync set.
     pub(crate) fn lead(&self, set: Option<(i64, SyncStateSet)>) {
-        *self.passed_over.lock() = Duration::ZERO;
+        self.fitness.elected();
         let mut state = self.state.lock();
         state.leadership = Some(Leadership::new(&self.config, set, self.confirm_offset(), self.moment()));
         self.settle(state);
@@ -205,42 +189,6 @@ impl Replicas {
         self.store.max_physical_offset().min(self.waiters.confirmed())
     }
 
-    /// Records that `bytes` could not be appended, by a send or by copying.
-    pub(crate) fn write_failed(&self, error: &StoreError, bytes: usize) {
-        if matches!(error, StoreError::Log(_) | StoreError::Io { .. }) {
-            self.unreached_end.store(self.store.max_physical_offset() + bytes as i64, Ordering::Relaxed);
-        }
-    }
-
-    /// Records that a send's queue could not be created. Other topics may still work, so a growing log proves nothing.
-    pub(crate) fn queue_failed(&self, error: &StoreError) {
-        if !self.config.controller_mode || !matches!(error, StoreError::Log(_) | StoreError::Io { .. }) {
-            return;
-        }
-        let (now, mut since) = (self.clock.uptime(), self.queues_fail_since.lock());
-        since.take_if(|since| now > *since + PASSED_OVER);
-        if now >= *since.get_or_insert(now) + QUEUE_PATIENCE {
-            drop(since);
-            self.step_back(|| format!("this master cannot create a queue ({})", with_causes(error)));
-        }
-    }
-
-    /// Asks the controller to move the role, which it does only if a healthy replica can take it.
-    fn step_back(&self, cause: impl FnOnce() -> String) {
-        let now = self.clock.uptime();
-        if mem::replace(&mut *self.passed_over.lock(), now + PASSED_OVER) <= now {
-            let text = format!("{}, and hands over if another replica is healthy; check its disk", cause());
-            self.events.emit(BrokerEvent::ReplicationProblem { text });
-        }
-    }
-
-    /// Whether sends could be stored, and in time. A failed write counts until the log has grown as far, since smaller ones may still fit.
-    pub fn can_write(&self) -> bool {
-        self.store.writable().is_ok()
-            && self.store.max_physical_offset() >= self.unreached_end.load(Ordering::Relaxed)
-            && self.clock.uptime() >= *self.passed_over.lock()
-    }
-
     /// The ids of the slaves that this master leaves out of the in-sync set because they are slow.
     pub(crate) fn left_behind(&self) -> BTreeSet<i64> {
         self.state.lock().left_behind.clone()
@@ -261,9 +209,8 @@ impl Replicas {
             self.events.emit(BrokerEvent::ReplicationProblem { text });
         }
         if let Some(step) = own {
-            self.step_back(|| {
-                format!("this master takes {} ms to sync a write, much longer than its slaves", step.as_millis())
-            });
+            self.fitness
+                .step_back(format!("took {} ms to sync a write, much longer than its slaves", step.as_millis()));
         }
     }
 
@@ -288,7 +235,18 @@ impl Replicas {
         self.are_too_few.load(Ordering::Acquire)
     }
 
+    /// Records whether the replicas' clocks disagree without a majority.
+    pub fn set_clock_disputed(&self, is_disputed: bool) {
+        self.is_clock_disputed.store(is_disputed, Ordering::Release);
+    }
+
+    /// Refuses a write unless enough replicas are in sync, and agree on the time. What is written by a wrong clock expires, is
+    /// delivered or loses its id at the wrong time, and no correction can undo that.
     pub(crate) fn check_enough(&self) -> Result<(), Refusal> {
+        if self.is_clock_disputed.load(Ordering::Acquire) {
+            let remark = format!("broker {} cannot write: {CLOCKS_DISAGREE}", self.broker_name);
+            return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+        }
         if !self.are_too_few() {
             return Ok(());
         }

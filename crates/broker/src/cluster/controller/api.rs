@@ -202,6 +202,7 @@ impl ControllerApi {
     /// Sends heartbeats until it is dropped.
     pub(crate) async fn keep_alive(self: Arc<Self>) {
         loop {
+            self.node.core.writer.replicas.fitness.watch_syncs(&*self.node.fs);
             self.heartbeat();
             sleep(&self.node.core.connection_clock, self.node.config.heartbeat_interval).await;
         }
@@ -220,7 +221,7 @@ impl ControllerApi {
         let standing = self.standing.lock();
         let (ReplicaGroupHeader { cluster_name, broker_name }, end) = (self.group(), core.store.max_physical_offset());
         // Without its archive it cannot lead at once, so any other replica comes first.
-        let can_write = core.writer.replicas.can_write() && !core.store.is_archive_incomplete();
+        let can_write = core.writer.replicas.fitness.can_write() && !core.store.is_archive_incomplete();
         let header = BrokerHeartbeatRequestHeader {
             cluster_name,
             broker_name,

@@ -49,6 +49,7 @@ impl<'a> ClockCheck<'a> {
         let Some((clock, reading)) = self.clock.zip(poll.reading) else { return };
         let verdict = parsed(response, CLOCK_VERDICT_FIELD);
         clock.adopt(reading, verdict);
+        self.node.core.writer.replicas.set_clock_disputed(clock.is_disputed());
         // A replica that is confirmed has no need to hurry when another one is wrong.
         self.is_pending = verdict == Some(ClockVerdict::Pending) && !reading.is_confirmed;
         let seconds = clock.error_ms() / 1_000;
