@@ -23,7 +23,7 @@ function refuse({ pending }: FakeSend, extFields: Record<string, string> = {}): 
   pending.onResponse({ code, version: 0, remark: 'too few replicas', extFields, body: Buffer.alloc(0) })
 }
 
-async function setUp(t: TestContext, fields = {}) {
+async function setUp(t: TestContext, extra = {}) {
   mockTimers(t)
   const remoting = new FakeRemoting()
   let epoch = 1
@@ -41,7 +41,7 @@ async function setUp(t: TestContext, fields = {}) {
   const producer = new Producer(options, registryOf(remoting))
   await producer.start()
   const send = (body: string, timeoutMs = 60_000, orderingKey = 'k') =>
-    producer.send({ topic: 'T', orderingKey, body, ...fields }, timeoutMs)
+    producer.send({ topic: 'T', orderingKey, body, ...extra }, timeoutMs)
   /** Lets time pass, and returns the attempts since the last call, which have to have these bodies. */
   const attempts = async (bodies: string, afterMs = 0): Promise<FakeSend[]> => {
     await settle()
