@@ -120,6 +120,6 @@ describe('elections', { concurrency: true }, () => {
     mkdirSync(queues, { recursive: true })
     writeFileSync(join(queues, topic), '')
     await until('a send succeeds', async () => (await send()) >= 0, WAIT)
-    assert.ok(events.some(line => /this master cannot create a queue .* hands over/.test(line)))
+    assert.ok(events.some(line => /this replica cannot create a queue .* leaves the master role/.test(line)))
   })
 })
