@@ -17,6 +17,8 @@ pub(crate) const STORE: &str = "/store";
 pub(crate) struct Disk {
     pub(crate) files: FaultFs,
     pub(crate) behavior: Arc<Mutex<Behavior>>,
+    /// Damage of which no other node had a good copy.
+    pub(crate) beyond_repair: Arc<Mutex<Vec<Flip>>>,
 }
 
 #[derive(Default)]
@@ -31,9 +33,9 @@ pub(crate) struct Behavior {
     pub(crate) crash: Option<(&'static str, u64)>,
 }
 
-/// A byte of a file, and the wrong value that it was given.
+/// A byte of a file, the wrong value that it was given, and the bit in which that differs.
 #[derive(Debug)]
-pub(crate) struct Flip(pub(crate) PathBuf, u64, u8);
+pub(crate) struct Flip(pub(crate) PathBuf, u64, u8, u8);
 
 impl Disk {
     pub(crate) fn new() -> Self {
@@ -41,7 +43,7 @@ impl Disk {
         files.set_clock(Arc::new(SystemClock::new()));
         // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
         files.set_whole_sectors(true);
-        Self { files, behavior: Arc::default() }
+        Self { files, behavior: Arc::default(), beyond_repair: Arc::default() }
     }
 
     /// The view of a new process.
@@ -126,11 +128,18 @@ impl Disk {
         let mask = 1 << random::number(0..8);
         let wrong = self.byte(&path, at)? ^ mask;
         trace!("byte {at} of {} flips with mask {mask}", path.display());
-        self.files.corrupt(&path, at, mask).ok().map(|()| Flip(path, at, wrong))
+        self.files.corrupt(&path, at, mask).ok().map(|()| Flip(path, at, wrong, mask))
     }
 
-    pub(crate) fn has(&self, Flip(path, at, wrong): &Flip) -> bool {
+    pub(crate) fn has(&self, Flip(path, at, wrong, _): &Flip) -> bool {
         self.byte(path, *at) == Some(*wrong)
+    }
+
+    /// Leaves only the damage that the product could have repaired.
+    pub(crate) fn undo_flips_beyond_repair(&self) {
+        for flip in self.beyond_repair.lock().drain(..).filter(|flip| self.has(flip)) {
+            self.files.corrupt(&flip.0, flip.1, flip.3).unwrap();
+        }
     }
 
     fn byte(&self, path: &Path, at: u64) -> Option<u8> {

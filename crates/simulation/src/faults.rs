@@ -335,6 +335,7 @@ fn flip_bits(faults: &mut Faults<'_>, host: Host) {
             .find(|flip| disk.has(flip) && has_copy(flip))
             .map_or(Ok(()), |flip| Err(format!("{flip:?} is not repaired")))
     });
+    disk.beyond_repair.lock().extend(flips.into_iter().filter(|flip| disk.has(flip)));
 }
 
 fn replace_disk(faults: &mut Faults<'_>, host: Host) {

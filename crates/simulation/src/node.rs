@@ -106,6 +106,7 @@ impl Node {
     /// Runs `store verify` on the stopped node.
     pub(crate) fn verify(&self) {
         self.disk.files.kill_process();
+        self.disk.undo_flips_beyond_repair();
         let report =
             rocketmq_broker::verify(&self.broker_config().store, &self.disk.files.process(), |_, _| ()).unwrap();
         trace!("node {} has {} records, and {} in its archive", self.host, report.records, report.archived_records);
