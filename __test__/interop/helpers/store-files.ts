@@ -130,10 +130,11 @@ function findsAll(more: Map<string, string[]>, fewer: Map<string, string[]>, wha
 
 /**
  * After a clean stop the answers are the same. After a kill Apache's store indexes again only what its queues lack as well, so
- * of what was in an index file that was not full a part is not found by key any more; ours finds at least what was found before.
+ * of what was in an index file that was not full a part is not found by key any more; ours finds at least what was found before. It also
+ * rebuilds an index file that Apache's has deleted after an earlier kill, so it can find more after a clean stop too.
  */
 function sameAfter(halted: boolean, isApache: boolean, found: string, last: string, what: string): void {
-  if (!halted) return sameAnswers(found, last, what)
+  if (!halted && isApache) return sameAnswers(found, last, what)
   const [queries, others] = queriesApart(found)
   const [lastQueries, lastOthers] = queriesApart(last)
   sameAnswers(others, lastOthers, what)
