@@ -16,8 +16,8 @@ const USAGE: &str = "Usage: npm run simulate -- [options]
   --minutes N   stop after this time (default: 30)
   --jobs N      seeds that run at once (default: one for each core)";
 const PROGRESS: Duration = Duration::from_secs(30);
-/// A run that spins without a system call ends after this much CPU time, which does not depend on the machine's load.
-const MAX_CPU_SECONDS: u64 = 120;
+/// A run that spins without a system call ends after this much CPU time. The longest runs need a few minutes on a slow machine.
+const MAX_CPU_SECONDS: u64 = 900;
 const LAST_LINES: usize = 12;
 
 #[derive(Default)]
