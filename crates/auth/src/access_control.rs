@@ -143,7 +143,8 @@ impl AccessControl {
     /// returns whether they differed. Blocks until that is on disk.
     ///
     /// # Errors
-    /// It was sealed for another pair, or the file cannot be written. In that case it applies, and the next copy writes it.
+    /// It was sealed for another pair, and nothing has changed. Or the file cannot be written: the users apply all the same, and the next
+    /// copy writes them.
     pub fn adopt_users(&self, sealed: &[u8]) -> Result<bool, SecurityError> {
         let part = parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?;
         self.adopt(&mut self.file.lock(), part)
