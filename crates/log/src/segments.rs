@@ -258,7 +258,7 @@ impl Segments {
 
     /// Makes `from..to` durable. An empty range syncs its file, to persist a truncation there.
     pub fn sync(&self, from: u64, to: u64) -> Result<(), LogError> {
-        self.for_each_between(from, to, |segment| self.sync_part(segment, from, to))
+        self.for_each_between(from, to.max(from + 1), |segment| self.sync_part(segment, from, to))
     }
 
     /// Runs `work` on the files of `from..to`. It may fail on one that was removed meanwhile.

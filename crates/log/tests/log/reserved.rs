@@ -239,3 +239,18 @@ fn a_sync_of_nothing_makes_a_cut_durable() {
         assert!(found == [vec![1; 1024], vec![0; 3072]].concat(), "{seed}");
     }
 }
+
+#[test]
+fn a_log_that_was_truncated_to_nothing_stays_so_after_a_power_cut() {
+    for seed in 0..16 {
+        let fs = FaultFs::new();
+        let mut files = Segments::open(fs.process(), "/log".into(), 4096).unwrap();
+        files.write(0, &[1; 2048]).unwrap();
+        files.sync(0, 2048).unwrap();
+        files.truncate(0).unwrap();
+        files.sync(0, 0).unwrap();
+        drop(files);
+        fs.power_cut(seed);
+        assert!(!Segments::open(fs.process(), "/log".into(), 4096).unwrap().may_have_data(0).unwrap(), "{seed}");
+    }
+}
