@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rocketmq_auth::AuditKind;
-use rocketmq_store::GetResult;
 
 /// Maximum number of files listed in an event.
 const SHOWN_FILES: usize = 10;
@@ -300,16 +299,6 @@ impl BrokerEvent {
     pub(crate) fn offsets_corrected(files: &'static str) -> Self {
         let cause = "offsets were beyond the end of their queues; reading continues where the queues end now";
         Self::Repaired { files, cause: cause.to_owned() }
-    }
-
-    /// What a group has missed if it goes on after a get from `offset`; `None` if nothing.
-    pub(crate) fn missed(topic: &str, group: &str, queue_id: i32, offset: i64, result: &GetResult) -> Option<Self> {
-        let (names, offsets) = (|| (topic.to_owned(), group.to_owned()), offset..result.next_begin_offset);
-        let (topic, group) = (result.is_damaged || result.is_expired()).then(names)?;
-        Some(match result.is_damaged {
-            true => Self::MessagesDamaged { topic, group, queue_id, offsets },
-            false => Self::MessagesExpired { topic, group, count: offsets.end - offsets.start },
-        })
     }
 
     fn log(&self) {

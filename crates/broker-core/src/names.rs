@@ -33,6 +33,8 @@ pub const CHANGE_TOPIC: &str = "rmq_sys_CHANGE_LOG";
 pub const LITE_TOPIC_LOG: &str = "rmq_sys_LITE_LOG";
 /// Holds the firings of schedules. Not Apache's, and not in the topic table.
 pub const FIRING_TOPIC: &str = "rmq_sys_FIRING_LOG";
+/// Lists the messages that have given up their deduplication ids. Not Apache's, and not in the topic table.
+pub const RELEASE_TOPIC: &str = "rmq_sys_RELEASE_LOG";
 /// Prefix of the topic with the checkpoints and acks of POP; the cluster's name follows.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 /// The group whose offsets record the last finished record of each revive queue (`PopAckConstants.java`).
@@ -70,7 +72,8 @@ pub const SYSTEM_TOPICS: [&str; 12] = [
     "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC",
 ];
 
-const NOT_ALLOWED_SEND_TOPICS: [&str; 12] = [
+const NOT_ALLOWED_SEND_TOPICS: [&str; 13] = [
+    RELEASE_TOPIC,
     CHANGE_TOPIC,
     FIRING_TOPIC,
     LITE_TOPIC_LOG,

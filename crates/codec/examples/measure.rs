@@ -49,6 +49,7 @@ fn send_request(out: &mut Vec<u8>, serialize_type: SerializeType, signer: Option
         batch: Some(false),
         broker_name: Some("broker-a".into()),
         retry_age: None,
+        copy_id: None,
     };
     let mut writer = FrameWriter::begin(out, serialize_type, Head::request(310, 77));
     if let Some(signer) = signer {

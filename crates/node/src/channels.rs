@@ -458,6 +458,7 @@ impl NativeChannels {
             batch: Some(template.batch),
             broker_name: Some(template.broker_name.as_str().into()),
             retry_age: None,
+            copy_id: None,
         };
         let code = match (template.batch, template.reply) {
             _ if template.once == Some(true) => request_code::SEND_MESSAGE_ONCE,

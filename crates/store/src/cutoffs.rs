@@ -17,6 +17,14 @@ use crate::StoreError;
 use crate::config_file::ConfigFile;
 use crate::directory::io_at;
 
+/// No topic has this in its name.
+pub(crate) const COPIES_SUFFIX: &str = "#copies";
+
+/// The name under which a cutoff is kept for the copies of a topic's messages in other topics. The store's owner applies it.
+pub fn copies_of(topic: &str) -> String {
+    [topic, COPIES_SUFFIX].concat()
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct CutoffsFile {

@@ -54,6 +54,7 @@ mod walk;
 pub use archive::Description as ObjectDescription;
 pub use batch::PutBatch;
 pub use config::{FlushDiskType, RetentionConfig, StoreConfig};
+pub use cutoffs::copies_of;
 pub use directory::{io_at, lock};
 pub use disk::DiskUsage;
 pub use dispatch::ArrivalListener;

@@ -341,7 +341,19 @@ impl MessageStore {
         begin_ms: i64,
         end_ms: i64,
     ) -> Result<QueryResult, StoreError> {
-        let (key, range) = (key.into(), (begin_ms, end_ms));
+        self.query_where(topic, key.into(), max_count, (begin_ms, end_ms), |_| true)
+    }
+
+    /// As [`query`](Self::query), for the records that are `wanted`. The others do not count toward the limit. `wanted` must not
+    /// read from the store.
+    pub fn query_where(
+        &self,
+        topic: &str,
+        key: IndexKey<'_>,
+        max_count: usize,
+        range @ (begin_ms, end_ms): (i64, i64),
+        wanted: impl Fn(&RecordParts<'_>) -> bool,
+    ) -> Result<QueryResult, StoreError> {
         self.while_open(|| {
             let (integrity, mut checker) = (&self.history.integrity, self.history.integrity.checker());
             let is_it = |record: &RecordParts<'_>| {
@@ -350,6 +362,7 @@ impl MessageStore {
                     && *record.topic == *topic.as_bytes()
                     && key.is_in(record.properties)
                     && !self.history.is_cut_off(record)
+                    && wanted(record)
             };
             let mut repairing = None;
             let mut is_match = |offset| match integrity.with_record(&mut checker, offset, is_it) {

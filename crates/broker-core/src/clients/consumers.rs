@@ -60,6 +60,15 @@ impl ConsumerGroupInfo {
         Some(Change { group: group.to_owned(), rebalancing: self.rebalancing(), outdated })
     }
 
+    fn reading(&self, group: &str) -> Option<Reading> {
+        self.is_clustering().then(|| Reading {
+            group: group.to_owned(),
+            topics: self.filters.topics().cloned().collect(),
+            declares_pop: !self.popping.is_empty(),
+            has_popped: self.has_popped.load(Ordering::Relaxed),
+        })
+    }
+
     fn subscribes(&self, topic: &str) -> bool {
         self.subscriptions.contains_key(topic) || self.filters.current(topic).is_some()
     }
@@ -254,14 +263,12 @@ impl ConsumerManager {
 
     /// How each connected group reads, unless it broadcasts.
     pub(crate) fn readings(&self) -> Vec<Reading> {
-        let groups = self.groups.read();
-        let reading = |(group, info): (&String, &ConsumerGroupInfo)| Reading {
-            group: group.clone(),
-            topics: info.filters.topics().cloned().collect(),
-            declares_pop: !info.popping.is_empty(),
-            has_popped: info.has_popped.load(Ordering::Relaxed),
-        };
-        groups.iter().filter(|(_, info)| info.is_clustering()).map(reading).collect()
+        self.groups.read().iter().filter_map(|(group, info)| info.reading(group)).collect()
+    }
+
+    /// One of the [`readings`](Self::readings).
+    pub(crate) fn reading(&self, group: &str) -> Option<Reading> {
+        self.groups.read().get(group)?.reading(group)
     }
 
     /// Whether a connected member subscribes to the topic.

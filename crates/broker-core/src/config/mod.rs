@@ -100,19 +100,20 @@ pub struct BrokerConfig {
     pub enable_retry_topic_v2: bool,
     /// `popFromRetryProbability`: the percentage of pops that read the retry topic first. Default: `20`.
     pub pop_from_retry_probability: u8,
-    /// `popFromRetryProbabilityForPriority`: the same on priority topics. Default: `0`.
-    pub pop_from_retry_probability_for_priority: u8,
+    /// `popFromRetryProbabilityForPriority`: the same on priority topics. By default a retry goes before the messages of its own and
+    /// lower priorities, and after the others.
+    pub pop_from_retry_probability_for_priority: Option<u8>,
     /// `priorityOrderAsc`: on a priority topic a larger number is a higher priority. Default: `true`.
     pub priority_order_asc: bool,
     /// `useSeparateRetryQueue`: a POP retry topic has a queue for each queue of its topic, so that redeliveries keep
-    /// their priority. Default: `false`.
-    pub use_separate_retry_queue: bool,
+    /// their priority. By default that holds for priority topics only.
+    pub use_separate_retry_queue: Option<bool>,
     /// `timerWheelEnable`: accepts timer messages, which have a delay in seconds or milliseconds, or a delivery time.
     /// Default: `true`.
     pub timer_wheel_enable: bool,
     /// `timerPrecisionMs`: the precision of timers, in milliseconds: 100, 200, 500 or 1000. Default: `1000`.
     pub timer_precision_ms: i64,
-    /// `timerMaxDelaySec`: the maximum delay of a timer, in seconds. Default: `259200`.
+    /// `timerMaxDelaySec`: the maximum delay of a timer, in seconds. Default: `31536000`.
     pub timer_max_delay_sec: i64,
     /// `timerRollWindowSlot`: a timer that waits longer than this multiple of `timerPrecisionMs` is rewritten, so that
     /// it outlives retention. Default: `172800`.
@@ -277,12 +278,12 @@ impl BrokerConfig {
             max_lmq_consume_queue_num: 20_000,
             enable_retry_topic_v2: false,
             pop_from_retry_probability: 20,
-            pop_from_retry_probability_for_priority: 0,
+            pop_from_retry_probability_for_priority: None,
             priority_order_asc: true,
-            use_separate_retry_queue: false,
+            use_separate_retry_queue: None,
             timer_wheel_enable: true,
             timer_precision_ms: 1_000,
-            timer_max_delay_sec: 3 * 24 * 3_600,
+            timer_max_delay_sec: 365 * 24 * 3_600,
             timer_roll_window_slot: 2 * 24 * 3_600,
             timer_congest_num_each_slot: i32::MAX,
             mapped_file_size_timer_log: 100 * 1024 * 1024,

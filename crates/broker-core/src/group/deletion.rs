@@ -16,6 +16,7 @@ impl Groups {
         let meta = &self.writer.meta;
         meta.groups.delete(group);
         self.limit_locks.forget(group);
+        self.gaps.forget(|deleted, _| deleted == group);
         self.writer.lite.delete_group(group);
         if self.writer.lite.is_active() {
             // Its service repeats and reports a failure.
@@ -83,6 +84,7 @@ impl Groups {
         let is_of_topic = |group: &str, source: &str| source == topic || names::pop_origin(source, group).0 == topic;
         self.checkpoints.discard(|source| is_of_topic(&source.group, &source.topic));
         meta.order_infos.lock().forget(is_of_topic);
+        self.gaps.forget(is_of_topic);
         // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the same name.
         self.writer.waiters.wake_if(|interest| interest.subscription.data.topic == topic);
         consuming.iter().for_each(|group| limits::wake_limited(&self.writer, group));

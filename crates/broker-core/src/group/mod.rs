@@ -1,5 +1,5 @@
 //! The one owner of a consumer group, for both front ends: whether it may read, its members and their filters, its offsets and
-//! their generations, its messages in flight, its limits, its retries and attempts, and what goes when it or a topic is deleted.
+//! their generations, its messages in flight, its limits, its retries and attempts, what it has missed, and what goes when it or a topic is deleted.
 //!
 //! The tables in `meta` and `clients` only store this state. The rules that span them are here.
 
@@ -9,6 +9,7 @@ pub(crate) mod checkpoints;
 pub(crate) mod contested;
 mod deletion;
 mod filter;
+pub(crate) mod gaps;
 pub(crate) mod limits;
 mod members;
 mod pop_locks;
@@ -20,6 +21,9 @@ pub(crate) mod stranded;
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+use rocketmq_env::Unparker;
+
 use crate::clients::Clients;
 use crate::persist::config_file::ConfigFile;
 use crate::pipeline::writer::Writer;
@@ -27,6 +31,7 @@ pub(crate) use access::{ReadAccess, forbidden_type, no_permission};
 use checkpoints::Checkpoints;
 use contested::ContestedFilters;
 pub(crate) use filter::ReadFilter;
+use gaps::Gaps;
 use limits::LimitLocks;
 use pop_locks::PopLocks;
 pub(crate) use progress::{Moved, QueueOf};
@@ -39,18 +44,24 @@ pub(crate) struct Groups {
     clients: Arc<Clients>,
     pub(crate) checkpoints: Arc<Checkpoints>,
     contested: ContestedFilters,
+    pub(crate) gaps: Arc<Gaps>,
     limit_locks: LimitLocks,
     pub(crate) pop_locks: PopLocks,
     pub(crate) returns: Returns,
+    /// Wakes the service in [`stranded`], while the broker is writable.
+    pub(crate) mover: Mutex<Option<Unparker>>,
 }
 
 impl Groups {
     pub(crate) fn new(writer: &Arc<Writer>, clients: &Arc<Clients>, filters: ConfigFile) -> Self {
         let expiry_ms = writer.meta.config().channel_expired_timeout;
+        let gaps = Arc::new(Gaps::new(Arc::clone(writer)));
         Self {
             writer: Arc::clone(writer),
             clients: Arc::clone(clients),
-            checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer))),
+            checkpoints: Arc::new(Checkpoints::new(Arc::clone(writer), Arc::clone(&gaps))),
+            gaps,
+            mover: Mutex::default(),
             contested: ContestedFilters::load(filters, clients, writer.clock.now_ms().saturating_add(expiry_ms)),
             limit_locks: LimitLocks::default(),
             pop_locks: PopLocks::default(),

@@ -12,10 +12,12 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{RecordParts, RetryKind};
 
+use crate::config::BrokerConfig;
 use crate::meta::Meta;
 use crate::meta::attributes::POP_GROUPS;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
+use crate::pipeline::origin::Origin;
 use crate::services::runner::Attempt;
 
 const TOPIC_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,6 +68,18 @@ pub(crate) fn record_missing_owners(meta: &Meta) {
     }
 }
 
+fn queue_count(config: &BrokerConfig, original: &Topic) -> i32 {
+    let is_separate = config.use_separate_retry_queue.unwrap_or(original.has_priorities());
+    if is_separate { original.config().write_queue_nums.max(1) } else { 1 }
+}
+
+/// The queue of a POP retry. `popped_from` is that of the pop which it follows, if it does.
+pub(super) fn queue_for(config: &BrokerConfig, original: &Topic, origin: &Origin<'_>, popped_from: Option<i32>) -> i32 {
+    let queue_id =
+        origin.priority.filter(|_| original.has_priorities()).or(popped_from).or(original.lowest_queue(config));
+    queue_id.unwrap_or(0).min(queue_count(config, original) - 1)
+}
+
 /// The topic for a group's POP retries of `original`, once it has a route and is on disk with its owner: pops would not find the copies otherwise.
 /// `kind` is that of the topic from which the messages were read. Blocks.
 pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: RetryKind) -> Attempt<Arc<Topic>> {
@@ -76,7 +90,7 @@ pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: Retry
         kind => kind,
     };
     let name = names::pop_topic(original.name(), group, kind);
-    let queues = if config.use_separate_retry_queue { original.config().write_queue_nums.max(1) } else { 1 };
+    let queues = queue_count(&config, original);
     let topic = topics.select(&name).map_or_else(|| topics.ensure(&name, queues, false, 0), Ok)?;
     let is_wide_enough = topic.config().read_queue_nums >= queues;
     if is_wide_enough && topics.wait_of(&topic) == TopicWait::None && is_pop_owner(&topic, group) {
@@ -98,18 +112,10 @@ pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: Retry
     Ok(topic)
 }
 
-/// The group whose pop a message in a retry topic was revived from, and the topic of a message that a pull sent back.
-fn marks_of<'a>(message_properties: &'a [u8], topic: &str) -> (Option<&'a str>, Option<&'a str>) {
-    let marks = [name::ORIGIN_GROUP, name::RETRY_TOPIC, name::REAL_TOPIC];
-    let [group, origin, delayed_for] =
-        properties::bytes_of_each(message_properties, marks).map(|value| str::from_utf8(value?).ok());
-    // Other brokers leave the group in a dead letter that a reader sends back, which comes through a delay level.
-    (group.filter(|group| names::pop_origin(topic, group).1 != RetryKind::None && delayed_for != Some(topic)), origin)
-}
-
 /// Whether a message in one of a group's retry topics is that group's.
 pub(crate) fn is_for(message_properties: &[u8], topic: &str, group: &str) -> bool {
-    match marks_of(message_properties, topic) {
+    let Origin { popped_by, named_topic, .. } = Origin::new(topic, message_properties);
+    match (popped_by, named_topic) {
         (Some(owner), _) => owner == group,
         (None, None) => true,
         // Older Apache brokers revive without the group, and a dead letter has its original topic anyway.
@@ -159,7 +165,8 @@ pub(crate) fn visit_message(
     message_properties: &[u8],
     visit: Visit<'_>,
 ) -> Result<(), Refusal> {
-    match names::pull_owner(topic).map(|_| marks_of(message_properties, topic)) {
+    let origin = names::pull_owner(topic).map(|_| Origin::new(topic, message_properties));
+    match origin.map(|origin| (origin.popped_by, origin.named_topic)) {
         Some((Some(group), _)) => visit_popped(topic, group, visit),
         // The policies of a deleted topic may be gone too, and its retries must not block the others.
         Some((None, Some(origin))) if origin != topic && meta.topics.contains(origin) => {

@@ -1,26 +1,34 @@
 //! Moves retries to where their group reads now. Pulls read `%RETRY%<group>` and pops `%RETRY%<group>_<topic>`, so a change from one
-//! to the other, or a replay to a group on the 5.x SDKs, would leave them unread.
+//! to the other, or a replay to a group on the 5.x SDKs, would leave them unread. Our POP members read both, but only the
+//! second has an order by priority, so the retries of priority topics move for them too.
 
 use std::time::Duration;
 
 use rocketmq_codec::body::MessageRequestMode;
+use rocketmq_codec::message::RetryKind;
 use rocketmq_codec::message::properties::{self, name};
-use rocketmq_codec::message::{MessageRecord, RetryKind};
 
+use super::gaps::Gap;
 use super::{Groups, retries};
 use crate::clients::consumers::Reading;
-use crate::event::BrokerEvent;
 use crate::meta::journal::Key;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery};
+use crate::pipeline::origin::Origin;
 use crate::services::runner::Attempt;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Changes the properties of a copy, and returns its topic.
-type Destination<'a> = &'a dyn Fn(&MessageRecord<'_>, &mut String) -> Attempt<String>;
+/// Changes the properties of a copy, and returns its topic and its queue. `None` leaves the message and all later ones where they are.
+type Destination<'a> = &'a dyn Fn(&Origin<'_>, &mut String) -> Attempt<Option<(String, i32)>>;
+
+/// The topics whose retries a group's pops leave in its pull retry topic, for this service to move.
+pub(crate) fn prioritized_topics(groups: &Groups, Reading { topics, declares_pop, .. }: &Reading) -> Vec<String> {
+    let has_priorities = |name: &&String| groups.writer.meta.topics.select(name).is_some_and(|it| it.has_priorities());
+    topics.iter().filter(|_| *declares_pop).filter(has_priorities).cloned().collect()
+}
 
 /// Moves one batch from each queue, and returns the pause.
 pub(crate) fn round(groups: &Groups) -> Attempt<Duration> {
@@ -35,34 +43,36 @@ pub(crate) fn round(groups: &Groups) -> Attempt<Duration> {
     outcome.map(|()| if has_more { Duration::ZERO } else { INTERVAL })
 }
 
-fn move_retries(groups: &Groups, Reading { group, topics, declares_pop, has_popped }: &Reading) -> Attempt<bool> {
-    let meta = &groups.writer.meta;
+fn move_retries(groups: &Groups, reading: &Reading) -> Attempt<bool> {
+    let (meta, Reading { group, topics, declares_pop, has_popped }) = (&groups.writer.meta, reading);
     let Some(pulled) = meta.topics.select(&names::retry_topic(group)) else { return Ok(false) };
-    if !topics.iter().any(|topic| topic == pulled.name()) {
-        let to_pops = |message: &MessageRecord<'_>, text: &mut String| {
-            let origin = properties::get(&message.properties, name::RETRY_TOPIC);
-            let Some(original) =
-                origin.filter(|origin| *origin != pulled.name()).and_then(|origin| meta.topics.select(origin))
-            else {
+    let is_read = topics.iter().any(|topic| topic == pulled.name());
+    if *declares_pop {
+        let prioritized = prioritized_topics(groups, reading);
+        let to_pops = |origin: &Origin<'_>, text: &mut String| {
+            let original = meta.topics.select(origin.topic()).filter(|original| original.name() != pulled.name());
+            if is_read && !prioritized.iter().any(|topic| topic == origin.topic()) {
+                return Ok(None);
+            }
+            let Some(original) = original else {
                 // No pop could ever return it.
-                return Ok(meta
-                    .topics
-                    .ensure(&names::dlq_topic(group), names::DLQ_QUEUES, false, 0)?
-                    .name()
-                    .to_owned());
+                let letters = meta.topics.ensure(&names::dlq_topic(group), names::DLQ_QUEUES, false, 0)?;
+                return Ok(Some((letters.name().to_owned(), 0)));
             };
             properties::remove(text, name::RETRY_TOPIC);
             properties::set(text, name::ORIGIN_GROUP, group);
-            Ok(retries::claim(meta, &original, group, RetryKind::None)?.name().to_owned())
+            let retries = retries::claim(meta, &original, group, RetryKind::None)?;
+            Ok(Some((retries.name().to_owned(), retries::queue_for(&meta.config(), &original, origin, None))))
         };
-        return if *declares_pop { move_from(groups, group, &pulled, &to_pops) } else { Ok(false) };
+        return if is_read && prioritized.is_empty() { Ok(false) } else { move_from(groups, group, &pulled, &to_pops) };
     }
     let mut has_more = false;
-    for topic in topics.iter().filter(|_| !declares_pop && pulled.config().read_queue_nums > 0) {
-        let to_pulls = |_: &MessageRecord<'_>, text: &mut String| {
+    for topic in topics.iter().filter(|_| is_read && pulled.config().read_queue_nums > 0) {
+        let to_pulls = |_: &Origin<'_>, text: &mut String| {
             properties::remove(text, name::ORIGIN_GROUP);
             properties::set(text, name::RETRY_TOPIC, topic);
-            Ok(pulled.name().to_owned())
+            meta.topics.inherit_retention(&pulled, topic);
+            Ok(Some((pulled.name().to_owned(), 0)))
         };
         for (popped, _) in retries::pop_topics(meta, group, topic) {
             // Java's push consumer declares the same type for both, and pops only if the broker says so.
@@ -87,7 +97,9 @@ fn move_from(groups: &Groups, group: &str, source: &Topic, destination: Destinat
         }
         let committed = meta.offsets.query(group, topic, queue_id);
         let mut next = committed.unwrap_or(min).max(min);
-        if committed.unwrap_or(min) >= max {
+        let now_ms = writer.clock.now_ms();
+        let is_in_flight = || meta.order_infos.lock().batch(group, topic, queue_id)?.blocks_for(None, now_ms);
+        if committed.unwrap_or(min) >= max || is_in_flight().is_some() {
             continue;
         }
         let mut delivery = Delivery::new(writer);
@@ -95,28 +107,35 @@ fn move_from(groups: &Groups, group: &str, source: &Topic, destination: Destinat
             if delivery.is_full() {
                 break;
             }
-            next = entry.queue_offset + 1;
-            let Some(message) = delivery.read(topic, entry.physical_offset, &mut buffer)? else { continue };
-            if retries::is_for(message.properties.as_bytes(), topic, group) {
+            if let Some(message) = delivery.read(topic, entry.physical_offset, &mut buffer)?
+                && retries::is_for(message.properties.as_bytes(), topic, group)
+                && !Origin::of(&message).is_purged(store, entry.physical_offset)
+            {
                 let mut text = message.properties.to_string();
-                let target = destination(&message, &mut text)?;
-                let copy = InnerMessage::of(&message, &target, 0, text);
+                let Some((target, target_queue)) = destination(&Origin::of(&message), &mut text)? else { break };
+                let copy = InnerMessage::of(&message, &target, target_queue, text);
                 delivery.deliver(InnerMessage { store_host: meta.advertised().store_host, ..copy })?;
             }
+            next = entry.queue_offset + 1;
         }
         delivery.commit()?;
-        let _no_pops = groups.pop_locks.lock(group, topic);
+        if committed == Some(next) {
+            continue;
+        }
+        let no_pops = groups.pop_locks.lock(group, topic);
         if meta.offsets.query(group, topic, queue_id) == committed && meta.offsets.commit(group, topic, queue_id, next)
         {
             // No client would repeat this commit at the next master.
             meta.journal.note(|| Key::Offset { group: group.to_owned(), topic: topic.to_owned(), queue_id });
             meta.order_infos.lock().remove(group, topic, queue_id);
-            if let Some(count) = committed.map(|offset| min - offset).filter(|count| *count > 0) {
-                let (topic, group) = (topic.to_owned(), group.to_owned());
-                meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
+            if let Some(offset) = committed.filter(|offset| *offset < min) {
+                groups.gaps.report_to_members(group, Gap::expired(topic, queue_id, offset..min));
             }
             has_more |= next < max && Some(next) > committed;
         }
+        drop(no_pops);
+        // A pop may have stopped at what has moved.
+        writer.waiters.serve_queue(group, topic, queue_id);
     }
     Ok(has_more)
 }

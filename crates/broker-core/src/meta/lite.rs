@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use rocketmq_codec::body::SubscriptionGroupConfig;
+use rocketmq_codec::body::{SubscriptionGroupConfig, TopicConfig};
 
 use crate::names;
 
 /// The `message.type` of a parent.
 pub(crate) const TYPE: &str = "LITE";
 pub(super) const EXPIRATION: &str = "lite.topic.expiration";
+/// How many write queues a parent had before that number first changed. Only the broker sets it.
+pub(super) const FIRST_QUEUES: &str = "lite.first.queues";
 pub(super) const BIND_TOPIC: &str = "lite.bind.topic";
 const MODEL: &str = "lite.sub.model";
 const WILDCARD: &str = "lite.sub.wildcard";
@@ -85,6 +87,15 @@ pub(crate) fn new_group(group: &str, parent: &str) -> SubscriptionGroupConfig {
         consume_message_orderly: true,
         attributes: [(BIND_TOPIC.to_owned(), parent.to_owned())].into(),
         ..SubscriptionGroupConfig::default()
+    }
+}
+
+/// Names are spread over brokers by their numbers of queues, and no order holds between two brokers. So a parent whose number changes
+/// keeps the former one for that purpose.
+pub(super) fn keep_share(config: &mut TopicConfig, before: &TopicConfig) {
+    let is_parent = before.attributes.get("message.type").is_some_and(|kind| kind == TYPE);
+    if is_parent && before.write_queue_nums > 0 && config.write_queue_nums != before.write_queue_nums {
+        config.attributes.entry(FIRST_QUEUES.to_owned()).or_insert_with(|| before.write_queue_nums.to_string());
     }
 }
 

@@ -40,6 +40,9 @@ pub(crate) struct OrderInfo {
     /// The offsets whose next delivery does not count as an attempt.
     #[serde(skip)]
     handed_back: Vec<i64>,
+    /// Its consumer starts a message only when the one before is finished.
+    #[serde(skip)]
+    is_in_turn: bool,
 }
 
 impl OrderInfos {
@@ -103,10 +106,15 @@ impl OrderInfo {
         }
     }
 
-    /// A message that was in the previous batch counts as redelivered, unless the attempt is the same.
+    pub(crate) fn taken_in_turn(self, is_in_turn: bool) -> Self {
+        Self { is_in_turn, ..self }
+    }
+
+    /// A message that was in the previous batch counts as redelivered, unless the attempt is the same or it had not had its turn.
     pub(crate) fn after(self, previous: &Self) -> Self {
         let is_new_attempt = !previous.is_attempt(self.attempt_id.as_deref());
-        let increment = |offset| i32::from(is_new_attempt && !previous.is_handed_back(offset));
+        let was_started = |offset| !previous.is_in_turn || previous.pending().next() == Some(offset);
+        let increment = |offset| i32::from(is_new_attempt && was_started(offset) && !previous.is_handed_back(offset));
         let repeated = self.all_offsets().filter(|offset| previous.contains(*offset));
         let counted = repeated.map(|offset| (offset, previous.redeliveries(offset).saturating_add(increment(offset))));
         Self { redeliveries: counted.collect(), ..self }

@@ -1,12 +1,13 @@
 //! How long a topic keeps its messages, by its name and its attributes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::body::TopicConfig;
 use rocketmq_store::{Keep, RetentionRules};
 
+use super::attributes::RETRY_ORIGINS;
 use crate::names;
 
 /// The topic attribute with its retention in milliseconds. Apache's broker loads it, and ignores it.
@@ -44,8 +45,8 @@ fn rule_of(config: &TopicConfig) -> Option<Keep> {
 #[derive(Debug, Default)]
 pub(super) struct Rules {
     own: BTreeMap<String, Keep>,
-    /// The topics that inherit a retention.
-    heirs: BTreeSet<String>,
+    /// The topics that inherit a retention, each with its [`RETRY_ORIGINS`].
+    heirs: BTreeMap<String, String>,
     /// `None` after a change.
     all: Option<RetentionRules>,
 }
@@ -54,7 +55,8 @@ impl Rules {
     pub(super) fn put(&mut self, config: &TopicConfig) {
         let (topic, rule) = (&config.topic_name, rule_of(config));
         let is_heir = names::pull_owner(topic).is_some() || topic.starts_with(REPLAY_LOG_PREFIX);
-        let is_new_heir = is_heir && self.heirs.insert(topic.clone());
+        let origins = config.attributes.get(RETRY_ORIGINS).cloned().unwrap_or_default();
+        let is_new_heir = is_heir && self.heirs.insert(topic.clone(), origins.clone()) != Some(origins);
         if self.own.get(topic) != rule.as_ref() {
             self.own.remove(topic);
             self.own.extend(rule.map(|rule| (topic.clone(), rule)));
@@ -70,24 +72,30 @@ impl Rules {
         self.all.take_if(|all| all.contains_key(topic));
     }
 
+    pub(super) fn has_own(&self, topic: &str) -> bool {
+        self.own.contains_key(topic)
+    }
+
     /// It is the same map until a rule changes.
     pub(super) fn all(&mut self) -> RetentionRules {
         let all = self.all.take().unwrap_or_else(|| {
-            let inherited = self.heirs.iter().filter_map(|topic| Some((topic.clone(), self.inherited(topic)?)));
+            let inherited = self.heirs.keys().filter_map(|topic| Some((topic.clone(), self.inherited(topic)?)));
             Arc::new(inherited.chain(self.own.clone()).collect())
         });
         Arc::clone(self.all.insert(all))
     }
 
-    /// A popped message that is not acknowledged moves to a retry topic, and must not expire there while its topic still has it. The
-    /// name of a retry topic is ambiguous, so this never shortens a retention. Dead letters would be replayed again if they outlived the
+    /// A message that fails moves to a retry topic, and must not expire there while its topic still has it. The name of a retry
+    /// topic is ambiguous, and it may serve several topics, so this never shortens a retention. Dead letters would be replayed again if they outlived the
     /// record of their replay.
     fn inherited(&self, topic: &str) -> Option<Keep> {
         if let Some(group) = topic.strip_prefix(REPLAY_LOG_PREFIX) {
             let of_letters = self.own.get(&names::dlq_topic(group)).map(|rule| rule.time(Duration::ZERO));
             return Some(Keep::AtLeast(of_letters.unwrap_or(DEAD_LETTERS)));
         }
-        let origins = topic.match_indices(['_', '+']).filter_map(|(at, _)| self.own.get(&topic[at + 1..]));
+        let popped = topic.match_indices(['_', '+']).map(|(at, _)| &topic[at + 1..]);
+        let pulled = self.heirs.get(topic).into_iter().flat_map(|origins| origins.split(','));
+        let origins = popped.chain(pulled).filter_map(|origin| self.own.get(origin));
         origins.map(|rule| rule.time(Duration::ZERO)).max().map(Keep::AtLeast)
     }
 }

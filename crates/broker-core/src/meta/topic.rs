@@ -9,6 +9,7 @@ use rocketmq_store::{MessageStore, QueueHandle, StoreError};
 use super::attributes::MESSAGE_TYPE;
 use super::deduplication::Policy;
 use super::lite;
+use crate::config::BrokerConfig;
 use crate::stats::topic::TopicStats;
 
 /// Maximum number of cached queue handles per topic. The queue count comes from a client or a file, up to `i32::MAX`,
@@ -18,6 +19,8 @@ const KEPT_QUEUES: usize = 1024;
 /// How many of them, lowest ids first, are stored inline. With so many topics that none is in the CPU cache, each
 /// dependent load counts.
 const INLINE_QUEUES: usize = 4;
+
+const PRIORITY_TYPE: &str = "PRIORITY";
 
 /// What a new topic still lacks before a write to it may be acknowledged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +46,7 @@ pub struct Topic {
     stats: OnceLock<Arc<TopicStats>>,
     is_system: bool,
     is_lite: bool,
+    has_priorities: bool,
     deduplication: Policy,
 }
 
@@ -50,8 +54,8 @@ impl Topic {
     pub(super) fn new(config: TopicConfig, since: u64, is_system: bool) -> Self {
         let (queues, more_queues, stats) = Default::default();
         let deduplication = Policy::of(&config.attributes);
-        let is_lite = config.attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind == lite::TYPE);
-        Self { config, since, queues, more_queues, stats, is_system, is_lite, deduplication }
+        let (is_lite, has_priorities) = (is_of_type(&config, lite::TYPE), is_of_type(&config, PRIORITY_TYPE));
+        Self { config, since, queues, more_queues, stats, is_system, is_lite, has_priorities, deduplication }
     }
 
     /// Whether it is a parent of lite topics.
@@ -61,7 +65,13 @@ impl Topic {
 
     /// Whether its queues stand for priorities.
     pub(crate) fn has_priorities(&self) -> bool {
-        self.config.attributes.get(MESSAGE_TYPE).is_some_and(|kind| kind == "PRIORITY")
+        self.has_priorities
+    }
+
+    /// The queue of its lowest priority, if it has priorities.
+    pub(crate) fn lowest_queue(&self, config: &BrokerConfig) -> Option<i32> {
+        let last = || (self.config.write_queue_nums - 1).max(0);
+        self.has_priorities().then(|| if config.priority_order_asc { 0 } else { last() })
     }
 
     pub(crate) fn deduplication(&self) -> Policy {
@@ -127,8 +137,41 @@ impl Topic {
     }
 }
 
-/// Bits of `topicSysFlag` (`common/sysflag/TopicSysFlag.java`).
+fn is_of_type(config: &TopicConfig, kind: &str) -> bool {
+    config.attributes.get(MESSAGE_TYPE).is_some_and(|own| own == kind)
+}
+
+/// Bits of `topicSysFlag` (`common/sysflag/TopicSysFlag.java`). Routes have no attributes, but every name server passes this number
+/// on. So its high bits tell senders what they need to know before their first send (`ts/route/topic-route-data.ts`).
 pub mod topic_sys_flag {
+    use super::{BrokerConfig, PRIORITY_TYPE, TopicConfig, is_of_type, lite};
+
+    /// The bits from 8 on are this broker's.
+    const EXTENDED: i32 = 1 << 30;
+    const PRIORITIES: i32 = 1 << 29;
+    /// The last queue has the lowest priority.
+    const DESCENDING: i32 = 1 << 28;
+    const SHARE_SHIFT: i32 = 8;
+    const MAX_SHARE: i32 = (1 << 20) - 1;
+
+    /// What a topic is registered with.
+    pub fn for_routes(topic: &TopicConfig, config: &BrokerConfig) -> i32 {
+        let share = topic.attributes.get(lite::FIRST_QUEUES).and_then(|count| count.parse::<i32>().ok());
+        let bits = match share.filter(|_| is_of_type(topic, lite::TYPE)) {
+            Some(share) => share.clamp(1, MAX_SHARE) << SHARE_SHIFT,
+            None if is_of_type(topic, PRIORITY_TYPE) => {
+                PRIORITIES | if config.priority_order_asc { 0 } else { DESCENDING }
+            }
+            None => return topic.topic_sys_flag,
+        };
+        EXTENDED | bits | topic.topic_sys_flag & 0xFF
+    }
+
+    /// The number of queues by which a broker gets its share of the lite topics, if that is not its number of write queues.
+    pub fn lite_share(flags: i32) -> Option<i32> {
+        Some(flags >> SHARE_SHIFT & MAX_SHARE).filter(|share| flags & EXTENDED != 0 && *share > 0)
+    }
+
     /// A unit topic.
     pub(crate) const UNIT: i32 = 1;
     /// Has unit subscribers.

@@ -13,6 +13,7 @@ use serde::Serialize;
 use smol_str::SmolStr;
 
 use super::attributes;
+use super::attributes::RETRY_ORIGINS;
 use super::journal::{Journal, Key};
 use super::retention::Rules;
 use super::routes::{Published, RouteUpdates};
@@ -376,6 +377,7 @@ impl TopicConfigManager {
         }
         let attributes = current.map(|current| current.attributes.clone());
         config.attributes = attributes::alter_topic_attributes(attributes, &config.attributes)?;
+        current.inspect(|current| super::lite::keep_share(&mut config, current));
         let changes = current != Some(&config);
         if changes {
             self.put(config);
@@ -413,6 +415,21 @@ impl TopicConfigManager {
         if config != current.config {
             self.put(config);
         }
+    }
+
+    /// Lets a pull group's retry topic keep its messages as long as `origin` does, if that has a retention of its own.
+    pub(crate) fn inherit_retention(&self, retry_topic: &Topic, origin: &str) {
+        let is_listed = |config: &TopicConfig| {
+            config.attributes.get(RETRY_ORIGINS).is_some_and(|list| list.split(',').any(|other| other == origin))
+        };
+        if !self.retention.lock().has_own(origin) || is_listed(&retry_topic.config) {
+            return;
+        }
+        self.edit(retry_topic.name(), |config| {
+            let listed = config.attributes.remove(RETRY_ORIGINS).unwrap_or_default();
+            let origins: BTreeSet<_> = listed.split(',').filter(|other| self.contains(other)).chain([origin]).collect();
+            config.attributes.insert(RETRY_ORIGINS.to_owned(), Vec::from_iter(origins).join(","));
+        });
     }
 
     /// Whether [`TopicConfigManager::update`] would accept the attributes; the error is Apache's remark.

@@ -14,6 +14,7 @@ pub mod pull;
 pub mod query;
 pub mod schedules;
 pub mod send;
+mod spent;
 pub mod tickets;
 pub mod traffic;
 pub mod verdict;

@@ -8,14 +8,16 @@ use std::mem;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{MessageRecord, decode_record};
-use rocketmq_store::{MessageStore, StoreError};
+use rocketmq_store::{MessageStore, QueueEntry, StoreError};
 
 use super::batch::{Batch, InnerMessage};
 use super::destination::destination;
+use super::origin::Origin;
 use super::parsed_properties::ParsedProperties;
 use super::routing::waiting_queue;
 use super::store_error;
 use super::writer::{Ticket, Writer};
+use crate::error::Attempt;
 use crate::meta::topic::Topic;
 use crate::names;
 
@@ -70,7 +72,8 @@ impl<'w> Delivery<'w> {
         Ok(record)
     }
 
-    /// Where a waiting message goes. One whose topic was deleted after it was stored is dropped.
+    /// Where a waiting message goes. One whose topic was deleted after it was stored is dropped. So is one that was purged, which the
+    /// purge has reported.
     pub(crate) fn destination<'r>(&mut self, waiting: &'r MessageRecord<'_>) -> Option<(&'r str, i32)> {
         let Some((topic, queue_id)) = destination(&waiting.properties).filter(|to| to.0 != names::TRANS_HALF_TOPIC)
         else {
@@ -85,7 +88,7 @@ impl<'w> Delivery<'w> {
             self.drop_message(topic, "the topic was deleted");
             return None;
         }
-        Some((topic, queue_id))
+        (!Origin::of(waiting).is_purged(&self.writer.store, waiting.physical_offset)).then_some((topic, queue_id))
     }
 
     /// Adds a message that waits first if its properties say so.
@@ -172,6 +175,26 @@ pub(crate) fn read_record<'r>(
     buffer.clear();
     store.record_at(physical_offset, buffer).map_err(store_error)?;
     Ok(decode_record(buffer, false).ok().map(|(record, _)| record))
+}
+
+/// Shows `visit` the entries of a queue from an offset to its present end, until it returns false.
+pub(crate) fn visit_entries(
+    store: &MessageStore,
+    (topic, queue_id): (&str, i32),
+    mut offset: i64,
+    mut visit: impl FnMut(&QueueEntry) -> Attempt<bool>,
+) -> Attempt {
+    let end = store.max_offset(topic, queue_id)?;
+    while offset < end {
+        let entries = store.entries(topic, queue_id, offset, CHUNK)?;
+        offset = entries.last().map_or(end, |last| last.queue_offset + 1);
+        for entry in &entries {
+            if !visit(entry)? {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether the message at a queue offset, or the first one left after it, lies before a position of the commit log.

@@ -17,6 +17,10 @@ pub(crate) struct Checks {
     /// It commits a half message, and whether that was a retry.
     pub(crate) is_commit: bool,
     pub(crate) commits_retry: bool,
+    /// A consumer has sent it back, under an id that its retry will have too.
+    pub(crate) is_sent_back: bool,
+    /// One frees ids.
+    pub(crate) releases: bool,
     /// Its sender runs no local transaction for a duplicate, and so needs no half message to end.
     pub(crate) skips_committed: bool,
 }

@@ -17,6 +17,7 @@ pub(crate) mod half_message;
 pub(crate) mod index;
 pub(crate) mod lite;
 mod lite_log;
+pub(crate) mod origin;
 pub(crate) mod parsed_properties;
 pub mod replicas;
 pub(crate) mod routing;

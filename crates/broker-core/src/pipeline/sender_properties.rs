@@ -37,6 +37,7 @@ impl Setter {
             | name::TRANSACTION_CHECK_TIMES
             | name::TIMER_ROLL_TIMES
             | name::RETRIED
+            | name::COPY_ID
             | name::INNER_MULTI_QUEUE_OFFSET => Self::Broker,
             name::RETRY_TOPIC | name::DLQ_ORIGIN_TOPIC | name::DLQ_ORIGIN_MESSAGE_ID => Self::Consumer,
             _ => Self::Producer,

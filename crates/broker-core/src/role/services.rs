@@ -38,7 +38,10 @@ pub(super) const OF_WRITER: &[Service] = &[
         core.groups.returns.set_service(Some(wake));
         on(core, |core, _| ack::release_returned(core))
     }),
-    ("retries", |core, _| on(core, |core, is_last| if is_last { IDLE } else { stranded::round(&core.groups) })),
+    ("retries", |core, wake| {
+        *core.groups.mover.lock() = Some(wake);
+        on(core, |core, is_last| if is_last { IDLE } else { stranded::round(&core.groups) })
+    }),
     ("filters", |core, _| {
         // The members leave because the broker does.
         on(core, |core, is_last| if is_last || core.is_stopping() { IDLE } else { contested::round(&core.groups) })

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocketmq_store::{MessageStore, StoreError};
+use rocketmq_store::{MessageStore, RetentionRules, StoreError};
 
 use super::runner::Attempt;
 use crate::event::BrokerEvent;
 use crate::meta::Meta;
 use crate::meta::retention::ignored_attribute;
+use crate::names;
 use crate::pipeline::store_times;
 use crate::pipeline::writer::Writer;
 
@@ -30,8 +31,19 @@ pub(crate) fn expire(store: &MessageStore, meta: &Meta) -> Result<(), StoreError
     store.expire_messages(|topic| meta.topics.contains(topic))
 }
 
+/// For the retries that were stored before their topic got its retention, or by another broker or release.
+fn pass_on_to_retries(store: &MessageStore, meta: &Meta, rules: &RetentionRules) {
+    for (group, topic) in meta.offsets.pairs().filter(|(_, topic)| rules.contains_key(topic)) {
+        let retries = meta.topics.select(&names::retry_topic(&group));
+        let has_messages = |name: &str| store.queues_of(name).iter().any(|queue| store.offsets(queue).1 > 0);
+        if let Some(retries) = retries.filter(|retries| retries.name() != topic && has_messages(retries.name())) {
+            meta.topics.inherit_retention(&retries, &topic);
+        }
+    }
+}
+
 pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Duration> {
-    let mut was_ahead = false;
+    let (mut was_ahead, mut passed_on) = (false, None);
     move |_| {
         let Writer { store, meta, stats, clock, .. } = &*writer;
         let lead_ms = store_times::notable_lead_ms(store, &**clock).filter(|_| meta.is_master());
@@ -47,6 +59,13 @@ pub(crate) fn service(writer: Arc<Writer>) -> impl FnMut(bool) -> Attempt<Durati
         for ((topic, cause), count) in store.take_removals() {
             stats.health.report_removed(topic, count, cause.to_string());
         }
+        let rules = meta.is_master().then(|| meta.topics.retention_rules());
+        if let Some(rules) =
+            rules.as_ref().filter(|rules| passed_on.as_ref().is_none_or(|last| !Arc::ptr_eq(last, rules)))
+        {
+            pass_on_to_retries(store, meta, rules);
+        }
+        passed_on = rules;
         expire(store, meta)?;
         store.cleaning_failure().map_or(Ok(INTERVAL), |failure| Err(failure.into()))
     }

@@ -28,11 +28,13 @@ pub(crate) struct Plan {
     pub(crate) failure: Option<String>,
     /// Set while the clock is back in a gap: the rest of that, whose times are due as the clock reaches them.
     resumed: Option<Gap>,
+    /// When a time was last skipped, while the group that it waits for has not finished the last message.
+    skipped_ms: Option<i64>,
 }
 
 impl Plan {
     pub(crate) fn new(schedule: Arc<Schedule>, last: Option<Fired>) -> Self {
-        let mut plan = Self { schedule, last, next_ms: None, failure: None, resumed: None };
+        let mut plan = Self { schedule, last, next_ms: None, failure: None, resumed: None, skipped_ms: None };
         plan.find_next();
         plan
     }
@@ -55,13 +57,21 @@ impl Plan {
     /// Records that a time has fired.
     pub(crate) fn fired(&mut self, fired: Fired, times: &DueTimes) {
         self.resumed = self.resumed.zip(fired.resumed_ms).map(|(Gap(_, to), from)| Gap(from, to));
-        self.last = Some(fired);
+        (self.last, self.skipped_ms) = (Some(fired), None);
         self.next_ms = self.next_of(times);
+    }
+
+    /// Passes over the times up to now. The next message counts them as missed.
+    pub(crate) fn skip(&mut self, times: &DueTimes, now_ms: i64) {
+        (self.next_ms, self.skipped_ms) = (times.next(now_ms), Some(now_ms));
     }
 
     /// Continues in a gap if the clock is far behind the times that are done, and leaves it with the clock. Returns by how much the
     /// clock is behind if it has just entered one. Call it before [`is_due`](Self::is_due).
     pub(crate) fn follow_clock(&mut self, now_ms: i64) -> Option<i64> {
+        if self.skipped_ms.take_if(|skipped_ms| now_ms < *skipped_ms).is_some() {
+            self.find_next();
+        }
         let is_inside = |&Gap(from, to): &Gap| from - NOTABLE_STEP_MS <= now_ms && now_ms < to;
         let behind_ms = self.highest_ms().saturating_sub(now_ms);
         if self.resumed.as_ref().map_or(behind_ms <= NOTABLE_STEP_MS, is_inside) || !self.is_active() {
@@ -144,6 +154,9 @@ impl Plan {
         };
         let found = || {
             let problem = self.obstacle(meta).or_else(|| self.failure.clone());
+            let problem = problem.or_else(|| self.skipped_ms.and(self.schedule.definition.wait_for.as_ref()).map(|group| {
+                format!("its last time was skipped, because group {group} had not finished the run before; check its consumers")
+            }));
             problem.or_else(|| (ahead_ms > NOTABLE_STEP_MS && self.gap_at(now_ms).is_none()).then(stepped_back))
         };
         self.is_active().then(found).flatten()

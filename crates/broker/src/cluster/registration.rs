@@ -9,6 +9,7 @@ use std::time::Duration;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::meta::Meta;
 use rocketmq_broker_core::meta::routes::{RouteRequest, RouteRequests, Waiter};
+use rocketmq_broker_core::meta::topic::topic_sys_flag;
 use rocketmq_broker_core::meta::topics::TopicChanges;
 use rocketmq_broker_core::meta::unpublished::ChangeFeed;
 use rocketmq_codec::body::{DataVersion, KVTable, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper, perm};
@@ -218,10 +219,11 @@ impl Registrar {
     }
 
     fn body(&self, data_version: &DataVersion, mut topics: BTreeMap<String, TopicConfig>) -> Vec<u8> {
-        let permission = self.meta.config().broker_permission;
-        if permission & (perm::READ | perm::WRITE) != perm::READ | perm::WRITE {
-            for topic in topics.values_mut() {
-                topic.perm &= permission;
+        let config = self.meta.config();
+        for topic in topics.values_mut() {
+            topic.topic_sys_flag = topic_sys_flag::for_routes(topic, &config);
+            if config.broker_permission & (perm::READ | perm::WRITE) != perm::READ | perm::WRITE {
+                topic.perm &= config.broker_permission;
             }
         }
         json::to_vec(&RegisterBrokerBody {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rocketmq_broker_core::meta::lite::MemberId;
 use rocketmq_broker_core::metrics::lite::{self, Listing};
 use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, dispatch_again, subscribe};
-use rocketmq_broker_core::ops::lite::pop::pop_or_hold;
+use rocketmq_broker_core::ops::lite::pop::{Popper, pop_or_hold};
 use rocketmq_broker_core::ops::pop::hold::OnPopped;
 use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped};
 use rocketmq_broker_core::ops::tickets::Ticket;
@@ -19,6 +19,7 @@ use serde::Deserialize;
 
 use super::context::Call;
 use super::deferred::acknowledge;
+use super::pop::write_gaps;
 
 /// `LiteSubscriptionCtlRequestBody.java`.
 #[derive(Deserialize)]
@@ -104,6 +105,7 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         attempt_id: fields.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
         is_renewed: false,
         gives_up_at: None,
+        reports_gaps: fields.reports_gaps == Some(true),
     };
     let later = || -> OnPopped {
         let connection = Arc::clone(connection);
@@ -117,7 +119,9 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
             connection.send_coalesced(&frame);
         })
     };
-    let popped = pop_or_hold(core, pop, (&fields.client_id, fields.has_names), &mut session.records, later)?;
+    let max_names = fields.max_names.map(|count| count.try_into().unwrap_or_default());
+    let popper = Popper { client: (&*fields.client_id).into(), has_names: fields.has_names, max_names };
+    let popped = pop_or_hold(core, pop, popper, &mut session.records, later)?;
     popped.map_or(Ok(()), |popped| write(&popped, &session.records, (serialize_type, opaque), out))
 }
 
@@ -144,6 +148,7 @@ fn write(
         msg_offset_info: None,
         order_count_info: Some(counts.join(";").into()),
     });
+    write_gaps(popped, &mut frame);
     let body = frame.begin_body();
     popped.messages.iter().for_each(|message| body.extend_from_slice(&records[message.record.clone()]));
     frame.finish().map_err(Refusal::system_error)

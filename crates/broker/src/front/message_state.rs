@@ -34,6 +34,7 @@ pub(super) fn query_message_copies(Call { core, request, out, .. }: Call<'_>) ->
         ("droppedLetterAt", gaps.dropped_letter_ms),
         ("droppedOtherAt", gaps.dropped_other_ms),
         ("tracelessBefore", gaps.traceless_before_ms),
+        ("lostBefore", gaps.lost_before_ms),
     ];
     let due_times: Vec<_> = found.iter().map(|copy| copy.due_ms.map(|ms| ms.to_string()).unwrap_or_default()).collect();
     succeed(request, out, |frame| {

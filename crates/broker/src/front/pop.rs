@@ -116,10 +116,18 @@ fn typed(
         orderly: request.order,
         attempt_id: request.attempt_id.as_deref().map(Into::into),
         is_renewed: request.renews == Some(true),
+        reports_gaps: request.reports_gaps == Some(true),
         gives_up_at: request
             .timeout
             .map(|ms| core.connection_clock().uptime().saturating_add(Duration::from_millis(ms.unsigned_abs()))),
     })
+}
+
+/// An extension of the responses to both kinds of pop.
+pub(super) fn write_gaps(popped: &Popped, frame: &mut FrameWriter<'_>) {
+    if !popped.gaps.is_empty() {
+        frame.ext_str("gaps", &popped.gaps.iter().map(ToString::to_string).collect::<Vec<_>>().join(";"));
+    }
 }
 
 /// What the response to a pop or a peek needs of the request.
@@ -168,6 +176,7 @@ impl Response {
         let head = Head { remark: Some(&remark), ..Head::response(code, self.opaque) };
         let mut frame = FrameWriter::begin(out, self.serialize_type, head);
         frame.header(&self.header(&popped));
+        write_gaps(&popped, &mut frame);
         let body = frame.begin_body();
         for message in &popped.messages {
             let record = &records[message.record.clone()];

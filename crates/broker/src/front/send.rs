@@ -63,6 +63,7 @@ pub(super) fn send_request<'a>(
             default_topic_queue_nums: header.default_topic_queue_nums,
             unit_mode: header.unit_mode == Some(true),
             retry_age_ms: header.retry_age.map(i64::unsigned_abs),
+            copy_id: header.copy_id.as_deref(),
             skips_committed: false,
         },
     }
@@ -180,6 +181,12 @@ pub(super) fn write_broker_fields(config: &BrokerConfig, frame: &mut FrameWriter
 pub(super) fn consumer_send_msg_back(call: Call<'_>) -> Handled {
     let mut back: ConsumerSendMsgBackRequestHeader<'_> = header(call.request)?;
     back.max_reconsume_times.take_if(|_| call.request.version < VERSION_MAX_RECONSUME_TIMES);
+    if let Some(age_ms) = back.retry_age
+        && !prepare_retry(call.core, age_ms.unsigned_abs())?
+    {
+        call.session.is_unfinished = true;
+        return Ok(());
+    }
     let ticket = send_back(call.core, &back)?;
     acknowledge(call, ticket, |_| {})
 }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
-use rocketmq_codec::body::{MASTER_ID, TopicRouteData, perm};
+use rocketmq_broker_core::meta::topic::topic_sys_flag;
+use rocketmq_codec::body::{MASTER_ID, QueueData, TopicRouteData, perm};
 use smol_str::SmolStr;
 
 use crate::cluster::replica_groups::absent_queues;
@@ -111,13 +112,17 @@ impl Directory {
             missing_since: None,
         };
         let is_reachable = |name: &str| name == self.own_name || grpc_address(route, name).is_some();
+        let share = |data: &QueueData| match data.perm & perm::WRITE != 0 && data.write_queue_nums > 0 {
+            true => topic_sys_flag::lite_share(data.topic_sys_flag).unwrap_or(data.write_queue_nums),
+            false => 0,
+        };
         for data in route.queue_datas.iter().filter(|data| is_reachable(&data.broker_name)) {
-            let queues = if data.perm & perm::WRITE == 0 { 0 } else { data.write_queue_nums };
+            let queues = share(data);
             targets.insert(&data.broker_name, present(&data.broker_name, queues > 0, queues));
         }
         let absent = absent_queues(topic, route, is_reachable);
         for data in &absent {
-            targets.insert(&data.broker_name, present(&data.broker_name, false, data.write_queue_nums));
+            targets.insert(&data.broker_name, present(&data.broker_name, false, share(data)));
         }
         // `broker-a:8;broker-b:8` fixes the shares, whatever becomes of those brokers.
         let fixed = route.order_topic_conf.iter().flat_map(|text| text.split(';'));

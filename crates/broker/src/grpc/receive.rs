@@ -116,6 +116,7 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             attempt_id: request.attempt_id.as_deref().filter(|id| !id.is_empty()).map(Into::into),
             is_renewed: false,
             gives_up_at: None,
+            reports_gaps: false,
         };
         let popped = pop_batch(call, &receiver, &channel.0, pop, is_lite).await;
         if popped.as_ref().is_err_and(|status| status_is_of_role(call, status)) {
@@ -249,7 +250,10 @@ async fn pop_batch(
     };
     channel.expects_messages.store(false, Ordering::Release);
     let popped = match is_lite {
-        true => lite::pop::pop_or_hold(&call.grpc.core, request, (&call.client.id, false), &mut records, later),
+        true => {
+            let popper = lite::pop::Popper { client: (&*call.client.id).into(), has_names: false, max_names: None };
+            lite::pop::pop_or_hold(&call.grpc.core, request, popper, &mut records, later)
+        }
         false => pop_or_hold(&call.grpc.core, request, &mut records, later),
     };
     if let Some(popped) = popped? {

@@ -93,13 +93,14 @@ fn a_time_that_is_past_is_now_and_one_that_is_none_or_too_far_is_refused() {
         assert_eq!((sent.code, sent.ext.iter().any(|(name, _)| name == "recallHandle")), (0, false), "{past}");
     }
     assert_eq!(bodies(&mut peer, "T"), ["now"; 3]);
-    let illegal = ["TIMER_DELAY_SEC\u{1}259201", "TIMER_DELAY_MS\u{1}soon", "TIMER_DELIVER_MS\u{1}9223372036854775807"];
+    let illegal =
+        ["TIMER_DELAY_SEC\u{1}31536001", "TIMER_DELAY_MS\u{1}soon", "TIMER_DELIVER_MS\u{1}9223372036854775807"];
     for illegal in illegal {
         let refused = peer.send("T", 0, b"x", illegal);
         assert_eq!(refused.code, response_code::MESSAGE_ILLEGAL, "{illegal}");
-        assert!(refused.remark.contains("259200000ms"), "{}", refused.remark);
+        assert!(refused.remark.contains("31536000000ms"), "{}", refused.remark);
     }
-    assert_eq!(peer.send("T", 0, b"x", "TIMER_DELAY_SEC\u{1}259200").code, response_code::SUCCESS);
+    assert_eq!(peer.send("T", 0, b"x", "TIMER_DELAY_SEC\u{1}31536000").code, response_code::SUCCESS);
 }
 
 #[test]

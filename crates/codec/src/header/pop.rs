@@ -32,12 +32,14 @@ headers! {
         order: bool = "order" or false,
         /// An orderly pop with the id of the previous one gets the same batch again.
         attempt_id: Option<Cow<'a, str>> = "attemptId",
-        /// The client renews the invisible time of its messages. This and the next two are extensions that Apache's broker ignores.
+        /// The client renews the invisible time of its messages. This and the next three are extensions that Apache's broker ignores.
         renews: Option<bool> = "renews",
         /// How long the client waits for the response, in milliseconds.
         timeout: Option<i64> = "timeout",
         /// First ends the pops of this group and topic that are held for the connection.
         ends_held: Option<bool> = "endsHeld",
+        /// The response is to list the messages that the group has missed.
+        reports_gaps: Option<bool> = "reportsGaps",
     }
 
     /// Request header of POP_LITE_MESSAGE (200070), `PopLiteMessageRequestHeader.java`.
@@ -58,6 +60,10 @@ headers! {
         attempt_id: Option<Cow<'a, str>> = "attemptId",
         /// Not Apache's: the member has subscribed to names, and is to be told if the broker knows none.
         has_names: bool = "hasNames" or false,
+        /// Not Apache's: the member can start this many names at once, and takes the messages of each one after the other.
+        max_names: Option<i32> = "maxNames",
+        /// As in [`PopMessageRequestHeader`].
+        reports_gaps: Option<bool> = "reportsGaps",
     }
 
     /// Request header of NOTIFY_UNSUBSCRIBE_LITE (200073), `NotifyUnsubscribeLiteRequestHeader.java`.

@@ -68,6 +68,8 @@ headers! {
         broker_name: Option<Cow<'a, str>> = "n",
         /// An extension: an earlier attempt may have arrived, at most this many milliseconds before.
         retry_age: Option<i64> = "retryAge",
+        /// An extension: the same in all requests for one retry or dead letter.
+        copy_id: Option<Cow<'a, str>> = "copyId",
     }
 
     /// Response header of 10, 310 and 320, `SendMessageResponseHeader.java`. The Java client also reads the ext fields `MSG_REGION`
@@ -124,6 +126,10 @@ headers! {
         max_reconsume_times: Option<i32> = "maxReconsumeTimes",
         /// Why the consumer failed, to be stored in the `__FAILURE` property. An extension that Apache's broker ignores.
         failure: Option<Cow<'a, str>> = "failure",
+        /// As in [`SendMessageRequestHeaderV2`].
+        retry_age: Option<i64> = "retryAge",
+        /// As in [`SendMessageRequestHeaderV2`].
+        copy_id: Option<Cow<'a, str>> = "copyId",
     }
 }
 
@@ -146,6 +152,7 @@ impl<'a> From<SendMessageRequestHeader<'a>> for SendMessageRequestHeaderV2<'a> {
             batch: long.batch,
             broker_name: None,
             retry_age: None,
+            copy_id: None,
         }
     }
 }

@@ -26,6 +26,8 @@ pub mod name {
     pub const DEDUPLICATION: &str = "__DEDUPLICATION";
     /// An extension: the broker's mark on a message that a retry has stored.
     pub const RETRIED: &str = "__RETRIED";
+    /// An extension: what all requests for one retry or dead letter have in common.
+    pub const COPY_ID: &str = "__COPY_ID";
     /// An extension: the name of the schedule that sent the message.
     pub const SCHEDULE: &str = "__SCHEDULE";
     /// An extension: the due time that a schedule sent the message for, in milliseconds since the epoch.

@@ -8,6 +8,7 @@ use rocketmq_env::Clock;
 
 use super::{History, Keep, RetentionRules, State};
 use crate::StoreError;
+use crate::cutoffs::COPIES_SUFFIX;
 
 /// A start raises the cutoffs again by itself, so the file matters only if the rules or the clock have changed by then.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -80,7 +81,9 @@ impl History {
         let mut state = self.state.lock();
         state.oldest_ms.retain(|topic, _| topics.contains(topic));
         for (topic, position) in self.cutoffs.all() {
-            if position <= self.log_start() && self.deleted_topics.covers(&topic, position - 1) {
+            if position <= self.log_start()
+                && self.deleted_topics.covers(topic.trim_end_matches(COPIES_SUFFIX), position - 1)
+            {
                 self.cutoffs.set(&topic, 0);
             }
         }

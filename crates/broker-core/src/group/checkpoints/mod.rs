@@ -23,6 +23,7 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Unparker;
 use rocketmq_store::StoreError;
 
+use super::gaps::Gaps;
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::limits;
@@ -78,6 +79,7 @@ pub(crate) struct Receipt {
 /// The open checkpoints of all groups.
 pub(crate) struct Checkpoints {
     writer: Arc<Writer>,
+    gaps: Arc<Gaps>,
     /// `None` unless the broker is writable. Held over each append, so that memory changes in the order of the log.
     state: Mutex<Option<State>>,
 }
@@ -122,8 +124,8 @@ impl State {
 }
 
 impl Checkpoints {
-    pub(crate) fn new(writer: Arc<Writer>) -> Self {
-        Self { writer, state: Mutex::default() }
+    pub(crate) fn new(writer: Arc<Writer>, gaps: Arc<Gaps>) -> Self {
+        Self { writer, gaps, state: Mutex::default() }
     }
 
     /// Rebuilds the open checkpoints from the revive topic, unless that is done. Blocks.
@@ -309,6 +311,17 @@ impl Checkpoints {
     /// How many messages a group has popped from a queue and not acknowledged. Orderly pops are not counted.
     pub(crate) fn in_flight(&self, group: &str, topic: &str, queue_id: i32) -> i64 {
         self.lock().map_or(0, |state| state.in_flight.count(&SourceName::new(group, topic, queue_id)))
+    }
+
+    /// The offsets of those messages, unordered.
+    pub(crate) fn offsets_in_flight(&self, source: &SourceName) -> Vec<i64> {
+        let Some(state) = self.lock().ok().filter(|state| state.in_flight.count(source) > 0) else { return Vec::new() };
+        state
+            .in_flight
+            .iter()
+            .filter(|open| open.source.name == *source)
+            .flat_map(|open| open.offsets(open.pending))
+            .collect()
     }
 
     /// How many messages the consumers of a group hold: those in flight that have neither failed nor been handed back.

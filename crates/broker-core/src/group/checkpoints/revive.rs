@@ -2,6 +2,7 @@
 //! keeps the revive topic short.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,12 +16,13 @@ use super::carry::carry_forward;
 use super::in_flight::{InFlight, PopCheckpoint, SourceName};
 use super::replay::{Scope, has_timers, read_log};
 use super::{Checkpoints, State, uptime_ms};
-use crate::event::BrokerEvent;
+use crate::group::gaps::Gap;
 use crate::group::{attempts, limits, retries};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, first_offset_from};
 use crate::pipeline::failure;
+use crate::pipeline::origin::Origin;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 
@@ -122,7 +124,7 @@ fn revive(checkpoints: &Checkpoints, due: &[PopCheckpoint]) -> Attempt {
         let (mut delivery, mut copied) = (Delivery::new(writer), Vec::new());
         while let Some(checkpoint) = remaining.next_if(|_| !delivery.is_full()) {
             let before = delivery.batch.records.len();
-            match copy_messages(writer, &mut delivery, checkpoint, &mut buffer) {
+            match copy_messages(checkpoints, &mut delivery, checkpoint, &mut buffer) {
                 Ok(()) => copied.push(checkpoint.clone()),
                 // One group's failure must not hold up the others.
                 Err(error) => {
@@ -151,12 +153,12 @@ fn revive(checkpoints: &Checkpoints, due: &[PopCheckpoint]) -> Attempt {
 }
 
 fn copy_messages(
-    writer: &Writer,
+    Checkpoints { writer, gaps, .. }: &Checkpoints,
     delivery: &mut Delivery<'_>,
     checkpoint: &PopCheckpoint,
     buffer: &mut Vec<u8>,
 ) -> Attempt {
-    let Writer { store, meta, .. } = writer;
+    let Writer { store, meta, .. } = &**writer;
     let SourceName { group, topic, queue_id } = &checkpoint.source.name;
     let (origin, retry) = names::pop_origin(topic, group);
     let Some(original) = meta.topics.select(origin) else {
@@ -164,22 +166,25 @@ fn copy_messages(
         return Ok(());
     };
     let retry_topic = retries::claim(meta, &original, group, retry)?;
-    let retry_queue_id = if meta.config().use_separate_retry_queue { *queue_id } else { 0 };
-    let mut expired = 0;
+    let mut expired: Vec<Range<i64>> = Vec::new();
     for offset in checkpoint.offsets(checkpoint.pending) {
         let entries = store.entries(topic, *queue_id, offset, 1)?;
         let Some(entry) = entries.first().filter(|entry| entry.queue_offset == offset) else {
             if offset < store.max_offset(topic, *queue_id)? {
-                expired += 1;
+                let start = expired.pop_if(|last| last.end == offset).map_or(offset, |last| last.start);
+                expired.push(start..offset + 1);
             } else {
                 delivery.drop_message(origin, "the popped message was deleted before its invisible time had passed");
             }
             continue;
         };
         let Some(message) = delivery.read(topic, entry.physical_offset, buffer)? else { continue };
-        if retry != RetryKind::None && !retries::is_for(message.properties.as_bytes(), topic, group) {
+        let copied = Origin::of(&message);
+        let is_foreign = retry != RetryKind::None && !retries::is_for(message.properties.as_bytes(), topic, group);
+        if is_foreign || copied.is_purged(store, entry.physical_offset) {
             continue;
         }
+        let retry_queue_id = retries::queue_for(&meta.config(), &original, &copied, Some(*queue_id));
         if entry.physical_offset < store.wanted_log_start() {
             delivery.batch.records.use_disk_reserve();
         }
@@ -208,10 +213,7 @@ fn copy_messages(
             Ok(()) => {}
         }
     }
-    if expired > 0 {
-        let (topic, group) = (topic.to_string(), group.to_string());
-        meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count: expired });
-    }
+    expired.into_iter().for_each(|offsets| gaps.report_to_members(group, Gap::expired(topic, *queue_id, offsets)));
     Ok(())
 }
 

@@ -38,6 +38,9 @@ pub(crate) struct Fired {
     /// Long stretches before `due_ms` that were passed over, in order. If a wrong clock did that, they are still to come.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<Gap>,
+    /// The unique id of the last message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) message_id: Option<String>,
 }
 
 impl Fired {
@@ -48,7 +51,14 @@ impl Fired {
 
     /// `last` with one more time, which is after all that have fired or in a gap. `missed` times directly before it got no message.
     pub(crate) fn after(last: Option<&Self>, times: &DueTimes, due_ms: i64, missed: u64) -> Self {
-        let none = || Self { due_ms: BEGINNING_MS, missed: 0, refilled: 0, resumed_ms: None, gaps: Vec::new() };
+        let none = || Self {
+            due_ms: BEGINNING_MS,
+            missed: 0,
+            refilled: 0,
+            resumed_ms: None,
+            gaps: Vec::new(),
+            message_id: None,
+        };
         let mut fired = last.cloned().unwrap_or_else(none);
         let is_notable =
             |&Gap(from, to): &Gap| to - from > NOTABLE_STEP_MS && times.next(from).is_some_and(|next| next < to);

@@ -1,15 +1,19 @@
 //! What a topic holds and for how long, and purges.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
-use rocketmq_store::{Keep, StoreError, TopicUsage};
+use rocketmq_store::{Keep, StoreError, TopicUsage, copies_of};
 use serde::Serialize;
 
 use super::background::in_background;
+use super::purged_ids::{Holders, received};
 use super::topics::invalid;
+use super::waiting_copies::{self, WaitingCopies};
 use crate::context::Core;
+use crate::error::Attempt;
 use crate::meta::journal::Key;
 use crate::names;
 use crate::persist::Written;
@@ -41,6 +45,8 @@ pub struct TopicStorage {
     #[serde(flatten)]
     messages: Messages,
     archived_bytes: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting: Option<WaitingCopies>,
 }
 
 /// With `before_ms` it counts only what a [`purge`] would drop. Blocks.
@@ -65,7 +71,36 @@ pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<Topic
         },
         messages: store.topic_usage(topic, position).map_err(store_error)?.into(),
         archived_bytes: store.archived_bytes(topic),
+        waiting: None,
     })
+}
+
+/// As [`storage`], with the delayed messages and retries that were stored before that time.
+pub fn preview_purge(
+    core: &Arc<Core>,
+    topic: &str,
+    before_ms: i64,
+    then: impl FnOnce(Result<TopicStorage, String>) + Send + 'static,
+) -> Result<(), Refusal> {
+    let (stored, topic, counted) =
+        (storage(core, topic, Some(before_ms))?, topic.to_owned(), Arc::new(Mutex::new(None)));
+    let result = Arc::clone(&counted);
+    let count = move |core: &Core| {
+        *counted.lock() = Some(waiting_copies::count(core, &topic, waiting_before(core, &topic, before_ms)?)?);
+        Ok(())
+    };
+    in_background(
+        core,
+        count,
+        Box::new(move |done| then(done.map(|()| TopicStorage { waiting: result.lock().take(), ..stored }))),
+    );
+    Ok(())
+}
+
+/// The positions of the delayed messages and retries of a topic that were stored before a time, and that no purge has dropped yet.
+fn waiting_before(core: &Core, topic: &str, before_ms: i64) -> Result<Range<i64>, StoreError> {
+    let end_of = |end: i64, place: String| Ok::<_, StoreError>(end.max(position_at(core, &place, before_ms)?));
+    Ok(core.store.cutoff(&copies_of(topic))..waiting_copies::places(core, topic).try_fold(0, end_of)?)
 }
 
 /// The position before which the messages of a topic were stored before a time, also after the clock was ahead.
@@ -81,12 +116,12 @@ fn check_purge(core: &Core, topic: &str) -> Result<(), Refusal> {
     core.meta.topics.find(topic).map(drop)
 }
 
-/// Drops the messages of a topic that were stored before a time and before this call. Calls `then` with them when that is on disk and
-/// confirmed.
+/// Drops the messages of a topic that were stored before a time and before this call, with its delayed messages and retries if
+/// `includes_waiting`. Calls `then` with the messages when that is on disk and confirmed.
 pub fn purge(
     core: &Arc<Core>,
     topic: &str,
-    before_ms: i64,
+    (before_ms, includes_waiting): (i64, bool),
     then: impl FnOnce(Result<Messages, String>) + Send + 'static,
 ) -> Result<(), Refusal> {
     check_purge(core, topic)?;
@@ -99,16 +134,29 @@ pub fn purge(
     let then: Written = Box::new(move |outcome| then(outcome.map(|()| std::mem::take(&mut *result.lock()))));
     let drop_messages = move |core: &Core| {
         let Core { store, meta, writer, .. } = core;
+        let cut_off = |name: String, position| -> Attempt {
+            Ok(writer.in_same_role(&role, || {
+                store.purge(&name, position)?;
+                // Not `position`, which is 0 if this repeats a purge that was not confirmed.
+                let position = store.cutoff(&name);
+                meta.journal.note(|| Key::Purge { topic: name, position });
+                Ok::<_, StoreError>(())
+            })??)
+        };
+        let mut waiting = 0..0;
+        // First, so that none of them reaches the topic while that is read.
+        if includes_waiting {
+            waiting = waiting_before(core, &topic, before_ms)?;
+            waiting.end = waiting.end.min(log_end);
+            cut_off(copies_of(&topic), waiting.end)?;
+        }
         let position = position_at(core, &topic, before_ms)?.min(log_end);
         *dropped.lock() = store.topic_usage(&topic, position)?.into();
-        writer.in_same_role(&role, || {
-            store.purge(&topic, position)?;
-            // Not `position`, which is 0 if this repeats a purge that was not confirmed.
-            let position = store.cutoffs().get(&topic).copied().unwrap_or(0);
-            meta.journal.note(|| Key::Purge { topic: topic.clone(), position });
-            tracing::info!(event = "topic_purged", topic, count = dropped.lock().messages, before_ms, "purged a topic");
-            Ok(())
-        })?
+        let (holders, received) = (Holders::before(core, &topic, position)?, received(core, &topic));
+        cut_off(topic.clone(), position)?;
+        let count = dropped.lock().messages;
+        tracing::info!(event = "topic_purged", topic, count, before_ms, includes_waiting, "purged a topic");
+        holders.release(core, &topic, &received, waiting)
     };
     let weak = Arc::downgrade(core);
     let confirmed = move |outcome: Result<(), String>| {

@@ -33,7 +33,7 @@ pub fn update(core: &Core, text: &str, mut then: Written) -> Result<(), Refusal>
     core.meta.groups.set_auto_create(config.auto_create_subscription_group);
     core.store.limits().set(&config.store);
     core.store.set_retention(config.store.retention.clone());
-    if before.broker_permission != config.broker_permission {
+    if (before.broker_permission, before.priority_order_asc) != (config.broker_permission, config.priority_order_asc) {
         core.meta.topics.republish_all();
     }
     if core.meta.topics.generation() != topics_before {

@@ -12,6 +12,7 @@ use super::members::{check_read, touch};
 use super::wait_for_call;
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::group::gaps::Gap;
 use crate::group::{ReadAccess, attempts};
 use crate::meta::lite::LiteGroup;
 use crate::meta::order_info::OrderInfo;
@@ -27,24 +28,37 @@ use crate::pipeline::lite::topic::Span;
 /// Names that a pass of a wildcard group offers at a time.
 const PASS_NAMES: usize = 64;
 
+/// The member that sends a pop.
+#[derive(Debug)]
+pub struct Popper {
+    /// Its client id.
+    pub client: SmolStr,
+    /// It is refused if the broker knows none of its names, as after its group was deleted.
+    pub has_names: bool,
+    /// How many names it can start at once. A member that says so passes the messages of a name to its application one after the other,
+    /// so an expired batch costs only the first unacknowledged one an attempt.
+    pub max_names: Option<usize>,
+}
+
 /// A pop with the member that sent it. Its queue, filter and start do not count.
 struct LitePop {
     request: PopRequest,
     client: SmolStr,
     has_names: bool,
+    max_names: Option<usize>,
 }
 
-/// Pops into `records` for the member `client`. Returns `None` if the pop is held or runs on another thread; the callback that `later`
-/// creates gets the result then. A member that `has_names` is refused if the broker knows none of them, as after its group was deleted.
+/// Pops into `records`. Returns `None` if the pop is held or runs on another thread; the callback that `later`
+/// creates gets the result then.
 pub fn pop_or_hold(
     core: &Arc<Core>,
     request: PopRequest,
-    (client, has_names): (&str, bool),
+    Popper { client, has_names, max_names }: Popper,
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
     check_amounts(&request)?;
-    let pop = LitePop { request, client: client.into(), has_names };
+    let pop = LitePop { request, client, has_names, max_names };
     let outcome = pop.once(core, false, records);
     core.waiters.wake_called(&mut Vec::new());
     let is_old = match outcome? {
@@ -86,11 +100,14 @@ impl LitePop {
             let limits = Limits { count: max_messages - popped.messages.len(), bytes: MAX_BYTES, recent_from };
             let read = lite.reader(parent, &name, span).read(offset, limits, records);
             let (found, is_full) = read.as_ref().map_or((0, false), |it| (it.messages.len(), it.is_full));
-            missing += read.as_ref().map_or(0, |read| read.missing);
+            if let Some(count) = read.as_ref().ok().map(|read| read.missing).filter(|count| *count > 0) {
+                core.groups.gaps.keep(group, Gap::in_lite_topic(parent, &name, offset..offset + count));
+                missing += count;
+            }
             lite.serve(|state| self.take(state, (&name, span, offset), read.as_ref().ok(), &mut popped))?;
             names.extend((found > 0).then_some(name));
             outcome = read.map(|read| if read.stop == Stop::Old && found == 0 { Stop::Old } else { Stop::Done });
-            if is_full {
+            if is_full || self.max_names.is_some_and(|max| names.len() >= max.max(1)) {
                 break;
             }
         }
@@ -203,7 +220,7 @@ impl LitePop {
         let offsets: Vec<_> = read.messages.iter().map(|message| message.offset).collect();
         let PopRequest { attempt_id, invisible_time, .. } = &self.request;
         let info = OrderInfo::new(&offsets, attempt_id.as_deref(), popped.pop_time, *invisible_time, popped.pop_time);
-        let info = info.after(&previous);
+        let info = info.taken_in_turn(self.max_names.is_some()).after(&previous);
         popped.messages.extend(read.messages.iter().map(|message| PoppedMessage {
             record: message.record.clone(),
             reconsume_times: info.redeliveries(message.offset),

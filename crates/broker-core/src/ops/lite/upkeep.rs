@@ -11,6 +11,7 @@ use smol_str::SmolStr;
 
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::group::gaps::Gap;
 use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
 use crate::pipeline::lite::state::{Parent, State};
 use crate::pipeline::store_error;
@@ -117,7 +118,9 @@ fn expire(core: &Core, parent: &str, is_settled: bool) -> Result<(), Refusal> {
         core.writer.lite.serve(|state| {
             core.writer.log_lite(state)?;
             let (of_parent, _) = state.parent(parent);
-            let names = names.iter().filter(|name| count_unread(of_parent, (name, position), &bound, &mut unread));
+            let names = names
+                .iter()
+                .filter(|name| count_unread(core, (parent, of_parent), (name, position), &bound, &mut unread));
             let names: Vec<_> = names.cloned().collect();
             state.expire(parent, &names, core.store.max_physical_offset());
             core.writer.log_lite(state).map(drop)
@@ -132,7 +135,8 @@ fn expire(core: &Core, parent: &str, is_settled: bool) -> Result<(), Refusal> {
 
 /// Returns whether a lite topic can go. What it has left counts for the groups that follow it, or for all if none does.
 fn count_unread<'g>(
-    parent: &Parent,
+    core: &Core,
+    (parent_name, parent): (&str, &Parent),
     (name, position): (&str, i64),
     bound: &'g [(bool, String)],
     unread: &mut BTreeMap<&'g str, i64>,
@@ -148,6 +152,9 @@ fn count_unread<'g>(
     for (_, group) in bound.iter().filter(|group| !is_followed || follows(group)) {
         let offset = parent.groups.get(&**group).map_or(topic.span.first, |group| topic.start(group.number));
         *unread.entry(group).or_default() += topic.span.next - offset;
+        if is_followed && offset < topic.span.next {
+            core.groups.gaps.keep(group, Gap::in_lite_topic(parent_name, name, offset..topic.span.next));
+        }
     }
     true
 }

@@ -11,14 +11,14 @@ use smol_str::SmolStr;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::group::limits::Allowance;
-use crate::group::{ReadAccess, retries};
-use crate::limits;
+use crate::group::{ReadAccess, retries, stranded};
 use crate::meta::attributes;
 use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
 use crate::meta::topic::Topic;
 use crate::pipeline::waiters::Interest;
 use crate::subscription::Subscription;
+use crate::{limits, names};
 
 /// Counts pops. Its hash stands in for a random number, and makes a simulation repeatable.
 static POPS: AtomicU64 = AtomicU64::new(0);
@@ -50,6 +50,8 @@ pub struct PopRequest {
     pub is_renewed: bool,
     /// The uptime of the connection clock at which the client stops waiting for the response, if it says so.
     pub gives_up_at: Option<Duration>,
+    /// The client tells its application of messages that the group has missed.
+    pub reports_gaps: bool,
 }
 
 impl PopRequest {
@@ -65,17 +67,19 @@ impl PopRequest {
     }
 }
 
-/// A topic that a pop reads, and the order of its queues.
+/// A topic that a pop reads.
 pub(super) struct PopTopic {
     pub(super) topic: Arc<Topic>,
     pub(super) retry: RetryKind,
-    pub(super) queue_ids: Vec<i32>,
 }
 
 /// A pop that has passed its checks.
 pub(super) struct CheckedPop {
-    /// In the order in which it reads them.
     pub(super) topics: Vec<PopTopic>,
+    /// The index of a topic and one of its queues, in the order in which it reads them.
+    pub(super) queues: Vec<(usize, i32)>,
+    /// It stops at retries of these topics, which are about to move ([`stranded::prioritized_topics`]).
+    pub(super) prioritized: Vec<String>,
     /// The group's current filter, if the pop has another.
     pub(super) current_filter: Option<Arc<Subscription>>,
     pub(super) max_retries: i32,
@@ -105,25 +109,35 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     let priority_factor =
         || group_config.attributes.get(attributes::PRIORITY_FACTOR).and_then(|factor| factor.parse().ok());
     let by_priority = topic.has_priorities() && !request.orderly && percent < priority_factor().unwrap_or(100);
-    let with_queues = |topic: Arc<Topic>, retry, only: Option<i32>| {
+    let mut topics = vec![PopTopic { topic, retry: RetryKind::None }];
+    topics.extend(retries::pop_topics(&core.meta, group, name).map(|(topic, retry)| PopTopic { topic, retry }));
+    let retries_first = match by_priority {
+        true => config
+            .pop_from_retry_probability_for_priority
+            .or((config.use_separate_retry_queue == Some(false)).then_some(0)),
+        false => Some(config.pop_from_retry_probability),
+    };
+    // An orderly group has retries only from before it became one, and they are older than its next messages.
+    topics.rotate_left(usize::from(request.orderly || retries_first.is_none_or(|share| percent < share)));
+    let (mut queues, first) = (Vec::new(), if by_priority { 0 } else { (random >> 48) as i32 });
+    for (index, PopTopic { topic, retry }) in topics.iter().enumerate() {
         let count = topic.config().read_queue_nums;
         limits::check_queues(topic.name(), count)?;
-        let first = if by_priority { 0 } else { (random >> 48) as i32 };
-        let nth = |index| (first + if config.priority_order_asc { count - 1 - index } else { index }) % count;
-        let queue_ids = only.map_or_else(|| (0..count).map(nth).collect(), |queue_id| vec![queue_id]);
-        Ok::<_, Refusal>(PopTopic { topic, retry, queue_ids })
-    };
-    let mut topics = vec![with_queues(topic, RetryKind::None, request.queue_id)?];
-    for (topic, retry) in retries::pop_topics(&core.meta, group, name) {
-        topics.push(with_queues(topic, retry, None)?);
+        let nth = |n| (index, (first + if config.priority_order_asc { count - 1 - n } else { n }) % count);
+        match request.queue_id.filter(|_| *retry == RetryKind::None) {
+            Some(only) => queues.push((index, only)),
+            None => queues.extend((0..count).map(nth)),
+        }
     }
-    let retries_first =
-        if by_priority { config.pop_from_retry_probability_for_priority } else { config.pop_from_retry_probability };
-    // An orderly group has retries only from before it became one, and they are older than its next messages.
-    topics.rotate_left(usize::from(request.orderly || percent < retries_first));
+    if retries_first.is_none() {
+        // It is stable, so the retries of a priority stay before its first attempts.
+        queues.sort_by_key(|(_, queue_id)| if config.priority_order_asc { -queue_id } else { *queue_id });
+    }
+    let reading = (names::pull_owner(name) == Some(group)).then(|| core.clients.consumers.reading(group)).flatten();
+    let prioritized = reading.map(|reading| stranded::prioritized_topics(&core.groups, &reading)).unwrap_or_default();
     let current_filter = core.clients.consumers.popping(group, &request.subscription);
     let limits = GroupLimits::of(&group_config.attributes);
-    Ok(CheckedPop { topics, current_filter, max_retries: group_config.retry_max_times, limits })
+    Ok(CheckedPop { topics, queues, prioritized, current_filter, max_retries: group_config.retry_max_times, limits })
 }
 
 /// The finalizer of SplitMix64.

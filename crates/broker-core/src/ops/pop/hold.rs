@@ -177,7 +177,7 @@ fn deliver(
         let is_awaited =
             request.channel.is_open() && request.gives_up_at.is_none_or(|at| core.connection_clock().uptime() < at);
         if is_awaited && refusal.is_none() {
-            return respond(Ok(popped), &records);
+            return respond(vouch_for(&core, &request, popped), &records);
         }
         let handles = popped.messages.iter().map(|message| popped.handle(message, ""));
         hand_back(&core, &request.group, request.topic(), handles.collect());
@@ -194,10 +194,10 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
     if let Some(allowance) = checked.allowance(core, request).filter(|allowance| allowance.count() == 0) {
         return Ok(Recheck { at: allowance.grows_at, unconfirmed: None });
     }
-    for source in checked.topics {
+    for (index, source) in checked.topics.iter().enumerate() {
         let (name, confirmed) = (source.topic.name(), core.waiters.confirmed());
         let committed = core.meta.offsets.on_topic(&request.group, name);
-        for queue_id in source.queue_ids {
+        for &(_, queue_id) in checked.queues.iter().filter(|(of, _)| *of == index) {
             let (min, max) = core.store.offsets(&*source.topic.queue(&core.store, queue_id).map_err(store_error)?);
             let offset = committed.get(&queue_id).map_or(min, |offset| min.max(*offset));
             if offset >= max {
@@ -227,8 +227,8 @@ fn recheck(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<Re
             is_ready |= confirmed == i64::MAX || !hidden(offset)?;
         }
     }
-    // Nor can a pop move past a message that waits for the current filter.
-    let can_move = takes_messages && checked.current_filter.is_none();
+    // Nor can a pop move past a message that waits for the current filter, or to be moved.
+    let can_move = takes_messages && checked.current_filter.is_none() && checked.prioritized.is_empty();
     if is_ready && (can_move || has_messages(core, request, &mut Vec::new())?) {
         recheck.at = Some(Duration::ZERO);
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use rocketmq_auth::Actions;
 use rocketmq_codec::message::{ORDERLY_REVIVE_QUEUE, ReceiptHandle, RetryKind, decode_record};
 use rocketmq_codec::{Refusal, response_code};
+use rocketmq_env::Unparker;
 use rocketmq_store::{GetResult, GetStatus};
 
 pub use self::check::PopRequest;
@@ -18,20 +19,21 @@ use super::access::authorize_retries;
 use super::clients::offsets::starts_in_memory;
 use super::forbidden_retries::screen;
 use super::pull::check::refuse_unless_filtered_by;
-use super::verdict;
+use super::{spent, verdict};
 use crate::context::Core;
-use crate::event::BrokerEvent;
 use crate::group::checkpoints::{SourceName, Taken};
+pub use crate::group::gaps::Gap;
 use crate::group::{ReadFilter, attempts};
 use crate::meta::order_info::OrderInfo;
 use crate::names;
+use crate::pipeline::origin::Origin;
 use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 use crate::subscription::Subscription;
 
 /// Messages of one pop; a checkpoint has a bit for each.
 pub const MAX_MESSAGES: usize = 32;
-/// The longest invisible time, in milliseconds: the default limit of the timers by which Apache's broker redelivers. A message in
+/// The longest invisible time, in milliseconds: the default limit of Apache's timers, by which its broker redelivers. A message in
 /// flight holds back the offset of its queue.
 const MAX_INVISIBLE_MS: i64 = 3 * 24 * 3_600_000;
 /// Bytes of one pop, unless its first message is larger.
@@ -54,6 +56,8 @@ pub struct Popped {
     pub(super) is_incomplete: bool,
     /// Messages of one queue are consecutive. Empty if nothing was found.
     pub messages: Vec<PoppedMessage>,
+    /// What the group has missed since a member was last told, if the request asks for that.
+    pub gaps: Vec<Gap>,
 }
 
 /// One message of a pop.
@@ -116,10 +120,14 @@ pub fn peek(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<
     vouch_for(core, request, look(core, request, records)?)
 }
 
-/// Refuses the result of a pop if it is empty, and this broker [cannot know](verdict::check_empty) that there is nothing.
-pub(super) fn vouch_for(core: &Core, request: &PopRequest, popped: Popped) -> Result<Popped, Refusal> {
+/// Refuses the result of a pop if it is empty, and this broker [cannot know](verdict::check_empty) that there is nothing. Otherwise it
+/// adds the group's gaps.
+pub(super) fn vouch_for(core: &Core, request: &PopRequest, mut popped: Popped) -> Result<Popped, Refusal> {
     if popped.messages.is_empty() && request.max_messages > 0 {
         verdict::check_empty(core, request.topic())?;
+    }
+    if request.reports_gaps {
+        popped.gaps = core.groups.gaps.take(&request.group, request.topic());
     }
     Ok(popped)
 }
@@ -127,7 +135,7 @@ pub(super) fn vouch_for(core: &Core, request: &PopRequest, popped: Popped) -> Re
 fn look(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Result<Popped, Refusal> {
     let checked = check_pop(core, request)?;
     let mut reading = Reading::new(core, request, &checked, false, records);
-    checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
+    reading.read_all()?;
     Ok(reading.popped)
 }
 
@@ -142,7 +150,7 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     if let Some(allowance) = &allowance {
         reading.max_messages = reading.max_messages.min(allowance.count());
     }
-    checked.topics.iter().try_for_each(|topic| reading.read_topic(topic))?;
+    reading.read_all()?;
     let Reading { mut popped, batches, .. } = reading;
     if batches.is_empty() {
         return Ok((popped, Ticket::default()));
@@ -280,10 +288,12 @@ impl<'a> Reading<'a> {
         }
     }
 
-    fn read_topic(&mut self, topic: &'a PopTopic) -> Result<(), Refusal> {
-        let Core { store, meta, .. } = self.core;
-        let committed = meta.offsets.on_topic(&self.request.group, topic.topic.name());
-        for &queue_id in &topic.queue_ids {
+    fn read_all(&mut self) -> Result<(), Refusal> {
+        let (Core { store, meta, .. }, CheckedPop { topics, queues, .. }) = (self.core, self.checked);
+        let committed: Vec<_> =
+            topics.iter().map(|it| meta.offsets.on_topic(&self.request.group, it.topic.name())).collect();
+        for &(index, queue_id) in queues {
+            let (topic, committed) = (&topics[index], &committed[index]);
             let (min, max) = store.offsets(&*topic.topic.queue(store, queue_id).map_err(store_error)?);
             let committed = committed.get(&queue_id).copied().filter(|offset| *offset >= 0);
             let mut offset = self.start_offset(topic, queue_id, committed, min..max)?;
@@ -321,22 +331,17 @@ impl<'a> Reading<'a> {
         if self.moves_offsets && (reset.is_some() || committed != Some(offset)) {
             meta.offsets.commit(group, name, queue_id, offset);
             if offset > wanted {
-                self.report_expired(name, offset - wanted);
+                self.core.groups.gaps.report_to_members(group, Gap::expired(name, queue_id, wanted..offset));
             }
         }
         Ok(offset)
-    }
-
-    fn report_expired(&self, topic: &str, count: i64) {
-        let (topic, group) = (topic.to_owned(), self.request.group.to_string());
-        self.core.meta.config().events.emit(BrokerEvent::MessagesExpired { topic, group, count });
     }
 
     /// Reads one batch, and returns the offset after it.
     fn read_queue(&mut self, topic: &'a PopTopic, queue_id: i32, mut offset: i64) -> Result<i64, Refusal> {
         let Core { store, meta, waiters, .. } = self.core;
         let (name, PopRequest { channel, group, subscription, .. }) = (topic.topic.name(), self.request);
-        let read_filter = ReadFilter::of(group, name, subscription, self.checked.current_filter.as_ref());
+        let read_filter = ReadFilter::of(store, (group, name), subscription, self.checked.current_filter.as_ref());
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
         let (count, bytes) = (self.max_messages - first, MAX_BYTES.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);
@@ -350,11 +355,11 @@ impl<'a> Reading<'a> {
             if result.next_begin_offset <= offset {
                 return Ok(offset);
             }
-            let missed = BrokerEvent::missed(name, group, queue_id, offset, &result);
+            let gap = Gap::passed(name, queue_id, offset, &result);
             offset = result.next_begin_offset.min(result.max_offset);
             if self.moves_offsets {
                 meta.offsets.commit(&self.request.group, name, queue_id, offset);
-                missed.into_iter().for_each(|missed| meta.config().events.emit(missed));
+                gap.into_iter().for_each(|gap| self.core.groups.gaps.report_to_members(group, gap));
             }
             self.empty_reads += 1;
             if self.empty_reads >= MAX_EMPTY_READS {
@@ -367,19 +372,28 @@ impl<'a> Reading<'a> {
             self.records.truncate(at);
             return Ok(offset);
         }
-        if topic.retry == RetryKind::None && !self.moves_offsets {
-            authorize_retries(self.core, &**channel, name, &self.records[at..], Actions::SUB)?;
-        } else if topic.retry == RetryKind::None {
-            screen(self.core, &**channel, (group, name), (self.records, at), &mut result)?;
+        if topic.retry == RetryKind::None {
+            spent::hide_removed(self.core, (group, name), (self.records, at), &mut result)?;
+            match self.moves_offsets {
+                true => screen(self.core, &**channel, (group, name), (self.records, at), &mut result)?,
+                false => authorize_retries(self.core, &**channel, name, &self.records[at..], Actions::SUB)?,
+            }
             if result.count == 0 {
-                meta.offsets.commit(group, name, queue_id, result.next_begin_offset);
+                if self.moves_offsets {
+                    meta.offsets.commit(group, name, queue_id, result.next_begin_offset);
+                }
                 return Ok(result.next_begin_offset);
             }
         }
         while at < self.records.len() {
             let (record, size) = decode_record(&self.records[at..], false).map_err(Refusal::system_error)?;
             let messages = &mut self.popped.messages;
-            if read_filter.as_ref().is_some_and(|filter| filter.is_for_current_only(&self.records[at..at + size])) {
+            let is_moving = self.checked.prioritized.iter().any(|topic| topic == Origin::of(&record).topic());
+            if is_moving {
+                self.core.groups.mover.lock().iter().for_each(Unparker::unpark);
+            }
+            if is_moving || read_filter.as_ref().is_some_and(|it| it.is_for_current_only(&self.records[at..at + size]))
+            {
                 (result.next_begin_offset, result.count) = (record.queue_offset, messages.len() - first);
                 result.bytes -= self.records.len() - at;
                 self.records.truncate(at);

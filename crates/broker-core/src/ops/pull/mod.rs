@@ -16,10 +16,12 @@ use smol_str::SmolStr;
 
 use self::check::{Permitted, check_pull};
 use super::forbidden_retries::screen;
+use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
-use crate::event::BrokerEvent;
+use crate::group::gaps::Gap;
 use crate::group::{Moved, QueueOf, ReadFilter};
+use crate::names;
 use crate::pipeline::store_error;
 use crate::pipeline::waiters::Interest;
 use crate::subscription::Subscription;
@@ -170,7 +172,7 @@ pub(super) fn read_queue(
     let (group, topic, queue_id, offset) =
         (&*request.consumer_group, &*request.topic, request.queue_id, request.queue_offset);
     let max_count = pull.max_count(core);
-    let filter = ReadFilter::of(group, topic, &permitted.subscription, None);
+    let filter = ReadFilter::of(&core.store, (group, topic), &permitted.subscription, None);
     let filter = filter.as_ref().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();
     records.clear();
@@ -187,14 +189,17 @@ pub(super) fn read_queue(
         result.next_begin_offset = result.min_offset;
         (response_code::PULL_OFFSET_MOVED, OFFSET_RESET)
     } else {
+        spent::hide_removed(core, (group, topic), (records, 0), &mut result)?;
         screen(core, &*pull.channel, (group, topic), (records, 0), &mut result)?;
         if !pull.is_probe() {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
-            if let Some(missed) = BrokerEvent::missed(topic, group, queue_id, offset, &result)
+            // A group without an offset has missed nothing, except in its own retries.
+            let is_own = || names::pull_owner(topic) == Some(group);
+            if let Some(gap) = Gap::passed(topic, queue_id, offset, &result)
                 && core.meta.is_master()
-                && offsets.query(group, topic, queue_id).is_some_and(|stored| stored <= offset)
+                && offsets.query(group, topic, queue_id).map_or_else(is_own, |stored| stored <= offset)
             {
-                core.meta.config().events.emit(missed);
+                core.groups.gaps.report(group, &gap);
             }
         }
         match outcome(&result, offset) {

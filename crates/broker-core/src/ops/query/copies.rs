@@ -3,17 +3,16 @@
 //! A client could query each of those topics, but the ones for delays hold the messages of all topics, so only super users may.
 
 use rocketmq_codec::Refusal;
-use rocketmq_codec::message::properties::{self, name};
-use rocketmq_codec::message::{MessageRecord, decode_record};
+use rocketmq_codec::message::{RecordParts, decode_record};
 use rocketmq_store::{IndexKey, StoreError};
 
 use super::{MAX_RESPONSE_BYTES, by_offset};
 use crate::context::Core;
 use crate::group::retries;
 use crate::names;
-use crate::pipeline::destination::destination;
+use crate::ops::spent;
+use crate::pipeline::origin::Origin;
 use crate::pipeline::store_error;
-use crate::services::{delay_levels, timer};
 
 /// One record.
 #[derive(Debug)]
@@ -30,27 +29,23 @@ pub fn find(core: &Core, topic: &str, group: Option<&str>, key: IndexKey<'_>) ->
     let mut positions = Vec::new();
     let delays = [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC].map(str::to_owned);
     for name in delays.into_iter().chain(group.into_iter().flat_map(|group| failure_topics(core, topic, group))) {
-        positions.extend(core.store.query(&name, key, usize::MAX, 0, i64::MAX).map_err(store_error)?.physical_offsets);
+        let found =
+            core.store.query_where(&name, key, usize::MAX, (0, i64::MAX), |record| is_copy(record, topic, group));
+        positions.extend(found.map_err(store_error)?.physical_offsets);
     }
     positions.sort_unstable();
     let (mut copies, mut bytes) = (Vec::new(), 0);
     for position in positions.into_iter().rev() {
         let Some(record) = by_offset(core, position)? else { continue };
         let (message, _) = decode_record(&record, false).map_err(Refusal::system_error)?;
-        if !is_copy(core, &message, topic, group) {
+        if core.store.is_deleted(Origin::of(&message).place, position) {
             continue;
         }
         bytes += record.len();
         if bytes > MAX_RESPONSE_BYTES && !copies.is_empty() {
             break;
         }
-        let due_ms = match &*message.topic {
-            names::RMQ_SYS_SCHEDULE_TOPIC => {
-                delay_levels::pending_until(&core.writer, &message).map_err(store_error)?
-            }
-            names::TIMER_TOPIC => timer::pending_until(&core.writer, &message),
-            _ => None,
-        };
+        let due_ms = spent::pending_until(core, &message).map_err(store_error)?;
         copies.push(StoredCopy { record, due_ms });
     }
     Ok(copies)
@@ -66,6 +61,8 @@ pub struct Gaps {
     pub dropped_other_ms: Option<i64>,
     /// Dead letters of the group from before this time may have left no trace.
     pub traceless_before_ms: Option<i64>,
+    /// Retries of the group from before this time may have been lost without a trace.
+    pub lost_before_ms: Option<i64>,
 }
 
 /// The gaps in a group's copies of one message.
@@ -77,11 +74,36 @@ pub fn gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, Sto
         let newest = if is_letter { &mut gaps.dropped_letter_ms } else { &mut gaps.dropped_other_ms };
         *newest = (*newest).max(Some(stored_ms));
     }
-    if store.min_physical_offset() > 0 && (store.min_offset(&dlq, 0)? > 0 || store.was_ever_deleted(&dlq)) {
-        let log_start_ms = store.earliest_store_time()?.unwrap_or_else(|| core.clock.now_ms());
+    // What is gone from its topic leaves a trace for as long as it is in the log.
+    if store.min_physical_offset() == 0 {
+        return Ok(gaps);
+    }
+    let log_start_ms = store.earliest_store_time()?.unwrap_or_else(|| core.clock.now_ms());
+    for name in failure_topics(core, topic, group).iter().filter(|name| **name != dlq) {
+        let lost_ms = core.groups.gaps.retries_lost_before_ms(group, name)?;
+        gaps.lost_before_ms = gaps.lost_before_ms.max(lost_ms.map(|time_ms| time_ms.min(log_start_ms)));
+    }
+    if store.min_offset(&dlq, 0)? > 0 || store.was_ever_deleted(&dlq) {
         gaps.traceless_before_ms = Some(log_start_ms.min(store.earliest_time(&dlq, 0)?.unwrap_or(i64::MAX)));
     }
     Ok(gaps)
+}
+
+/// Whether a group has yet to finish the message with this id, or one of its retries. A dead letter is finished.
+pub(crate) fn is_outstanding(core: &Core, topic: &str, group: &str, id: &str) -> Result<bool, Refusal> {
+    let id = IndexKey::Unique(id);
+    let is_unfinished = |record: &[u8]| {
+        let (record, _) = decode_record(record, false).map_err(Refusal::system_error)?;
+        Ok(record.topic != names::dlq_topic(group)
+            && spent::is_unfinished(core, &record, Some(group)).map_err(store_error)?)
+    };
+    // The original first: a group passes it only after its retry is stored.
+    for position in core.store.query(topic, id, 1, 0, i64::MAX).map_err(store_error)?.physical_offsets {
+        if by_offset(core, position)?.map_or(Ok::<_, Refusal>(false), |record| is_unfinished(&record))? {
+            return Ok(true);
+        }
+    }
+    find(core, topic, Some(group), id)?.first().map_or(Ok(false), |newest| is_unfinished(&newest.record))
 }
 
 /// The topics in which a group keeps the messages of `topic` that have failed.
@@ -91,25 +113,16 @@ fn failure_topics(core: &Core, topic: &str, group: &str) -> Vec<String> {
 }
 
 /// The caller has the permissions of `topic` and `group` only, so this must not pass a message of any other.
-fn is_copy(core: &Core, message: &MessageRecord<'_>, topic: &str, group: Option<&str>) -> bool {
-    let is_delayed = names::WAITING_TOPICS.contains(&&*message.topic);
-    let Some((place, _)) = (if is_delayed { destination(&message.properties) } else { Some((&*message.topic, 0)) })
-    else {
-        return false;
-    };
-    if core.store.is_deleted(place, message.physical_offset) {
-        return false;
-    }
+fn is_copy(record: &RecordParts<'_>, topic: &str, group: Option<&str>) -> bool {
+    let origin @ Origin { place, named_topic, .. } = Origin::of_parts(record);
     // A delayed retry also needs the permissions of its original topic.
     let Some(group) = group else { return place == topic && !names::holds_failed_messages(topic) };
-    let [origin, letter_origin] =
-        properties::get_each(&message.properties, [name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC]);
-    let is_own = || retries::is_for(message.properties.as_bytes(), place, group);
-    if place == names::dlq_topic(group) {
-        origin.or(letter_origin).is_none_or(|origin| origin == topic)
+    let is_own = || retries::is_for(record.properties, place, group);
+    if place.strip_prefix(names::DLQ_GROUP_TOPIC_PREFIX) == Some(group) {
+        named_topic.is_none_or(|named| named == topic)
     } else if names::pull_owner(place) == Some(group) {
-        origin == Some(topic) && is_own()
+        named_topic == Some(topic) && is_own()
     } else {
-        !is_delayed && is_own()
+        !origin.is_delayed() && is_own()
     }
 }

@@ -7,9 +7,11 @@ use std::ops::RangeInclusive;
 use rocketmq_auth::Actions;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::header::QueryMessageResponseHeader;
+use rocketmq_codec::message::decode_record;
 use rocketmq_store::IndexKey;
 
 use super::access::authorize_retries;
+use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 
@@ -46,11 +48,13 @@ pub fn by_key(
     Ok(Found { records, header })
 }
 
-/// The record that begins at a commit log offset, if one does. The caller checks the permission with
+/// The record that begins at a commit log offset, if one does and its message was not removed. The caller checks the permission with
 /// [`visit_record`](super::access::visit_record).
 pub fn by_offset(core: &Core, offset: i64) -> Result<Option<Vec<u8>>, Refusal> {
     let mut record = Vec::new();
-    Ok(core.store.record_at(offset, &mut record).map_err(Refusal::system_error)?.then_some(record))
+    let is_found = core.store.record_at(offset, &mut record).map_err(Refusal::system_error)?;
+    let is_removed = decode_record(&record, false).map_or(Ok(false), |(found, _)| spent::is_removed(core, &found));
+    Ok((is_found && !is_removed.map_err(Refusal::system_error)?).then_some(record))
 }
 
 /// The records at these offsets, newest first, as many as fit in a response.

@@ -12,6 +12,7 @@ use crate::context::Core;
 use crate::limits::MAX_CATCH_UP;
 use crate::meta::schedules::progress::Fired;
 use crate::meta::schedules::{CatchUp, Schedule};
+use crate::ops::query::copies::is_outstanding;
 use crate::ops::send::{SendBatch, SendOptions};
 use crate::pipeline::firing_log::Firing;
 use crate::services::runner::Attempt;
@@ -81,11 +82,19 @@ fn try_fire_due(core: &Core, name: &str, plan: &mut Plan, now_ms: i64) -> Result
     core.writer.replicas.check_enough().map_err(|refusal| refusal.remark)?;
     let schedule = Arc::clone(&plan.schedule);
     let times = schedule.definition.timing.parse()?;
+    if let Some((group, id)) =
+        schedule.definition.wait_for.as_ref().zip(plan.last.as_ref().and_then(|last| last.message_id.as_ref()))
+        && is_outstanding(core, &schedule.topic, group, id).map_err(|refusal| refusal.remark)?
+    {
+        plan.skip(&times, now_ms);
+        return Ok(());
+    }
     let max = if schedule.definition.catch_up == CatchUp::All { MAX_CATCH_UP } else { 1 };
     let (due, mut missed) = times.latest(plan.done_ms(), now_ms, max);
     for due_ms in due {
         let mut fired = Fired::after(plan.last.as_ref(), &times, due_ms, missed);
         fired.resumed_ms = plan.is_resumed().then_some(due_ms);
+        fired.message_id = Some(core.unique_ids.next(core.clock.now_ms()).as_str().to_owned());
         fire(core, name, &schedule, fired.clone(), missed).map_err(|refusal| refusal.remark)?;
         plan.fired(fired, &times);
         if missed > 0 {
@@ -100,7 +109,7 @@ fn try_fire_due(core: &Core, name: &str, plan: &mut Plan, now_ms: i64) -> Result
 /// Stores a firing and its message, or neither. Nothing waits for the replicas: if a failover truncates the two, no consumer has seen
 /// the message, and the next master fires.
 fn fire(core: &Core, schedule_name: &str, schedule: &Schedule, fired: Fired, missed: u64) -> Result<(), Refusal> {
-    let message_id = core.unique_ids.next(core.clock.now_ms()).as_str().to_owned();
+    let message_id = fired.message_id.clone().unwrap_or_default();
     let mut text = String::new();
     properties::append(&mut text, name::UNIQ_KEY, &message_id);
     properties::append(&mut text, name::SCHEDULE, schedule_name);

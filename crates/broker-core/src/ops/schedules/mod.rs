@@ -12,7 +12,7 @@ use self::firing::fire_due;
 use self::message::{check_properties, check_sendable};
 use super::admin::topics::invalid;
 use crate::context::Core;
-use crate::meta::schedules::{Definition, Schedule};
+use crate::meta::schedules::{CatchUp, Definition, Schedule};
 use crate::persist::Written;
 use crate::services::scheduler::{Plan, Plans};
 use crate::{limits, names};
@@ -109,6 +109,15 @@ fn check(core: &Core, name: &str, topic: &str, definition: &Definition) -> Resul
     })?;
     if topic.starts_with('%') || core.meta.topics.is_system_topic(topic) {
         return Err("retry, dead letter and system topics cannot have schedules".to_owned());
+    }
+    if let Some(group) = &definition.wait_for {
+        names::validate_group(group)?;
+        if definition.catch_up == CatchUp::All {
+            return Err("a schedule that waits for a group cannot also catch up on all times".to_owned());
+        }
+        if !core.store.config().message_index_enable {
+            return Err("to wait for a group it needs the key index; set messageIndexEnable=true".to_owned());
+        }
     }
     let (bytes, max) = (definition.message.bytes(), limits::MAX_SCHEDULE_MESSAGE_BYTES);
     if bytes > max {

@@ -15,8 +15,11 @@ use crate::meta::lite::LiteGroup;
 use crate::meta::topic::topic_sys_flag;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::deduplication::marks::mark_failed;
 use crate::pipeline::delivery::{Delivery, NotAdded, read_record};
+use crate::pipeline::duplicates::Checks;
 use crate::pipeline::failure;
+use crate::pipeline::origin::Origin;
 use crate::pipeline::writer::Ticket;
 
 /// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).
@@ -51,9 +54,8 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
     // back, and keeps its origin and its count.
     let is_read_letter = read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX)
         && (read_from != dlq || back.delay_level < 0 || core.clients.consumers.subscribes(&back.group, &dlq));
-    // Other brokers and earlier releases let a producer name an origin.
     let has_origin = names::holds_failed_messages(read_from) && !is_read_letter;
-    let origin = properties::get(&message.properties, name::RETRY_TOPIC).filter(|_| has_origin).unwrap_or(read_from);
+    let origin = Origin::of(&message).named_topic.filter(|_| has_origin).unwrap_or(read_from);
     let used = match is_read_letter {
         true => attempts::retries_used(&message.topic, message.reconsume_times),
         false => message.reconsume_times,
@@ -73,6 +75,7 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         if let Some(reason) = &back.failure {
             failure::record(&mut text, reason);
         }
+        mark_failed(&mut text, back.copy_id.as_deref(), back.retry_age.map(|_| core.clock.now_ms()));
         InnerMessage {
             is_counted: false,
             store_host: meta.advertised().store_host,
@@ -86,9 +89,15 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
     let has_attempts = attempts::allows(retry, back.max_reconsume_times.unwrap_or(group.retry_max_times));
     let level = if back.delay_level == 0 { used.saturating_add(FIRST_RETRY_LEVEL) } else { back.delay_level };
     let mut delivery = Delivery::new(&core.writer);
-    // A lite group reads no retry topic.
+    if back.copy_id.is_some() {
+        let retry_age_ms = back.retry_age.map(i64::unsigned_abs);
+        delivery.batch.checks = Checks { is_sent_back: true, retry_age_ms, ..Checks::default() };
+    }
+    // Lite consumers read no retry topic, but their group may have other members.
+    let is_read = LiteGroup::of(&group).is_none_or(|lite| lite.parent != origin)
+        || core.clients.consumers.subscribes(&back.group, retry_topic.name());
     let is_retried = has_attempts
-        && LiteGroup::of(&group).is_none()
+        && is_read
         && queues > 0
         && level > 0
         && match delivery.schedule(copy(retry_topic.name(), (message.queue_offset % i64::from(queues)) as i32, level)) {
@@ -105,8 +114,19 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         // Its properties may leave no room for more.
         delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
     }
+    if is_retried {
+        meta.topics.inherit_retention(&retry_topic, origin);
+    }
     let ticket = delivery.store()?.and(meta.topics.wait_of(&topic).into());
-    count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, delivery.batch.records.byte_len());
+    if delivery.batch.duplicates.is_empty() {
+        count_send_back(
+            core,
+            &back.group,
+            origin,
+            if is_retried { level } else { 0 },
+            delivery.batch.records.byte_len(),
+        );
+    }
     Ok(ticket)
 }
 
@@ -121,6 +141,8 @@ pub(crate) fn to_dead_letters(core: &Core, group: &str, offset: i64, failure: Op
         unit_mode: false,
         max_reconsume_times: None,
         failure: failure.map(Into::into),
+        retry_age: None,
+        copy_id: None,
     };
     store_copy(core, &back)
 }

@@ -24,7 +24,7 @@ use crate::group::retries;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::pipeline::batch::{Batch, make_fit};
-use crate::pipeline::deduplication::marks::{Marker, may_be_marked};
+use crate::pipeline::deduplication::marks::{Marker, mark_failed, may_be_marked};
 use crate::pipeline::duplicates::Checks;
 pub use crate::pipeline::duplicates::{Duplicate, FirstCopy};
 use crate::pipeline::firing_log::Firing;
@@ -205,6 +205,9 @@ impl SendBatch {
         if request.queue_id >= 0 {
             return Ok((topic, request.queue_id));
         }
+        if let Some(lowest) = topic.lowest_queue(&core.meta.config()) {
+            return Ok((topic, lowest));
+        }
         self.next_queue = self.next_queue.wrapping_add(1);
         let queue_id = self.next_queue.checked_rem(topic.config().write_queue_nums.max(0).cast_unsigned());
         Ok((topic, queue_id.ok_or_else(|| Refusal::system_error("the topic has no queue to write to"))?.cast_signed()))
@@ -245,8 +248,13 @@ impl SendBatch {
             parsed.delay_level = 0;
             properties::set(&mut self.properties, properties::name::DELAY, "-1");
             parsed.uniq_key = None;
-        } else if is_retry && retries::mark_as_sent(&mut self.properties, topic) {
-            parsed.uniq_key = None;
+        } else if is_retry {
+            if let Some(origin) = properties::get(&self.properties, properties::name::RETRY_TOPIC) {
+                core.meta.topics.inherit_retention(topic, origin);
+            }
+            if retries::mark_as_sent(&mut self.properties, topic) {
+                parsed.uniq_key = None;
+            }
         }
         if parsed.is_lite || topic.is_lite() {
             check_lite(core, topic, &mut self.properties)?;
@@ -265,6 +273,11 @@ impl SendBatch {
         if let Some(marker) = marker(core, topic, request, parsed.is_half, source) {
             let has_stamp = marker.mark(source, request.options.flag, request.body, &mut self.properties)?;
             self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+        } else if request.options.copy_id.is_some() && names::holds_failed_messages(request.topic) {
+            let retried_ms = request.options.retry_age_ms.map(|_| core.clock.now_ms());
+            if mark_failed(&mut self.properties, request.options.copy_id, retried_ms) {
+                self.batch.checks = checks_with(core, self.batch.checks, request, false)?;
+            }
         }
         let waits_in = queue_of_sent(core, &parsed, request, topic.name(), queue_id, &mut self.properties)?;
         if request.options.retry_age_ms.is_some() {

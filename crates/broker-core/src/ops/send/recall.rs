@@ -13,6 +13,7 @@ use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::deduplication::release;
 use crate::pipeline::delivery::Delivery;
 use crate::pipeline::parsed_properties::push;
 use crate::pipeline::writer::Ticket;
@@ -36,17 +37,18 @@ pub struct RecallRequest<'a> {
     pub peer: SocketAddr,
 }
 
-/// Stores a marker that is due together with the recalled message, and returns the id of that one.
+/// Stores a marker that is due together with the recalled message, and returns the id of that one. Its deduplication id is free
+/// from then on.
 pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, Ticket), Refusal> {
     let illegal = |remark: &str| Refusal::new(response_code::ILLEGAL_OPERATION, remark);
     if !core.meta.config().recall_message_enable {
         let remark = "recall failed, operation is forbidden (recallMessageEnable is false)";
         return Err(Refusal::new(response_code::NO_PERMISSION, remark));
     }
-    if core.meta.topics.select(recall.topic).is_none() {
+    let Some(topic) = core.meta.topics.select(recall.topic) else {
         let remark = format!("recall failed, the topic[{}] not exist", recall.topic);
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
-    }
+    };
     let handle = RecallHandle::decode(recall.handle).ok_or_else(|| illegal("recall handle is invalid"))?;
     if handle.topic != recall.topic {
         return Err(illegal("recall failed, topic not match"));
@@ -76,6 +78,11 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
     let marker = InnerMessage::new(&handle.topic, b"0", text, core.meta.advertised().store_host, now_ms);
     let mut delivery = Delivery::new(&core.writer);
     delivery.schedule(InnerMessage { born_host: recall.peer.into(), ..marker })?;
+    if core.writer.deduplication.may_have_ids(core.store.max_physical_offset()) {
+        let key = release::key(handle.topic.as_bytes(), handle.message_id.as_bytes());
+        let times = (now_ms, now_ms.saturating_add(topic.deduplication().window_ms));
+        release::add_to(&mut delivery.batch, (&core.store, core.meta.advertised().store_host), &[key], times)?;
+    }
     let ticket = delivery.commit()?;
     Ok((handle.message_id, ticket))
 }

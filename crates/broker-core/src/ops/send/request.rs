@@ -42,6 +42,8 @@ pub struct SendOptions<'a> {
     pub unit_mode: bool,
     /// An earlier attempt may have arrived, at most this long before.
     pub retry_age_ms: Option<u64>,
+    /// What all requests for one retry or dead letter have in common.
+    pub copy_id: Option<&'a str>,
     /// Whether the sender runs no local transaction when a half message turns out to be a duplicate.
     pub skips_committed: bool,
 }

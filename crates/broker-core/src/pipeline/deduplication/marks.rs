@@ -2,15 +2,19 @@
 
 use std::fmt::Write;
 
-use rocketmq_codec::message::RecordParts;
 use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, RecordParts};
 use rocketmq_codec::{Refusal, response_code};
 use twox_hash::XxHash3_64 as Hash;
 
+use super::release;
 use crate::meta::deduplication::Policy;
 use crate::names;
 
 const MAX_ID_BYTES: usize = 256;
+const MAX_COPY_ID_BYTES: usize = 64;
+/// For the marks of a failed message, and the properties that a delay adds.
+const ROOM_BYTES: usize = 512;
 /// The stamp with which a tool says that it sends a stored message again.
 const COPY: &str = "copy";
 /// How long after a retry its original may still arrive: TCP gives up after about this time.
@@ -100,6 +104,28 @@ fn mark_retried(text: &mut String, now_ms: i64) {
     properties::set(text, name::RETRIED, &format!("{now_ms:x}"));
 }
 
+/// Marks a retry or dead letter with the id that all requests for it have. Its unique id cannot serve, because every failure of a
+/// message has the same. `retried_ms` is the time, if an earlier request may have arrived. Returns whether it has the mark.
+pub(crate) fn mark_failed(text: &mut String, copy_id: Option<&str>, retried_ms: Option<i64>) -> bool {
+    properties::remove(text, name::COPY_ID);
+    properties::remove(text, name::RETRIED);
+    let is_valid = |id: &&str| id.len() <= MAX_COPY_ID_BYTES && id.bytes().all(|byte| byte.is_ascii_graphic());
+    // The message matters more than the mark.
+    let Some(id) = copy_id.filter(is_valid).filter(|_| text.len() + ROOM_BYTES <= MAX_PROPERTIES_BYTES) else {
+        return false;
+    };
+    properties::append(text, name::COPY_ID, id);
+    retried_ms.into_iter().for_each(|now_ms| mark_retried(text, now_ms));
+    true
+}
+
+/// The [key](release::key) of a message that holds an id at this time.
+pub(crate) fn key_if_holding_id(record: &RecordParts<'_>, now_ms: i64) -> Option<u64> {
+    let marked = Marked::of(*record);
+    let is_open = |stamp: &Stamp| now_ms < stamp.since_ms.saturating_add(stamp.window_ms);
+    marked.stamp.filter(is_open).and(marked.release_key())
+}
+
 /// Edits the properties of a half message that is committed. Only now does it take its id, so a rollback has nothing to free. Returns
 /// whether it has a stamp to be looked up by, and whether its send was retried. An original that `has_retry` is marked too, because
 /// either of the two may be committed first.
@@ -129,6 +155,7 @@ pub(super) struct Marked<'a> {
     pub(super) topic: &'a [u8],
     pub(super) unique: Option<&'a [u8]>,
     pub(super) id: Option<&'a [u8]>,
+    pub(super) copy_id: Option<&'a [u8]>,
     /// `None` for a copy.
     pub(super) stamp: Option<Stamp>,
     /// When it was stored by a retry.
@@ -137,14 +164,22 @@ pub(super) struct Marked<'a> {
 
 impl<'a> Marked<'a> {
     pub(super) fn of(record: RecordParts<'a>) -> Self {
-        let wanted = [name::UNIQ_KEY, name::DEDUPLICATION_ID, name::DEDUPLICATION, name::RETRIED, name::REAL_TOPIC];
-        let [unique, id, stamp, retried, destination] = properties::bytes_of_each(record.properties, wanted);
+        let wanted = [
+            name::UNIQ_KEY,
+            name::DEDUPLICATION_ID,
+            name::DEDUPLICATION,
+            name::RETRIED,
+            name::REAL_TOPIC,
+            name::COPY_ID,
+        ];
+        let [unique, id, stamp, retried, destination, copy_id] = properties::bytes_of_each(record.properties, wanted);
         let waits = || names::WAITING_TOPICS.iter().any(|topic| topic.as_bytes() == record.topic);
         Self {
             record,
             topic: destination.filter(|_| waits()).unwrap_or(record.topic),
             unique,
             id,
+            copy_id,
             stamp: stamp.and_then(Stamp::parse).filter(|stamp| stamp.window_ms > 0),
             retried_ms: retried.and_then(|time| i64::from_str_radix(str::from_utf8(time).ok()?, 16).ok()),
         }
@@ -160,7 +195,12 @@ impl<'a> Marked<'a> {
     }
 
     pub(super) fn send_key(&self) -> Option<u64> {
-        Some(send_key(self.record.born_timestamp(), self.unique?))
+        self.copy_id.map(Hash::oneshot).or_else(|| Some(send_key(self.record.born_timestamp(), self.unique?)))
+    }
+
+    /// `None` unless it has a deduplication id.
+    pub(super) fn release_key(&self) -> Option<u64> {
+        self.id.and(self.unique).map(|unique| release::key(self.topic, unique))
     }
 
     /// The keys by which later messages find it, each with the time at which that ends.
@@ -181,8 +221,21 @@ impl<'a> Marked<'a> {
 
     /// Whether both come from attempts of the same send.
     pub(super) fn is_attempt_of(&self, first: &Marked<'_>) -> bool {
+        if self.copy_id.is_some() || first.copy_id.is_some() {
+            return self.copy_id == first.copy_id;
+        }
         let (own, other) = (&self.record, &first.record);
         (self.topic, self.unique, own.born_timestamp()) == (first.topic, first.unique, other.born_timestamp())
             && own.body == other.body
+    }
+
+    /// Whether it may be a retry of the send of `first`, by any client. Java's sets the born time anew for each attempt, and keeps the
+    /// unique id of a `Message` that is changed and sent again.
+    pub(super) fn may_be_retry_of(&self, first: &Marked<'_>) -> bool {
+        let delays = [name::TIMER_DELAY_SEC, name::TIMER_DELAY_MS, name::TIMER_DELIVER_MS];
+        let delay_of = |marked: &'_ Marked<'_>| {
+            properties::bytes_of_each(marked.record.properties, delays).map(|it| it.map(Hash::oneshot))
+        };
+        self.unique == first.unique && self.record.body == first.record.body && delay_of(self) == delay_of(first)
     }
 }

@@ -6,6 +6,7 @@
 
 pub(crate) mod marks;
 mod recent;
+pub(crate) mod release;
 mod search;
 
 use std::path::PathBuf;
@@ -199,9 +200,9 @@ impl Deduplication {
         store: impl FnOnce(&mut Batch) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
         let checks = batch.checks;
-        let has_marks = checks.has_stamps || checks.retry_age_ms.is_some() || checks.commits_retry;
+        let has_marks = checks.has_stamps || checks.retry_age_ms.is_some() || checks.commits_retry || checks.releases;
         if !has_marks {
-            if !checks.is_commit && !batch.puts.has_sends() {
+            if !checks.is_commit && !checks.is_sent_back && !batch.puts.has_sends() {
                 return store(batch);
             }
             let _unchecked = self.unchecked.read();
@@ -258,14 +259,19 @@ impl Deduplication {
         Ok(Some(self.files.lock().restore(&self.index, restoration)?))
     }
 
+    /// Whether the window of any id is open, or the log is not indexed up to this position.
+    pub(crate) fn may_have_ids(&self, position: i64) -> bool {
+        let (index, now_ms) = (self.index.lock(), self.clock.now_ms());
+        index.position(&self.store) < position
+            || index.facts.window_end_ms > now_ms
+            || !index.runs_after(seconds(now_ms)).is_empty()
+    }
+
     /// Whether a record before this position may have an id whose window is open.
     pub(crate) fn has_ids_before(&self, meta: &Meta, position: i64) -> Result<bool, StoreError> {
         let Self { store, clock, .. } = self;
-        let (index, now_ms) = (self.index.lock(), clock.now_ms());
-        let mut is_needed = index.position(store) < position
-            || index.facts.window_end_ms > now_ms
-            || !index.runs_after(seconds(now_ms)).is_empty();
-        drop(index);
+        let now_ms = clock.now_ms();
+        let mut is_needed = self.may_have_ids(position);
         store.walk_log(position, u64::MAX, |next| {
             is_needed &= next.store_timestamp() > needed_from_ms(meta, now_ms);
             false
@@ -320,9 +326,13 @@ fn add(index: &mut Index, record: &RecordParts<'_>) {
     entries_of(&marked, record).for_each(|entry| index.insert(entry, seconds(record.store_timestamp())));
 }
 
-fn entries_of(marked: &Marked<'_>, record: &RecordParts<'_>) -> impl Iterator<Item = Entry> {
+fn entries_of<'a>(marked: &Marked<'_>, record: &RecordParts<'a>) -> impl Iterator<Item = Entry> + use<'a> {
     let position = record.physical_offset();
-    marked.entries().map(move |(key, until_ms)| Entry { key, position, until: seconds(until_ms).saturating_add(1) })
+    marked.entries().chain(release::entries(record)).map(move |(key, until_ms)| Entry {
+        key,
+        position,
+        until: seconds(until_ms).saturating_add(1),
+    })
 }
 
 fn unreadable(error: impl std::fmt::Display) -> Refusal {

@@ -1,14 +1,15 @@
 //! Decides which records of a batch are stored already.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{RecordParts, decode_record};
 use rocketmq_store::{MessageStore, PutBatch};
 
-use super::Index;
 use super::marks::Marked;
 use super::recent::Recent;
+use super::{Index, release};
 use crate::names;
 use crate::pipeline::duplicates::{Checks, Duplicate, FirstCopy};
 use crate::pipeline::half_message::checks;
@@ -34,9 +35,12 @@ impl Search<'_> {
             let marked = Marked::of(record);
             // The commit of a half message is checked in any case.
             let waits_for_commit = marked.is_half() && !(self.checks.skips_committed && marked.id.is_some());
-            let by_stamp = marked.stamp_key().filter(|_| !waits_for_commit);
+            // Consumers send each failure of a message with the same ids.
+            let is_failure = str::from_utf8(marked.topic).is_ok_and(names::holds_failed_messages);
+            let by_stamp = marked.stamp_key().filter(|_| !waits_for_commit && !is_failure);
             let by_send = (marked.retried_ms.is_some() || self.expects_originals).then(|| marked.send_key()).flatten();
-            if (by_stamp.is_none() && by_send.is_none()) || is_for_failures(&marked) {
+            let by_send = by_send.filter(|_| !is_failure || marked.copy_id.is_some());
+            if by_stamp.is_none() && by_send.is_none() {
                 continue;
             }
             let mut found = None;
@@ -45,7 +49,7 @@ impl Search<'_> {
             }
             if let Some(key) = by_stamp.filter(|_| found.is_none()) {
                 self.look_up(key, false, &mut positions)?;
-                found = self.first_of(&positions, |first| marked.repeats(first, self.now_ms))?;
+                found = self.holder_of_id(&marked, &positions)?;
             }
             let keys = by_stamp.into_iter().chain(by_send.filter(|_| self.checks.retry_age_ms.is_some()));
             let in_batch = keys.clone().filter_map(|key| earlier.get(&key).copied()).find(|(_, first)| {
@@ -88,6 +92,32 @@ impl Search<'_> {
         self.first_of(positions, |first| marked.is_attempt_of(first) && !(needs_commit && first.is_half()))
     }
 
+    /// A message that has given up its id still stands for the late retries of its own send.
+    fn holder_of_id(&self, marked: &Marked<'_>, positions: &[i64]) -> Result<Option<FirstCopy>, Refusal> {
+        for position in positions {
+            let claim = Cell::new(None);
+            let found = self.first_of(&[*position], |first| {
+                claim.set(first.release_key().zip(first.stamp).filter(|_| !marked.may_be_retry_of(first)));
+                marked.repeats(first, self.now_ms)
+            })?;
+            if found.is_some()
+                && !claim.get().map_or(Ok(false), |(key, stamp)| self.is_released(key, stamp.since_ms))?
+            {
+                return Ok(found);
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_released(&self, key: u64, since_ms: i64) -> Result<bool, Refusal> {
+        let mut positions = Vec::new();
+        self.look_up(key, false, &mut positions)?;
+        positions.into_iter().try_fold(false, |is_released, position| {
+            let frees = self.store.with_log_record(position, |record| release::frees(record, key, since_ms));
+            Ok(is_released || frees.map_err(store_error)? == Some(true))
+        })
+    }
+
     fn look_up(&self, key: u64, is_retry: bool, positions: &mut Vec<i64>) -> Result<(), Refusal> {
         positions.clear();
         self.index.find(key, positions).map_err(super::unreadable)?;
@@ -113,9 +143,4 @@ impl Search<'_> {
         }
         Ok(None)
     }
-}
-
-/// Consumers send each failure of a message with the same ids.
-fn is_for_failures(marked: &Marked<'_>) -> bool {
-    str::from_utf8(marked.topic).is_ok_and(names::holds_failed_messages)
 }

@@ -24,6 +24,7 @@ use super::runner::Attempt;
 use crate::error::BrokerError;
 use crate::meta::progress::Progress;
 use crate::names;
+use crate::pipeline::delivery::visit_entries;
 use crate::pipeline::derived::{DerivedState, Occasion, Presence};
 use crate::pipeline::writer::Writer;
 use checkpoint::{CheckpointFile, TimerCheckpoint};
@@ -123,6 +124,37 @@ impl Timers {
             }
         }
         (overdue, counts)
+    }
+
+    /// Shows `visit` the log positions of the records that wait for a topic with one of these hashes, until it returns false. It may
+    /// also get others. The service goes on meanwhile.
+    pub(crate) fn visit_waiting(
+        timers: &Mutex<Self>,
+        topic_hashes: &[i32],
+        mut visit: impl FnMut(i64) -> Attempt<bool>,
+    ) -> Attempt {
+        let (store, times, offset) = {
+            let Self { writer, wheel, damage, queue_offset, .. } = &*timers.lock();
+            let times = Vec::from_iter(wheel.slots().keys().copied().filter(|_| damage.is_none()));
+            (Arc::clone(&writer.store), times, if damage.is_none() { *queue_offset } else { 0 })
+        };
+        let mut positions = Vec::new();
+        for time in times {
+            {
+                let Self { wheel, log, .. } = &*timers.lock();
+                let (mut reader, mut at) = (log.reader(), wheel.get(time).map_or(-1, |slot| slot.last));
+                while let Some(unit) = unit_at(&mut reader, at)?.filter(|unit| unit.before < at) {
+                    positions.extend(topic_hashes.contains(&unit.topic_hash).then_some(unit.physical_offset));
+                    at = unit.before;
+                }
+            }
+            for position in positions.drain(..) {
+                if !visit(position)? {
+                    return Ok(());
+                }
+            }
+        }
+        visit_entries(&store, (names::TIMER_TOPIC, 0), offset, |entry| visit(entry.physical_offset))
     }
 
     /// Whether an undelivered message may lie before this position of the commit log.

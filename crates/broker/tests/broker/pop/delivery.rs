@@ -88,8 +88,8 @@ fn groups_whose_retry_topics_have_one_name_get_only_their_own_messages() {
 }
 
 #[test]
-fn a_priority_topic_delivers_the_highest_first_and_retries_last() {
-    let mut scene = Scene::start("useSeparateRetryQueue=true");
+fn a_priority_topic_delivers_the_highest_first_and_with_apaches_setting_retries_last() {
+    let mut scene = Scene::start("useSeparateRetryQueue=true popFromRetryProbabilityForPriority=0");
     scene.create_topic("+message.type=PRIORITY");
     let send = |scene: &mut Scene, priorities: &[&str]| {
         priorities

@@ -193,6 +193,8 @@ fn send_headers_decode_and_encode_like_apaches() {
             unit_mode: false,
             max_reconsume_times: Some(16),
             failure: None,
+            retry_age: None,
+            copy_id: None,
         },
         None,
         false
