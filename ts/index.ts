@@ -123,7 +123,7 @@ export type { NackOptions, ReceiveOptions } from './consumer/pop/simple-consumer
 export type { SimpleConsumerOptions } from './consumer/pop/options.js'
 export { LiteTopicConsumer } from './consumer/lite-topic/consumer.js'
 export type { LiteSubscribeOptions } from './consumer/lite-topic/consumer.js'
-export type { LiteTopicContext, LiteTopicListener } from './consumer/lite-topic/attempt.js'
+export type { LiteTopicContext, LiteTopicListener } from './consumer/lite-topic/context.js'
 export type { LiteTopicConsumerOptions } from './consumer/lite-topic/options.js'
 export type { LiteTopicStart } from './consumer/lite-topic/start.js'
 export { follow } from './consumer/follow/follow.js'
@@ -186,7 +186,14 @@ export type {
 export type { FailureReason } from './admin/failure-reasons.js'
 export type { DeadLetterOptions, MessageAdmin, ReadOptions } from './admin/messages.js'
 export type { ReplayOptions, ReplaySelection } from './admin/replay.js'
-export type { BrokerStorage, DroppedMessages, PurgeOptions, StoredMessages, TopicStorage } from './admin/retention.js'
+export type {
+  BrokerStorage,
+  DroppedMessages,
+  PurgeOptions,
+  WaitingCopies,
+  StoredMessages,
+  TopicStorage
+} from './admin/retention.js'
 export type { ScheduleAdmin, ScheduleCallOptions } from './admin/schedules.js'
 export type {
   CatchUp,

@@ -17,3 +17,16 @@ export const timers = {
   /** Monotonic time in whole milliseconds, for durations. It starts at the wall clock and ignores later clock steps. */
   now: (): number => Math.floor(timeOrigin + elapsed())
 }
+
+/** Returns a function that runs `task` after the current event loop iteration, once however often it is called until then. */
+export function coalesced(task: () => void): () => void {
+  let isScheduled = false
+  return () => {
+    if (isScheduled) return
+    isScheduled = true
+    timers.setImmediate(() => {
+      isScheduled = false
+      task()
+    })
+  }
+}

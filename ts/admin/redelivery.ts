@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { checkedSignal } from '../abort-listeners.js'
 import { abortable } from '../client/abortable.js'
 import { findMessage } from '../client/stored-messages.js'
@@ -16,7 +17,7 @@ import type { Message } from '../message/message.js'
 import { messageFromStored } from '../message/message.js'
 import { MessageConst, encodeProperty, userProperties } from '../message/properties.js'
 import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
-import { DEAD_LETTER_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
+import { DEAD_LETTER_PREFIX, RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
 import type { ClientAdmin } from './clients.js'
 import { readMembers } from './group-members.js'
 import { readLiteGroupInfo } from './lite-groups.js'
@@ -54,7 +55,9 @@ export async function sendMessage(
   const properties = message.encodeProperties(msgId) + extra.properties
   const fields = { sysFlag: extra.sysFlag, flag, bornTimestampMs: Date.now(), properties, body, reconsumeTimes: 0 }
   if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the message', signal!)
-  const sent = requests.instance.innerProducer.send(topic, fields, MAX_RECONSUME_TIMES, message)
+  // Brokers do not recognize a repeat in a retry topic by its message id, which all retries of a message share.
+  const copyId = topic.startsWith(RETRY_PREFIX) ? randomUUID() : undefined
+  const sent = requests.instance.innerProducer.send(topic, { ...fields, copyId }, MAX_RECONSUME_TIMES, message)
   return { msgId, offsetMsgId: await abortable('sending the message', sent, signal) }
 }
 

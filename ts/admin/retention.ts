@@ -43,12 +43,26 @@ export interface TopicStorage extends StoredMessages {
 export interface DroppedMessages extends StoredMessages {
   /** The sorted names of the brokers that were reached. A broker that is stopped is not among them, and keeps its messages. */
   readonly brokers: readonly string[]
+  /** What remains after a purge and is still delivered, or with `includeWaiting` what is dropped too. Absent if there is none. */
+  readonly waiting?: WaitingCopies
+}
+
+/** Messages of a topic that wait outside it. */
+export interface WaitingCopies {
+  /** Those that are not due yet. */
+  readonly delayed: number
+  /** Those that a group has failed and would get again. */
+  readonly retries: number
+  /** There may be more: a broker ends its count after 500,000 records. */
+  readonly isPartial: boolean
 }
 
 /** Which messages a purge drops. */
 export interface PurgeOptions extends AdminCallOptions {
   /** Those stored before this time, by the broker's clock. A time in the future means all that are stored now. */
   readonly before: Date | number
+  /** Also drops the delayed messages and retries that were stored before that time. Dead letters stay. @default false */
+  readonly includeWaiting?: boolean | undefined
   /** Only counts them. @default false */
   readonly dryRun?: boolean | undefined
 }
@@ -93,14 +107,25 @@ export async function purgeTopic(
   checkNotSystemTopic(topic)
   const fields = { topic, before: purgeTime(options) }
   const masters = await requests.mastersOf(topic, options)
+  const ask = (code: number, waiting: boolean): Promise<ResponseBody[]> =>
+    Promise.all(masters.map(broker => invoke(requests, broker, code, { ...fields, waiting }, options)))
   // Also before a purge, so that it begins only if every broker has the request.
-  const preview = await storageOn(requests, masters, fields, options)
-  const brokers = namesOf(masters)
-  if (options.dryRun) return { ...sumOf(preview.brokers), brokers }
-  const bodies = await Promise.all(
-    masters.map(broker => invoke(requests, broker, RequestCode.PURGE_TOPIC, fields, options))
-  )
-  return { ...sumOf(bodies.map(body => body.numbers(COUNTS))), brokers }
+  const previews = await ask(RequestCode.GET_TOPIC_STORAGE, true)
+  const earlier = masters.find((_, at) => previews[at]!.members['waiting'] === undefined)
+  if (options.includeWaiting && earlier !== undefined) {
+    throw new NotSupportedError(
+      `broker ${earlier.brokerName} is an earlier release, and cannot drop the delayed messages and retries of topic ${topic}; upgrade it`
+    )
+  }
+  const bodies = options.dryRun ? previews : await ask(RequestCode.PURGE_TOPIC, options.includeWaiting === true)
+  const waiting = waitingIn(previews.map(body => body.object('waiting')))
+  return { ...sumOf(bodies.map(body => body.numbers(COUNTS))), brokers: namesOf(masters), ...(waiting && { waiting }) }
+}
+
+function waitingIn(bodies: readonly ResponseBody[]): WaitingCopies | undefined {
+  const sum = (name: string): number => bodies.reduce((all, body) => all + body.number(name), 0)
+  const [delayed, retries, isPartial] = [sum('delayed'), sum('retries'), bodies.some(body => body.flag('isPartial'))]
+  return delayed + retries > 0 || isPartial ? { delayed, retries, isPartial } : undefined
 }
 
 /** See `TopicAdmin#previewRetention`. */
@@ -149,9 +174,13 @@ function namesOf(brokers: readonly BrokerAt[]): string[] {
 
 /** @throws InvalidArgumentError for options that could drop more than was meant */
 export function purgeTime(options: PurgeOptions): number {
-  const unknown = Object.keys(options ?? {}).find(name => !['before', 'dryRun', 'signal'].includes(name))
+  const unknown = Object.keys(options ?? {}).find(
+    name => !['before', 'includeWaiting', 'dryRun', 'signal'].includes(name)
+  )
   if (unknown !== undefined) {
-    throw new InvalidArgumentError(`unknown option ${unknown} of a purge; valid options are before, dryRun and signal`)
+    throw new InvalidArgumentError(
+      `unknown option ${unknown} of a purge; valid options are before, includeWaiting, dryRun and signal`
+    )
   }
   if (options?.before === undefined) {
     throw new InvalidArgumentError('a purge needs the option before: the time up to which messages are dropped')
@@ -161,8 +190,9 @@ export function purgeTime(options: PurgeOptions): number {
       `before must be a Date or milliseconds since the epoch, not ${quoted(options.before)}`
     )
   }
-  if (!['boolean', 'undefined'].includes(typeof options.dryRun)) {
-    throw new InvalidArgumentError(`dryRun must be true or false, not ${quoted(options.dryRun)}`)
+  for (const name of ['dryRun', 'includeWaiting'] as const) {
+    if (!['boolean', 'undefined'].includes(typeof options[name]))
+      throw new InvalidArgumentError(`${name} must be true or false, not ${quoted(options[name])}`)
   }
   return toTimestamp(options.before)
 }
@@ -182,7 +212,7 @@ async function invoke(
   requests: AdminRequests,
   { brokerName, address }: BrokerAt,
   code: number,
-  fields: { readonly topic: string; readonly before: number | undefined },
+  fields: { readonly topic: string; readonly before: number | undefined; readonly waiting?: boolean },
   options: AdminCallOptions
 ): Promise<ResponseBody> {
   try {

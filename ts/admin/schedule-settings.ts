@@ -37,6 +37,11 @@ export type ScheduleSettings = ScheduleTiming & {
   readonly message: ScheduleMessage
   /** @default 'latest' */
   readonly catchUp?: CatchUp | undefined
+  /**
+   * A consumer group. While it has not finished the last message, due times are skipped, so runs neither pile up nor overlap. The next
+   * message counts them as `missed`. It cannot be combined with `catchUp: 'all'`. @default none
+   */
+  readonly waitFor?: string | undefined
 }
 
 /** The state of a schedule. Times are milliseconds since the epoch. */
@@ -51,6 +56,8 @@ export interface ScheduleInfo {
   /** Undefined for a cron expression. */
   readonly everyMs: number | undefined
   readonly catchUp: CatchUp
+  /** Absent unless it waits for a group. */
+  readonly waitFor?: string
   readonly paused: boolean
   /** In the past while it cannot fire. Undefined if it is paused, or has no more times. */
   readonly nextDueAt: number | undefined
@@ -88,9 +95,11 @@ function timingOf({ cron, timeZone, everyMs }: ScheduleTiming): ScheduleTiming {
 
 /** The body of a request that sets a schedule. The broker checks expression, zone and limits. @throws InvalidArgumentError */
 export function encodeSettings(settings: ScheduleSettings): object {
-  checkFields('a schedule', settings, ['cron', 'timeZone', 'everyMs', 'catchUp', 'message'])
+  checkFields('a schedule', settings, ['cron', 'timeZone', 'everyMs', 'catchUp', 'waitFor', 'message'])
   checkFields("a schedule's message", settings.message, ['topic', 'body', 'tags', 'keys', 'properties', 'priority'])
-  const { catchUp = 'latest' } = settings
+  const { catchUp = 'latest', waitFor } = settings
+  if (waitFor !== undefined && (typeof waitFor !== 'string' || waitFor === ''))
+    throw new InvalidArgumentError(`waitFor must be the name of a consumer group, not ${quoted(waitFor)}`)
   if (catchUp !== 'latest' && catchUp !== 'all')
     throw new InvalidArgumentError(`catchUp must be 'latest' or 'all', not ${quoted(catchUp)}`)
   const { priority, ...init } = settings.message
@@ -99,7 +108,12 @@ export function encodeSettings(settings: ScheduleSettings): object {
   checkSendTopic(message.topic)
   checkMessageContent(message, Infinity)
   const properties = Object.fromEntries([...message.properties].filter(([name]) => name !== MessageConst.WAIT))
-  return { timing: timingOf(settings), catchUp, message: { body: message.body.toString('base64'), properties } }
+  return {
+    timing: timingOf(settings),
+    catchUp,
+    waitFor,
+    message: { body: message.body.toString('base64'), properties }
+  }
 }
 
 function optionalNumber(body: ResponseBody, name: string): number | undefined {
@@ -118,6 +132,7 @@ export function decodeInfo(body: ResponseBody, brokerName: string): ScheduleInfo
     timeZone: cron && (timing.text('timeZone') || 'UTC'),
     everyMs: optionalNumber(timing, 'everyMs'),
     catchUp: body.text('catchUp') as CatchUp,
+    ...(body.text('waitFor') !== '' && { waitFor: body.text('waitFor') }),
     paused: body.flag('paused'),
     nextDueAt: optionalNumber(body, 'nextDueMs'),
     lastDueAt: optionalNumber(body, 'lastDueMs'),

@@ -51,7 +51,7 @@ export class ScheduleAdmin {
    * @param name 1 to 127 letters, digits, `-`, `_`, `.` or `:`
    * @throws InvalidArgumentError for an unknown field or an invalid message
    * @throws BrokerError for an invalid name, expression or time zone, a missing topic, or above a limit
-   * @throws NotSupportedError if the topic exists, but not on the broker that fires it
+   * @throws NotSupportedError if the topic exists, but not on the broker that fires it, or that broker lacks `waitFor`
    * @throws RouteError while the broker that fires it is down
    */
   async set(name: string, settings: ScheduleSettings, options: ScheduleCallOptions = {}): Promise<Schedule> {
@@ -81,6 +81,11 @@ export class ScheduleAdmin {
     await put(owner, firesOn)
     for (const other of brokers) if (other !== owner) await put(other, firesOn)
     const { info, body } = await this.#read(name, owner, options)
+    if (settings.waitFor !== undefined && info.waitFor === undefined) {
+      throw new NotSupportedError(
+        `broker ${firesOn} is an earlier release, and has set schedule ${name} without waitFor; upgrade it, and set the schedule again`
+      )
+    }
     return { ...info, message: decodeMessage(body) }
   }
 

@@ -248,7 +248,7 @@ export class TopicAdmin {
 
   /**
    * Drops the messages that were stored before a time, consumed or not, on the running brokers of a topic. If it fails, some brokers may
-   * have dropped theirs; repeat it.
+   * have dropped theirs; repeat it. Delayed messages and retries are only counted, unless `includeWaiting` is set.
    *
    * @returns the messages that were dropped, or with `dryRun` those that would be
    * @throws RouteError if the topic does not exist, NotSupportedError if one of the brokers is Apache's; nothing is dropped

@@ -304,7 +304,13 @@ export class BrokerApi {
     address: string,
     group: string,
     message: MessageExt,
-    retry: { delayLevel: number; maxReconsumeTimes: number | undefined; failure?: string | undefined },
+    retry: {
+      delayLevel: number
+      maxReconsumeTimes: number | undefined
+      failure?: string | undefined
+      copyId?: string
+      retryAge?: number | undefined
+    },
     options: WaitOptions
   ): Promise<void> {
     await this.invoke(

@@ -35,6 +35,8 @@ const STORED: ReadonlySet<number> = new Set([
   ResponseCode.FLUSH_SLAVE_TIMEOUT
 ])
 
+type Place = { readonly [Key in 'orderingKey' | 'liteTopic' | 'brokerName']?: string | undefined }
+
 /**
  * The internal producer of each client instance (`impl/factory/MQClientInstance.java#defaultMQProducer`): its group is
  * in every heartbeat, and consumers use it for retry copies that a broker refuses to send back, and for trace records.
@@ -71,7 +73,7 @@ export class InnerProducer implements ProducerInner {
    *
    * @param maxReconsumeTimes after this many deliveries the broker puts it into the dead letter queue; undefined for
    * the group's limit
-   * @param place keeps all attempts to the queue of this lite topic or key
+   * @param place keeps all attempts to the queue of this lite topic or key, or begins with this broker
    * @returns the `offsetMsgId` of the stored message
    * @throws the failure of the last attempt; RouteError when the topic has no queue
    */
@@ -79,7 +81,7 @@ export class InnerProducer implements ProducerInner {
     topic: string,
     given: SendFields,
     maxReconsumeTimes: number | undefined,
-    { orderingKey, liteTopic }: { orderingKey?: string | undefined; liteTopic?: string | undefined } = {}
+    { orderingKey, liteTopic, brokerName }: Place = {}
   ): Promise<string> {
     let fields = await compressed(given)
     const deadlineMs = timers.now() + SEND_TIMEOUT_MS
@@ -88,14 +90,13 @@ export class InnerProducer implements ProducerInner {
     for (let attempts = 0; ;) {
       try {
         const info = await this.#find(topic)
-        const mq =
-          liteTopic !== undefined
-            ? info.queueOfLiteTopic(liteTopic)
-            : orderingKey === undefined
-              ? stays
-                ? info.selectOn(lastBrokerName!)
-                : info.selectOneMessageQueue(lastBrokerName)
-              : info.queueOfKey(orderingKey)
+        // Only the broker that may have a copy recognizes its repeat.
+        const begins = lastBrokerName === undefined && info.messageQueues.some(each => each.brokerName === brokerName)
+        const home = stays ? lastBrokerName : begins ? brokerName : undefined
+        let mq: MessageQueue
+        if (liteTopic !== undefined) mq = info.queueOfLiteTopic(liteTopic)
+        else if (orderingKey !== undefined) mq = info.queueOfKey(orderingKey)
+        else mq = info.lowestOn(home === undefined ? info.selectOneMessageQueue(lastBrokerName) : info.selectOn(home))
         lastBrokerName = mq.brokerName
         return await this.#sendTo(mq, fields, maxReconsumeTimes)
       } catch (thrown) {
@@ -103,7 +104,7 @@ export class InnerProducer implements ProducerInner {
         this.#topics.delete(topic)
         if (mayHaveArrived(error) && lastBrokerName !== undefined) {
           // No attempt ends later than this after the first.
-          fields = { ...fields, retryAgeMs: (ATTEMPTS + 1) * SEND_TIMEOUT_MS }
+          fields = { ...fields, retryAgeMs: (given.retryAgeMs ?? 0) + (ATTEMPTS + 1) * SEND_TIMEOUT_MS }
           stays ||= this.#instance.masters.failsOver(lastBrokerName)
         }
         if (

@@ -62,7 +62,12 @@ export async function setSchedule(admin: Admin, query: Query, body: Buffer): Pro
     priority: query.optional('priority') === undefined ? undefined : query.whole('priority'),
     properties: query.pairs('property')
   }
-  const settings = { ...timing, message, catchUp: query.flag('all') ? ('all' as const) : ('latest' as const) }
+  const settings = {
+    ...timing,
+    message,
+    waitFor: query.optional('waitFor'),
+    catchUp: query.flag('all') ? ('all' as const) : ('latest' as const)
+  }
   // Without a signal: closing the page must not leave only some brokers changed.
   await admin.schedules.set(name, settings, { cluster })
   return {}

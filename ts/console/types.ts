@@ -388,6 +388,7 @@ export interface ScheduleRow {
   readonly timeZone: string | undefined
   readonly everyMs: number | undefined
   readonly catchUp: string
+  readonly waitFor?: string
   readonly paused: boolean
   readonly nextDueAt: number | undefined
   readonly lastDueAt: number | undefined

@@ -32,6 +32,8 @@ export interface Progress {
   readonly deadLetters: number | Error
   /** The newest reason that a pending dead letter or a recent retry carries. */
   readonly lastFailure: MessageFailure | undefined
+  /** That of the newest pending dead letter. */
+  readonly letterFailure?: MessageFailure | undefined
 }
 
 /** Delivery counters of the members: rates per second over the last minute, and failures in the last hour. */
@@ -61,20 +63,21 @@ export async function readProgress(
           ...retries.filter(({ queue }) => queue.topic !== topic)
         ]
   // The reason only adds to a finding, and needs permission to read the messages.
-  const lastFailure = await readLastFailure(admin, group, deadLetters !== 0, retries, options).catch(() => undefined)
+  const reasons =
+    deadLetters === 0 ? [] : await admin.messages.deadLetterReasons(group, { ...options, last: 1 }).catch(() => [])
+  const letterFailure = reasons[0]?.latest
+  const lastFailure = await readLastFailure(admin, letterFailure, retries, options).catch(() => letterFailure)
   const lag = queues.reduce((sum, each) => sum + each.lag.toNumber(), 0)
-  return { atMs: performance.now(), reported, queues, lag, deadLetters, lastFailure }
+  return { atMs: performance.now(), reported, queues, lag, deadLetters, lastFailure, letterFailure }
 }
 
 async function readLastFailure(
   admin: Admin,
-  group: string,
-  hasDeadLetters: boolean,
+  letterFailure: MessageFailure | undefined,
   retries: readonly QueueLag[],
   options: AdminCallOptions
 ): Promise<MessageFailure | undefined> {
-  const newest = hasDeadLetters ? await admin.messages.deadLetterReasons(group, { ...options, last: 1 }) : []
-  const failures = newest.flatMap(({ latest }) => latest ?? [])
+  const failures = letterFailure === undefined ? [] : [letterFailure]
   for (const { queue, brokerOffset } of retries.filter(each => each.brokerOffset.gt(0))) {
     for await (const { failure } of admin.messages.readRange(queue, brokerOffset.sub(1), brokerOffset, options)) {
       if (failure !== undefined && Date.now() - failure.timestamp < RECENT_MS) failures.push(failure)
@@ -83,7 +86,7 @@ async function readLastFailure(
   return failures.sort((a, b) => a.timestamp - b.timestamp).at(-1)
 }
 
-function lastError({ lastFailure }: Progress): string {
+function lastError(lastFailure: MessageFailure | undefined): string {
   if (lastFailure === undefined) return ''
   const text = failureText(lastFailure)
   return `; last error: ${text.length > MAX_ERROR_LENGTH ? `${text.slice(0, MAX_ERROR_LENGTH)}…` : text}`
@@ -96,7 +99,7 @@ export function failureFindings(
   progress: Progress
 ): Finding[] {
   const advice = "see the consumers' logs for the errors; failed messages are retried, then become dead letters"
-  const cause = lastError(progress)
+  const cause = lastError(progress.lastFailure)
   if (failedTps > 0 && okTps === 0)
     return [fault(`every delivery to group ${group} failed in the last minute${cause}`, advice)]
   if (failedTps > 0) {
@@ -125,7 +128,7 @@ export function lossFindings(group: string, before: Progress | undefined, after:
     const added = typeof before?.deadLetters === 'number' ? deadLetters - before.deadLetters : 0
     findings.push(
       warning(
-        `group ${group} has ${counted(deadLetters, 'dead letter')}${added > 0 ? `, ${grouped(added)} of them new` : ''}${lastError(after)}`,
+        `group ${group} has ${counted(deadLetters, 'dead letter')}${added > 0 ? `, ${grouped(added)} of them new` : ''}${lastError(after.letterFailure)}`,
         `rocketmq-native dlq -g ${group} lists them by reason; after the fix, dlq replay -g ${group} ${isLite(after) ? 'sends them to their lite topics again' : '--only-group redelivers them'}`
       )
     )

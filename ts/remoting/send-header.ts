@@ -20,6 +20,7 @@ export function sendMessageV2Fields(template: SendTemplateFields, fields: SendFi
     l: template.maxReconsumeTimes,
     m: template.batch,
     n: template.brokerName,
-    retryAge: fields.retryAgeMs
+    retryAge: fields.retryAgeMs,
+    copyId: fields.copyId
   }
 }

@@ -94,6 +94,8 @@ export interface SendFields {
   readonly reconsumeTimes: number
   /** Set if an earlier attempt may have arrived: how long before this one arrives at most, in milliseconds. */
   readonly retryAgeMs?: number | undefined
+  /** What all requests for one retry or dead letter have in common, so that the broker stores it once. */
+  readonly copyId?: string | undefined
 }
 
 /** Called exactly once, by one of its three methods, when a send has ended. Implemented by the producer, once per send. */

@@ -43,6 +43,9 @@ export class TopicPublishInfo {
   /** Other brokers that have left the route keep their ids and lite topics until these times. */
   readonly #absent = new Map<string, number>()
 
+  /** By broker, the queue of the lowest priority; empty for other topics. */
+  readonly #lowest = new Map<string, MessageQueue>()
+
   /** @param before the topic's previous state */
   constructor(topic: string, found: TopicRouteData, before?: TopicPublishInfo) {
     const { route, homes } = wholeRoute(topic, found)
@@ -54,6 +57,9 @@ export class TopicPublishInfo {
     this.#logical = route.logicalQueues
     this.#brokerNames = writableBrokers(topic, route)
     this.#liteQueues = liteQueues(topic, route)
+    for (const { brokerName, lowestQueueId } of route.queueDatas) {
+      if (lowestQueueId !== undefined) this.#lowest.set(brokerName, new MessageQueue(topic, brokerName, lowestQueueId))
+    }
     if (before === undefined) return
     // Otherwise two sends around a change of the route could go to one queue.
     this.#index = before.#index
@@ -147,6 +153,18 @@ export class TopicPublishInfo {
     const own = this.#queuesOn(brokerName)
     const known = own.length > 0 ? own : this.#liteQueues.filter(each => each.brokerName === brokerName)
     return queueOfPriority(known, priority) ?? queue
+  }
+
+  /** Where a message without a priority goes in place of `queue`: on a priority topic, to the lowest queue of the same broker. */
+  lowestOn(queue: MessageQueue): MessageQueue {
+    return this.#lowest.size === 0 ? queue : (this.#lowest.get(queue.brokerName) ?? queue)
+  }
+
+  /** Apache's routes do not say that a topic has priorities. Its brokers have the lowest in queue 0 by default. */
+  notePriorities(): void {
+    for (const name of this.#brokerNames) {
+      if (!this.#lowest.has(name)) this.#lowest.set(name, new MessageQueue(this.topic, name, 0))
+    }
   }
 
   #queuesOn(brokerName: string): readonly MessageQueue[] {

@@ -17,6 +17,10 @@ export interface QueueData {
   readonly writeQueueNums: number
   /** Bits of {@link PermName}. */
   readonly perm: number
+  /** Set if this package's broker says that the topic has priorities: the queue of the lowest. */
+  readonly lowestQueueId?: number
+  /** The number of queues by which the broker gets its share of the lite topics, if that is not `writeQueueNums`. */
+  readonly liteShare?: number
 }
 
 /** A master and its slaves (`remoting/protocol/route/BrokerData.java`). */
@@ -92,13 +96,23 @@ function brokerNameOf(data: Record<string, unknown>): string {
   return name
 }
 
+/** The bits that this package's broker adds to `topicSysFlag` (`crates/broker-core/src/meta/topic.rs`). */
+const SYS_FLAG = { extended: 1 << 30, priorities: 1 << 29, descending: 1 << 28, shareShift: 8, maxShare: 2 ** 20 - 1 }
+
 function parseQueueData(value: unknown): QueueData {
   const data = record(value, 'queueDatas')
+  const writeQueueNums = whole(data['writeQueueNums'], 'writeQueueNums')
+  const given = Number(data['topicSysFlag'])
+  const flags = (given & SYS_FLAG.extended) === 0 ? 0 : given
+  const lowestQueueId = (flags & SYS_FLAG.descending) === 0 ? 0 : writeQueueNums - 1
+  const liteShare = (flags >> SYS_FLAG.shareShift) & SYS_FLAG.maxShare
   return {
     brokerName: brokerNameOf(data),
     readQueueNums: whole(data['readQueueNums'], 'readQueueNums'),
-    writeQueueNums: whole(data['writeQueueNums'], 'writeQueueNums'),
-    perm: whole(data['perm'], 'perm')
+    writeQueueNums,
+    perm: whole(data['perm'], 'perm'),
+    ...((flags & SYS_FLAG.priorities) !== 0 && { lowestQueueId }),
+    ...(liteShare > 0 && liteShare !== writeQueueNums && { liteShare })
   }
 }
 
@@ -223,9 +237,11 @@ export function writableBrokers(topic: string, route: TopicRouteData): string[] 
 export function liteQueues(topic: string, route: TopicRouteData): MessageQueue[] {
   if (route.orderTopicConf !== undefined || route.logicalQueues !== undefined) return publishQueues(topic, route)
   const writable = route.queueDatas.filter(({ perm }) => (perm & PermName.WRITE) !== 0)
-  return listQueues(
-    topic,
-    writable.map(data => [data.brokerName, data.writeQueueNums])
+  // A changed number of queues moves no name to another broker, where its order would begin again.
+  return writable.flatMap(({ brokerName, writeQueueNums, liteShare = writeQueueNums }) =>
+    listQueues(topic, [[brokerName, writeQueueNums > 0 ? liteShare : 0]]).map(mq =>
+      mq.queueId < writeQueueNums ? mq : new MessageQueue(topic, brokerName, mq.queueId % writeQueueNums)
+    )
   )
 }
 

@@ -9,6 +9,7 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { Piscina } from 'piscina'
 import type { CallContext } from '../consumer/listener/call-signals.js'
+import { offTheClock } from '../consumer/listener/call-signals.js'
 import { drainedSignalOf } from '../consumer/queues/in-flight.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
@@ -16,15 +17,12 @@ import type { OptionsInput } from '../options.js'
 import { int, optionalStr, readOptions } from '../options.js'
 import type { Outcome, Task } from './protocol.js'
 import { decodeError } from './protocol.js'
+import { Turns } from './turns.js'
 
 export { NonRetryableError } from '../consumer/listener/non-retryable-error.js'
 
 const THREAD_OPTIONS = {
-  /**
-   * The maximum number of threads. Set `consumeThreadMax` to the same number, because the time that a call waits for a thread counts
-   * toward its timeout.
-   * @default `os.availableParallelism()`
-   */
+  /** The maximum number of threads. Further calls wait, which does not count toward their timeout. @default `os.availableParallelism()` */
   threads: int(availableParallelism(), 1, 1_024),
   /** The name of the exported function. @default the default export */
   export: optionalStr()
@@ -45,7 +43,7 @@ const IDLE_MS = 60_000
  *
  * The function gets a structured clone of `message.toObject()`, and returns or throws like any handler. Its error keeps its name, stack,
  * code and causes. A call that exceeds `consumeTimeout`, which includes loading the module in a new thread, has its thread terminated.
- * Each `PushConsumer` has its own threads, which end with its shutdown. Other callers share threads that end when they are idle.
+ * Each consumer has its own threads, which end with its shutdown. Other callers share threads that end when they are idle.
  *
  * @param module a file URL, or a path, which is relative to the working directory
  * @throws InvalidArgumentError if the file does not exist
@@ -58,20 +56,26 @@ export function threadHandler(
   const { threads, export: name = 'default' } = readOptions('threadHandler', THREAD_OPTIONS, options)
   const url = moduleUrl(module)
   /** By the signal that the calls of one consumer share. */
-  const pools = new WeakMap<AbortSignal, Piscina<Task, Outcome>>()
+  const pools = new WeakMap<AbortSignal, { piscina: Piscina<Task, Outcome>; turns: Turns }>()
   const neverAborted = new AbortController().signal
   return async (message, context = {}) => {
     const { signal = neverAborted, timeoutSignal = null } = context as Partial<CallContext>
     const drained = drainedSignalOf(signal)
     drained?.throwIfAborted()
     let pool = pools.get(signal)
-    if (pool === undefined) pools.set(signal, (pool = startPool(threads, drained)))
-    const outcome = await pool
-      .run({ url, name, message: message.toObject() }, { signal: timeoutSignal })
+    if (pool === undefined)
+      pools.set(signal, (pool = { piscina: startPool(threads, drained), turns: new Turns(threads, signal) }))
+    const { piscina, turns } = pool
+    const task = { url, name, message: message.toObject() }
+    const turn = turns.take()
+    if (turn !== undefined) await (timeoutSignal === null ? turn : offTheClock(timeoutSignal, turn))
+    const outcome = await piscina
+      .run(task, { signal: timeoutSignal })
       .catch((error: unknown) => {
         // The shutdown has ended the thread, and has reported the calls that it gave up.
         throw drained?.aborted === true ? signal.reason : error
       })
+      .finally(() => turns.release())
     if ('error' in outcome) throw decodeError(outcome.error)
     return outcome.result
   }

@@ -26,9 +26,10 @@ export interface Copies {
   readonly droppedLetterAt?: number
   readonly droppedOtherAt?: number
   readonly tracelessBefore?: number
+  readonly lostBefore?: number
 }
 
-const GAPS = ['droppedLetterAt', 'droppedOtherAt', 'tracelessBefore'] as const
+const GAPS = ['droppedLetterAt', 'droppedOtherAt', 'tracelessBefore', 'lostBefore'] as const
 
 /** Which records to find. */
 export interface CopyQuery {

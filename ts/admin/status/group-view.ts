@@ -274,6 +274,8 @@ function withGaps(followed: Followed, found: readonly Copies[]): Followed {
   }
   if (found.some(each => isLater(each.droppedOtherAt)))
     return { ...followed, doubt: 'it has failed before, and its retry or dead letter was deleted' }
+  if (found.some(({ lostBefore = 0 }) => record.storeTimestamp < lostBefore))
+    return { ...followed, doubt: 'done or lost: retries of that time expired before the group had finished them' }
   if (found.some(({ tracelessBefore = 0 }) => record.storeTimestamp < tracelessBefore))
     return { ...followed, doubt: 'done or dead: the dead letters of that time are no longer stored' }
   return followed

@@ -8,7 +8,7 @@ import { queueOf } from '../read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
 import { hasResponseCode, unlessRefused } from '../requests.js'
 import type { CopyQuery, StoredCopy } from './copies.js'
-import { findCopies, newestOf, storedIn } from './copies.js'
+import { findCopies, newestOf, popRetryTopics, storedIn } from './copies.js'
 import { GroupView } from './group-view.js'
 import { liteGroupsOf } from './lite.js'
 import type { MessageStatus, Progress } from './types.js'
@@ -158,7 +158,12 @@ export class StatusQuery {
       }
       return undefined
     }
-    return (await unlessRefused(search(retryTopicOf(view.group)))) ?? unlessRefused(search(this.#topic))
+    // Brokers move a replay for a priority topic on to a POP retry topic.
+    for (const topic of [retryTopicOf(view.group), ...popRetryTopics(view.group, this.#topic), this.#topic]) {
+      const found = await unlessRefused(search(topic))
+      if (found !== undefined) return found
+    }
+    return undefined
   }
 
   async #find(id: string): Promise<MessageExt | undefined> {

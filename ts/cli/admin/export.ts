@@ -3,8 +3,10 @@ import { rm, stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
+import { queueOf } from '../../admin/read-queue.js'
 import { toError } from '../../errors.js'
 import { counted, grouped } from '../../format.js'
+import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { renameFile } from '../../rename.js'
 import { jsonOf } from '../message-json.js'
@@ -24,7 +26,8 @@ interface Options extends AdminCommandOptions, TimeRange {
 const CHUNK_LENGTH = 64 * 1024
 
 const NOTES = `
-Writes one JSON object per line, queue by queue, in the format of consume --json.
+Writes one JSON object per line, in the format of consume --json: queue by queue,
+or for lite topics in the order in which they were stored.
 A body that is not UTF-8 is in "bodyBase64". It exports the messages that are
 stored when it starts, and changes no group's offsets.
 
@@ -75,24 +78,49 @@ async function* chunksOf(admin: Admin, options: Options): AsyncGenerator<string,
   const showsProgress = output !== undefined || !process.stdout.isTTY
   let exported = 0
   let chunk = ''
-  for (const { queue, from, to } of ranges) {
-    for await (const message of admin.messages.readRange(queue, from, to)) {
-      if (!isReadable(message)) {
-        throw new Error(
-          `message ${message.msgId} in ${queue.toString()} cannot be decompressed; skip it with --begin or --end`
-        )
-      }
-      chunk += `${escapeControls(JSON.stringify(jsonOf(message)))}\n`
-      exported++
-      if (chunk.length < CHUNK_LENGTH) continue
-      yield chunk
-      chunk = ''
-      if (showsProgress) bar.update(exported, total)
+  const readers = ranges.map(({ queue, from, to }) => admin.messages.readRange(queue, from, to)[Symbol.asyncIterator]())
+  for await (const message of inExportOrder(readers)) {
+    if (!isReadable(message)) {
+      const queue = queueOf(message)
+      throw new Error(
+        `message ${message.msgId} in ${queue.toString()} cannot be decompressed; skip it with --begin or --end`
+      )
     }
+    chunk += `${escapeControls(JSON.stringify(jsonOf(message)))}\n`
+    exported++
+    if (chunk.length < CHUNK_LENGTH) continue
+    yield chunk
+    chunk = ''
+    if (showsProgress) bar.update(exported, total)
   }
   yield chunk
   bar.end()
   if (exported < total)
     printError(`warning: ${counted(total - exported, 'message')} expired during the export, or could not be read`)
   done(`exported ${counted(exported, 'message')} from topic ${topic}`)
+}
+
+/** Queue by queue. But a lite topic may have been in several queues, so from its first message on the queues are merged. */
+async function* inExportOrder(readers: AsyncIterator<MessageExt>[]): AsyncGenerator<MessageExt, void, void> {
+  const heads = new Map<MessageExt, AsyncIterator<MessageExt>>()
+  const advance = async (reader: AsyncIterator<MessageExt>): Promise<void> => {
+    const next = await reader.next()
+    if (next.done !== true) heads.set(next.value, reader)
+  }
+  while (heads.size > 0 || readers.length > 0) {
+    const [first] = heads.keys()
+    if (readers.length > 0 && (first === undefined || first.liteTopic !== undefined)) {
+      await advance(readers.shift()!)
+      continue
+    }
+    const oldest = [...heads.keys()].reduce((a, b) => (isStoredBefore(b, a) ? b : a))
+    const reader = heads.get(oldest)!
+    heads.delete(oldest)
+    yield oldest
+    await advance(reader)
+  }
+}
+
+function isStoredBefore(a: MessageExt, b: MessageExt): boolean {
+  return a.brokerName === b.brokerName ? a.commitLogOffset.lt(b.commitLogOffset) : a.storeTimestamp < b.storeTimestamp
 }

@@ -116,6 +116,10 @@ export function list({ json }: AdminCommandOptions, messages: readonly MessageEx
 async function theMessage(admin: Admin, topic: string, id: string): Promise<MessageExt> {
   const message = await admin.messages.find(topic, id)
   if (message !== undefined) return message
+  // It only explains the failure, and needs further permissions.
+  const [status] = await admin.messages.status(topic, { id }).catch(() => [])
+  if (status?.state === 'scheduled' || status?.state === 'recalled')
+    throw new Error(`message ${id} is delayed, and has not reached topic ${topic}: ${statusText(status)}`)
   throw new Error(`topic ${topic} has no message ${id}; it may have expired`)
 }
 

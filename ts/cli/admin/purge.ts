@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import type { DroppedMessages, PurgeOptions, StoredMessages } from '../../admin/retention.js'
-import { counted, localTime, size } from '../../format.js'
+import type { DroppedMessages, PurgeOptions, StoredMessages, WaitingCopies } from '../../admin/retention.js'
+import { counted, grouped, localTime, size } from '../../format.js'
 import { time } from '../arguments.js'
 import type { AdminCommandOptions } from './command.js'
 import { confirm, show, yesOption } from './command.js'
@@ -9,6 +9,7 @@ import { confirm, show, yesOption } from './command.js'
 export interface PurgeFlags extends AdminCommandOptions {
   readonly before: number
   readonly dryRun?: true
+  readonly includeWaiting?: true
 }
 
 const LAST_DATE_MS = Date.UTC(9999, 0)
@@ -32,18 +33,29 @@ export async function confirmAndPurge(
   owner: string,
   flags: PurgeFlags
 ): Promise<void> {
-  const { before, dryRun = false } = flags
+  const { before, dryRun = false, includeWaiting } = flags
   const cutoff = before > LAST_DATE_MS ? `${before} ms` : localTime(before)
   const text = (dropped: DroppedMessages): string =>
-    `${messagesText(dropped, noun, owner)} stored before ${cutoff}${brokersText(dropped.brokers)}`
-  const preview = await purge({ before, dryRun: true })
-  if (!dryRun && preview.messages > 0) await confirm(`Drop ${text(preview)}?`, flags)
+    `${messagesText(dropped, noun, owner)} stored before ${cutoff}${brokersText(dropped.brokers)}` +
+    (includeWaiting && dropped.waiting ? `, with ${waitingText(dropped.waiting)}` : '')
+  const preview = await purge({ before, includeWaiting, dryRun: true })
+  const dropsAny = preview.messages > 0 || (includeWaiting && preview.waiting !== undefined)
+  if (!dryRun && dropsAny) await confirm(`Drop ${text(preview)}?`, flags)
   await show(
     flags,
     // Also if the preview is empty: this may repeat a purge that the replicas had not confirmed.
-    async () => (dryRun ? preview : purge({ before })),
-    dropped => [`${dryRun ? 'would drop' : 'dropped'} ${text(dropped)}`]
+    async () => (dryRun ? preview : purge({ before, includeWaiting })),
+    dropped => [
+      `${dryRun ? 'would drop' : 'dropped'} ${text(dropped)}`,
+      ...(dropped.waiting && !includeWaiting
+        ? [`still to be delivered: ${waitingText(dropped.waiting)}; topics purge --include-waiting drops them too`]
+        : [])
+    ]
   )
+}
+
+function waitingText({ delayed, retries, isPartial }: WaitingCopies): string {
+  return `${isPartial ? 'at least ' : ''}${counted(delayed, 'delayed message')} and ${grouped(retries)} ${retries === 1 ? 'retry' : 'retries'}`
 }
 
 /** Such as "3 messages of topic Orders (1 KiB, the oldest from …)". */

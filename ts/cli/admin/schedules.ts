@@ -30,6 +30,7 @@ interface SetOptions extends Options {
   /** In milliseconds. */
   readonly every?: number
   readonly catchUp: CatchUp
+  readonly waitFor?: string
   readonly tags?: string
   readonly keys?: string
   readonly property?: Readonly<Record<string, string>>
@@ -68,6 +69,7 @@ export function schedulesCommand(): Command {
           .choices(['latest', 'all'])
           .default('latest')
       )
+      .option('--wait-for <group>', 'skip times while this group has not finished the last', nonBlank)
       .option('--tags <tag>', 'tag, for consumers to filter by')
       .option('--keys <keys>', 'lookup keys, separated by spaces')
       .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
@@ -122,8 +124,13 @@ function timingOf({ cron, timeZone, every }: SetOptions): ScheduleTiming {
 }
 
 async function set(name: string, body: string, options: SetOptions): Promise<void> {
-  const { topic, tags, keys, priority, property: properties, catchUp } = options
-  const settings = { ...timingOf(options), catchUp, message: { topic, body, tags, keys, priority, properties } }
+  const { topic, tags, keys, priority, property: properties, catchUp, waitFor } = options
+  const settings = {
+    ...timingOf(options),
+    catchUp,
+    waitFor,
+    message: { topic, body, tags, keys, priority, properties }
+  }
   await withAdmin(options, async admin => {
     const { message: _message, ...info } = await admin.schedules.set(name, settings, options)
     await show(

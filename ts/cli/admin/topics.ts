@@ -66,7 +66,9 @@ export function topicsCommand(): Command {
     settings(changeCommand('update', 'change the given settings of a topic')).addOption(yesOption()).action(update)
   )
   topics.addCommand(
-    withPurgeFlags(adminCommand('purge', 'drop the messages of a topic up to a time').argument('<topic>')).action(purge)
+    withPurgeFlags(adminCommand('purge', 'drop the messages of a topic up to a time').argument('<topic>'))
+      .option('--include-waiting', 'also drop its delayed messages and retries')
+      .action(purge)
   )
   topics.addCommand(
     changeCommand('delete', 'delete a topic with its messages')

@@ -49,7 +49,7 @@ function Form({ cluster, given }: { readonly cluster: string; readonly given: Pa
     event.preventDefault()
     const { elements } = event.currentTarget as HTMLFormElement
     const input = (name: string): HTMLInputElement | null => elements.namedItem(name) as HTMLInputElement | null
-    const names = ['name', 'topic', 'cron', 'timeZone', 'everyMs', 'tags', 'keys', 'priority']
+    const names = ['name', 'topic', 'cron', 'timeZone', 'everyMs', 'waitFor', 'tags', 'keys', 'priority']
     const values = {
       ...Object.fromEntries(names.map(name => [name, input(name)?.value ?? (name === 'name' ? given.name : '')])),
       cluster,
@@ -86,6 +86,7 @@ function Form({ cluster, given }: { readonly cluster: string; readonly given: Pa
         <input type="checkbox" name="all" defaultChecked={given.catchUp === 'all'} /> After downtime, send a message for
         every missed time
       </label>
+      <Field label="Skip times until this group has finished the last message" name="waitFor" value={given.waitFor} />
       <label>
         Body <textarea name="body" required rows={6} spellcheck={false} defaultValue={given.body ?? ''} />
       </label>

@@ -238,16 +238,21 @@ export function readPushConsumerOptions(given: PushConsumerOptions): PushConsume
   if (config.consumeMode === 'POP') checkPopMode(config)
   // With `pullInterval`, the size of a pull is the application's rate limit.
   const mayGrow = given.pullBatchSize === undefined && config.pullInterval === 0
-  const { consumeTimeoutMs } = config
-  if (consumeTimeoutMs !== undefined && given.consumeTimeout !== undefined) {
-    throw new ConfigError('options consumeTimeout (minutes) and consumeTimeoutMs are mutually exclusive; set only one')
-  }
-  const consumeTimeout = consumeTimeoutMs === undefined ? config.consumeTimeout : consumeTimeoutMs / 60_000
-  return resolveGroupOptions({ ...config, consumeTimeout, catchUpBatchSize: mayGrow ? CATCH_UP_BATCH_SIZE : undefined })
+  const catchUpBatchSize = mayGrow ? CATCH_UP_BATCH_SIZE : undefined
+  return resolveGroupOptions({ ...withTimeout(config, given), catchUpBatchSize })
+}
+
+type Timeouts = Pick<PushConsumerConfig, 'consumeTimeout' | 'consumeTimeoutMs'>
+
+/** Applies `consumeTimeoutMs` to `consumeTimeout`. @throws ConfigError */
+export function withTimeout<Config extends Timeouts>(config: Config, given: { consumeTimeout?: unknown }): Config {
+  if (config.consumeTimeoutMs === undefined) return config
+  if (given.consumeTimeout === undefined) return { ...config, consumeTimeout: config.consumeTimeoutMs / 60_000 }
+  throw new ConfigError('options consumeTimeout (minutes) and consumeTimeoutMs are mutually exclusive; set only one')
 }
 
 /** The member's options for another kind of consumer: those that it lacks have the defaults of a push consumer. */
-export function withPushDefaults(config: Partial<MemberConfig>): MemberConfig {
+export function withPushDefaults(config: Partial<MemberConfig>): MemberConfig & PushConsumerConfig {
   return { ...readOptions('PushConsumer', PUSH_CONSUMER_OPTIONS), ...config }
 }
 

@@ -13,6 +13,9 @@ const VERSION = 1
 /** Enough for thousands of queues. */
 const MAX_LENGTH = 65_536
 const QUEUES_PER_BROKER = 2 ** 20
+/** A place that no queue has. See {@link Cursor.markComplete}. */
+const COMPLETE = QUEUES_PER_BROKER - 1
+const START: Position = { offset: 0, timeMs: 0 }
 
 /** The key of a queue. The hash keeps cursors short, and the names of brokers out of browsers. */
 export function placeOf(brokerName: string, queueId: number): number {
@@ -49,12 +52,25 @@ export class Cursor {
     throw new InvalidArgumentError(`from must be 'first', 'end', a Date, or the cursor of a message of ${stream}`)
   }
 
+  /** Records that every queue has a position. One that has none later on was empty or is new. */
+  markComplete(): void {
+    this.positions.set(COMPLETE, START)
+  }
+
+  /** Gives such a queue its position, so that what has expired in it counts as missed. */
+  fillIn(brokerName: string, queueId: number): void {
+    const place = placeOf(brokerName, queueId)
+    // A broker that was not in the route may have messages from before `sinceMs`.
+    const isKnown = this.sinceMs === 0 || this.positions.has(placeOf(brokerName, 0))
+    if (isKnown && this.positions.has(COMPLETE) && !this.positions.has(place)) this.positions.set(place, START)
+  }
+
   toString(): string {
     const bytes = [VERSION]
     write(bytes, this.sinceMs)
     let before = 0
     for (const [place, { offset, timeMs }] of [...this.positions].sort((a, b) => a[0] - b[0])) {
-      if (offset === 0 && this.sinceMs === 0) continue
+      if (offset === 0 && this.sinceMs === 0 && place !== COMPLETE) continue
       for (const number of [place - before, offset, timeMs]) write(bytes, number)
       before = place
     }

@@ -9,7 +9,7 @@ import { isReadable } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import { timers } from '../../timers.js'
-import { decompressionError } from '../member/typed-arrivals.js'
+import { decompressionError } from '../member/deserializing.js'
 import { MessagesDamagedError } from '../queues/damaged-error.js'
 import { MessagesExpiredError } from '../queues/expired-error.js'
 import type { Cursor, Position } from './cursor.js'
@@ -58,6 +58,7 @@ export class FollowLane {
     this.#stream = stream
     this.#place = placeOf(mq.brokerName, mq.queueId)
     this.#startsAtEnd = startsAtEnd
+    stream.cursor.fillIn(mq.brokerName, mq.queueId)
   }
 
   /** The next message, if one is buffered. */
@@ -84,7 +85,7 @@ export class FollowLane {
     const isStale = timers.now() - this.#checkedMs > GAP_MS
     const brokerChecks = liteTopic !== undefined && this.#after !== undefined && !reads.isPullOnly(source.address)
     if (isStale && !brokerChecks) await this.#check(source)
-    const known = this.#position
+    const known = this.position
     const offset = known?.offset ?? (await this.#start(source))
     // The last message of a logical queue may be from another broker's log.
     const after = isLogical(this.mq.brokerName) ? undefined : this.#after
@@ -92,7 +93,7 @@ export class FollowLane {
     const hadAll = this.isAtEnd && !isStale
     this.#checkedMs = timers.now()
     this.isAtEnd = false
-    if (known === undefined) this.#position = { offset, timeMs: 0 }
+    if (known === undefined) this.position = { offset, timeMs: 0 }
     if (offset < result.min) {
       if (known !== undefined) this.#reportExpired(offset, result.min)
       this.#skipTo(result.min)
@@ -107,19 +108,19 @@ export class FollowLane {
     }
   }
 
-  get #position(): Position | undefined {
+  get position(): Position | undefined {
     return this.#stream.cursor.positions.get(this.#place)
   }
-  set #position(position: Position) {
+  set position(position: Position) {
     this.#stream.cursor.positions.set(this.#place, position)
   }
 
   #skipTo(offset: number): void {
-    if (offset !== this.#position?.offset) this.#moveTo({ offset, timeMs: 0 })
+    if (offset !== this.position?.offset) this.#moveTo({ offset, timeMs: 0 })
   }
 
   #moveTo({ offset, timeMs, after }: Mark): void {
-    this.#position = { offset, timeMs }
+    this.position = { offset, timeMs }
     this.#after = after
   }
 
@@ -149,7 +150,7 @@ export class FollowLane {
 
   /** Reads the last message again. If another one has its offset, the lite topic has expired or the topic was recreated. */
   async #check(source: Source): Promise<void> {
-    const { offset = 0, timeMs = 0 } = this.#position ?? {}
+    const { offset = 0, timeMs = 0 } = this.position ?? {}
     if (timeMs === 0 || offset === 0) return
     const result = await this.#stream.reads.read(source, { offset: offset - 1, count: 1 })
     const [found] = this.#view(source, result)
@@ -167,7 +168,7 @@ export class FollowLane {
 
   /** Continues by time, because a broker that has lost only the end of its log still has messages that were read. */
   async #beginAgain(source: Source, { min, max }: ReadResult): Promise<void> {
-    const { timeMs } = this.#position!
+    const { timeMs } = this.position!
     const found = timeMs === 0 || min === max ? min : await this.#stream.reads.search(source, timeMs)
     this.#moveTo({ offset: Math.min(Math.max(found, min), max), timeMs: 0 })
   }
@@ -178,9 +179,9 @@ export class FollowLane {
     const messages = this.#view(source, result)
     const next = Math.max(offset, result.next)
     // The reader may take a message as soon as it is buffered, so the requests come first.
-    if (this.#position!.timeMs === 0) this.#moveTo(await this.#markAt(source, offset, result.min))
+    if (this.position!.timeMs === 0) this.#moveTo(await this.#markAt(source, offset, result.min))
     if (next > offset) this.#next = await this.#markAt(source, next, result.min, messages.at(-1))
-    else this.#next = { ...this.#position!, after: this.#after }
+    else this.#next = { ...this.position!, after: this.#after }
     this.#messages = messages.filter(message => {
       // Brokers compare only the hashes of tags.
       if (message.storeTimestamp < notBeforeMs || (tags.length > 0 && !tags.includes(message.tags ?? ''))) return false

@@ -53,6 +53,8 @@ export class FollowReader implements RouteListener, AbortListener {
   readonly #watch: RouteWatch
   readonly #turns = new Map<string, Turn>()
   #startsAtEnd: boolean
+  /** When a reader from the end began, by the monotonic clock, until its first message. */
+  #beganMs: number | undefined
   #responses = 0
   #wake: (() => void) | undefined
   #error: Error | undefined
@@ -65,7 +67,7 @@ export class FollowReader implements RouteListener, AbortListener {
     this.#connections = Connections.of(config)
     this.#status = this.#connections.statusOf(config)
     this.#stream = { ...following, reads: this.#connections.reads, report: this.#status.report }
-    if (startsAtEnd) following.cursor.sinceMs = Date.now()
+    if (startsAtEnd) [following.cursor.sinceMs, this.#beganMs] = [Date.now(), timers.now()]
     this.#watch = this.#connections.watch(wireTopic, this)
     if (this.#watch.isKnown) this.routeChanged()
     if (signal !== undefined) listenToAbort(signal, this)
@@ -76,7 +78,7 @@ export class FollowReader implements RouteListener, AbortListener {
     while (this.#closing === undefined) {
       if (this.#error !== undefined) throw this.#error
       const lane = this.#advance()
-      if (lane !== undefined) return Object.assign(lane.take(), { cursor: this.#stream.cursor.toString() })
+      if (lane !== undefined) return this.#withCursor(lane.take())
       await new Promise<void>(resolve => (this.#wake = resolve))
     }
     return undefined
@@ -113,6 +115,15 @@ export class FollowReader implements RouteListener, AbortListener {
     this.#wake?.()
   }
 
+  #withCursor(message: MessageExt): FollowedMessage {
+    const { cursor } = this.#stream
+    // Brokers search by their own clock, which only a message tells. This errs on the early side.
+    if (this.#beganMs !== undefined && cursor.sinceMs !== 0)
+      cursor.sinceMs = Math.max(1, Math.floor(message.storeTimestamp - (timers.now() - this.#beganMs)))
+    this.#beganMs = undefined
+    return Object.assign(message, { cursor: cursor.toString() })
+  }
+
   #turnOf(mq: MessageQueue): Turn {
     const turn = this.#turns.get(mq.key) ?? {
       lane: new FollowLane(this.#stream, mq, this.#startsAtEnd),
@@ -136,15 +147,18 @@ export class FollowReader implements RouteListener, AbortListener {
     }
     // Only a lite topic has one order across its lanes.
     const isOrdered = this.#stream.liteTopic !== undefined
-    let mustWait = false
+    let [mustWait, isComplete] = [false, this.#turns.size > 0]
     for (const turn of this.#turns.values()) {
       if (turn.state === 'idle' && turn.isRouted && turn.lane.head === undefined) {
         // A lane that was at its end after that message arrived has no earlier one.
         const mayHaveEarlier = isOrdered && turn.requestedAt < (oldest?.respondedAt ?? 0)
         void this.#fetch(turn, turn.lane.isAtEnd && !mayHaveEarlier)
       }
-      mustWait ||= isOrdered && turn.state === 'catchingUp'
+      // The first cursor waits for the positions of the lanes.
+      mustWait ||= turn.state === 'catchingUp' && (isOrdered || turn.lane.position === undefined)
+      isComplete &&= turn.lane.position !== undefined
     }
+    if (isComplete) this.#stream.cursor.markComplete()
     return mustWait ? undefined : oldest?.lane
   }
 

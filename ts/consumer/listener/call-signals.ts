@@ -1,4 +1,6 @@
+import type { MessageQueue } from '../../message/message-queue.js'
 import { isError } from '../../realm.js'
+import { timers } from '../../timers.js'
 
 /** What the context of every listener call has. */
 export interface CallContext {
@@ -6,12 +8,51 @@ export interface CallContext {
   readonly timeoutSignal: AbortSignal
 }
 
+const NEVER: AbortSignal = new AbortController().signal
+
+/** The part that the contexts of concurrent and orderly calls share. */
+export class ListenerContext implements CallContext {
+  /** The queue the messages are from. */
+  readonly messageQueue: MessageQueue
+  /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
+  readonly signal: AbortSignal
+
+  constructor(messageQueue: MessageQueue, signal = NEVER) {
+    this.messageQueue = messageQueue
+    this.signal = signal
+  }
+
+  /**
+   * Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. A concurrent call has then failed, whatever it returns,
+   * and runs beside its retry unless it stops. An orderly call is awaited, and its result counts.
+   */
+  get timeoutSignal(): AbortSignal {
+    return timeoutOf(this).signal
+  }
+}
+
 const timeouts = new WeakMap<CallContext, AbortController>()
+/** By `timeoutSignal`. While a wait is open, `ms` lacks the current time. */
+const waits = new WeakMap<AbortSignal, { open: number; ms: number }>()
 
 /** The controller of a call's `timeoutSignal`. It is made on demand, because it costs more than a short call. */
 export function timeoutOf(context: CallContext): AbortController {
   if (!timeouts.has(context)) timeouts.set(context, new AbortController())
   return timeouts.get(context)!
+}
+
+/** Stops the clock of a call while its job waits to run. */
+export function offTheClock(timeoutSignal: AbortSignal, turn: Promise<void>): Promise<void> {
+  const wait = waits.get(timeoutSignal) ?? { open: 0, ms: 0 }
+  waits.set(timeoutSignal, wait)
+  if (wait.open++ === 0) wait.ms -= timers.now()
+  return turn.finally(() => --wait.open === 0 && (wait.ms += timers.now()))
+}
+
+/** How long the clock of a call has stood still. */
+export function waitedMs(context: CallContext): number {
+  const wait = waits.get(timeouts.get(context)?.signal ?? NEVER)
+  return wait === undefined ? 0 : wait.ms + (wait.open > 0 ? timers.now() : 0)
 }
 
 /** Whether the listener only passes on that one of its signals has fired, which needs no report. */

@@ -9,12 +9,9 @@ import { ConsumeTimeoutError, stillRunningError } from './timeout-error.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
 import { ListenerWorker } from './worker.js'
-import { DEAD_LETTER } from '../member/send-back.js'
+import { DEAD_LETTER, REFUSED_RETRY_MS } from '../member/send-back.js'
 import { ConsumeConcurrentlyContext, acknowledgedBy, statusError } from './types.js'
 import { NonRetryableError } from './non-retryable-error.js'
-
-/** The delay before a failed message is retried locally if it could not be sent back, as in Java. */
-const SUBMIT_LATER_MS = 5_000
 
 /** The delay level for messages whose listener call timed out (`impl/consumer/ProcessQueue.java#cleanExpiredMsg`). */
 const TIMED_OUT = 3
@@ -138,14 +135,12 @@ export class ConsumeConcurrentlyService
     return new ConsumeConcurrentlyContext(mq, this.inFlight.signal)
   }
 
-  /** Handles the result of a listener call (`ConsumeMessageConcurrentlyService.java#processConsumeResult`). */
-  returned(worker: Worker, context: ConsumeConcurrentlyContext, status: string): void {
-    const acknowledged = acknowledgedBy(status, context, worker.messages.length)
-    this.#settle(worker, acknowledged, context.delayLevelWhenNextConsume, undefined)
-  }
-
-  protected failed(worker: Worker, context: ConsumeConcurrentlyContext, error: Error): void {
-    this.#settle(worker, 0, error instanceof NonRetryableError ? DEAD_LETTER : context.delayLevelWhenNextConsume, error)
+  /** `ConsumeMessageConcurrentlyService.java#processConsumeResult`. A call that has timed out was settled then. */
+  ended(worker: Worker, context: ConsumeConcurrentlyContext, result: string | Error): void {
+    const delayLevel = result instanceof NonRetryableError ? DEAD_LETTER : context.delayLevelWhenNextConsume
+    if (worker.replaced) this.#overdue.delete(worker)
+    else if (typeof result !== 'string') this.#settle(worker, 0, delayLevel, result)
+    else this.#settle(worker, acknowledgedBy(result, context, worker.messages.length), delayLevel, undefined)
   }
 
   protected hasWaiting(): boolean {
@@ -158,21 +153,18 @@ export class ConsumeConcurrentlyService
    * (`ConsumeMessageConcurrentlyService.java#ConsumeRequest`).
    */
   #settle(worker: Worker, acknowledged: number, delayLevel: number, error: Error | undefined): void {
-    const { messages, replaced } = worker
+    const { messages } = worker
     const processQueue = worker.source!.processQueue
     if (!processQueue.offsetReleased) {
       const all = acknowledged === messages.length
       if (acknowledged > 0) this.finish(processQueue, all ? messages : messages.slice(0, acknowledged))
-      // After a timeout all were already counted as failed; some may still be held if the broker refused the send-back.
-      if (!replaced) processQueue.stats.consumed += acknowledged
+      processQueue.stats.consumed += acknowledged
       // The shutdown may have caused the failure, so the messages stay unfinished and use up no attempt.
-      const isInterrupted = this.stopped && delayLevel >= 0
-      if (!replaced && !all && !isInterrupted) {
-        this.#fail(messages.slice(acknowledged), processQueue, delayLevel, error ?? statusError('RECONSUME_LATER'))
+      if (!all && !(this.stopped && delayLevel >= 0)) {
+        void this.#fail(messages.slice(acknowledged), processQueue, delayLevel, error ?? statusError('RECONSUME_LATER'))
       }
     }
-    if (replaced) this.#overdue.delete(worker)
-    else this.inFlight.ended(processQueue)
+    this.inFlight.ended(processQueue)
   }
 
   /**
@@ -200,30 +192,18 @@ export class ConsumeConcurrentlyService
     this.#options.report(error, 'aborting a listener call', failedMessage(worker.messages))
   }
 
-  #fail(messages: readonly MessageExt[], processQueue: HeldMessages, delayLevel: number, cause: Error): void {
-    processQueue.stats.failed += messages.length
-    this.inFlight.began(processQueue)
-    void this.#sendBack(messages, processQueue, delayLevel, cause).finally(() => this.inFlight.ended(processQueue))
-  }
-
-  async #sendBack(
-    messages: readonly MessageExt[],
-    processQueue: HeldMessages,
-    delayLevel: number,
-    cause: Error
-  ): Promise<void> {
+  async #fail(messages: readonly MessageExt[], queue: HeldMessages, delayLevel: number, cause: Error): Promise<void> {
     const { sendMessageBack, report } = this.#options
+    queue.stats.failed += messages.length
     if (sendMessageBack === undefined) {
       const text = `broadcasting has no redelivery: ${messages.length} messages that failed are dropped`
       report(new NotSupportedError(text), 'consuming')
-      this.finish(processQueue, messages)
-      return
+      return this.finish(queue, messages)
     }
-    const kept: MessageExt[] = []
-    const gone: MessageExt[] = []
+    const [kept, gone]: [MessageExt[], MessageExt[]] = [[], []]
+    this.inFlight.began(queue)
     await Promise.all(
       messages.map(async message => {
-        if (!processQueue.contains(message)) return
         try {
           await sendMessageBack(message, delayLevel, cause)
           gone.push(message)
@@ -234,12 +214,10 @@ export class ConsumeConcurrentlyService
         }
       })
     )
-    if (gone.length > 0) this.finish(processQueue, gone)
+    if (gone.length > 0) this.finish(queue, gone)
     this.#options.onCapacity?.()
-    if (kept.length === 0) return
-    // A call that timed out may have completed some of them by then.
-    const unfinished = (): MessageExt[] => kept.filter(message => processQueue.contains(message))
-    this.after(SUBMIT_LATER_MS, () => this.take(unfinished(), processQueue))
+    if (kept.length > 0) this.after(REFUSED_RETRY_MS, () => this.take(kept, queue))
+    this.inFlight.ended(queue)
   }
 
   #shift(): void {

@@ -1,44 +1,48 @@
 import { queueWithNamespace } from '../../client/namespace.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import type { MessageQueue } from '../../message/message-queue.js'
 import type { PushConsumerConfig } from '../config/options.js'
 import { failureOf } from '../config/record-failure.js'
 import { backoffOf } from '../config/retry.js'
 import type { ConsumerKind, GroupMember } from '../member/group-member.js'
 import type { ConsumerHooks } from '../member/hooks.js'
-import { sendToDeadLetters } from '../member/send-back.js'
-import type { ReadingOptions } from '../member/typed-arrivals.js'
-import { TypedArrivals } from '../member/typed-arrivals.js'
-import type { Arrivals } from '../queues/arrivals.js'
+import { DEAD_LETTER, sendCopyOrReference } from '../member/send-back.js'
+import type { ReadingOptions } from '../member/deserializing.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
 import { delayLevels, levelFor } from './delay-levels.js'
+import type { LaneServiceOptions } from './lane-service.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import type { Listeners, Ordering } from './listeners.js'
+import type { QueueContext } from './observed.js'
 import { observed } from './observed.js'
 import { ConsumeOrderlyService } from './orderly-service.js'
 import type { ListenerStatuses } from './results.js'
 import { CONCURRENT_STATUSES, ORDERLY_STATUSES, statusReader } from './results.js'
 
-/** The listeners of a push consumer, and how they are called. */
-export interface ListenerSetup {
-  readonly listeners: Listeners
+/** A listener, and how it is called. */
+export interface CallSetup {
+  readonly listeners: Pick<Listeners, 'dispatch'>
   readonly ordering: Ordering
   readonly batchMaxSize: number
   readonly config: PushConsumerConfig
   readonly hooks: ConsumerHooks
 }
 
+/** That of a push consumer. */
+export interface ListenerSetup extends CallSetup {
+  readonly listeners: Listeners
+}
+
 /** A push consumer that pulls from the queues assigned to it. */
 export function pullKind(setup: ListenerSetup): ConsumerKind {
   const orderly = setup.ordering !== 'none'
-  const createService = (member: GroupMember): Arrivals =>
-    orderly ? orderlyService(member, setup) : new ConsumeConcurrentlyService(concurrentOptions(member, setup))
   return {
     consumeType: 'CONSUME_PASSIVELY',
     orderly,
-    createArrivals: member => new TypedArrivals(createService(member), member, readingOptions(setup))
+    reading: readingOptions(setup),
+    createArrivals: member =>
+      orderly ? orderlyService(member, setup) : new ConsumeConcurrentlyService(concurrentOptions(member, setup))
   }
 }
 
@@ -55,16 +59,26 @@ export function concurrentOptions(member: GroupMember, setup: ListenerSetup): Co
   }
 }
 
+export function laneOptions(
+  member: GroupMember,
+  setup: CallSetup,
+  statuses: ListenerStatuses
+): LaneServiceOptions<QueueContext> {
+  return {
+    ...serviceOptions(member, setup, statuses),
+    failureOf: (message, error) => failureOf(member, message, error),
+    sendToDeadLetters: (message, failure) => sendCopyOrReference(member, message, { delayLevel: DEAD_LETTER, failure })
+  }
+}
+
 function orderlyService(member: GroupMember, setup: ListenerSetup): ConsumeOrderlyService {
   const { listeners, ordering, config } = setup
   return new ConsumeOrderlyService({
-    ...serviceOptions(member, setup, ORDERLY_STATUSES),
+    ...laneOptions(member, setup, ORDERLY_STATUSES),
     keyOf: ordering === 'key' ? listeners.keyOf : undefined,
     suspendMs: ([message]) => backoffOf(config.retry, message!, member.report) ?? config.suspendCurrentQueueTimeMillis,
     // As in `ConsumeMessageOrderlyService.java#getMaxReconsumeTimes`.
-    maxReconsumeTimes: config.maxReconsumeTimes < 0 ? Infinity : config.maxReconsumeTimes,
-    failureOf: (message, error) => failureOf(member, message, error),
-    sendToDeadLetters: (message, failure) => sendToDeadLetters(member, message, failure)
+    maxReconsumeTimes: config.maxReconsumeTimes < 0 ? Infinity : config.maxReconsumeTimes
   })
 }
 
@@ -84,21 +98,15 @@ function sendingBack(
 
 function serviceOptions(
   { instance: { clientId }, offsets, report }: GroupMember,
-  { listeners, ordering, batchMaxSize, config, hooks }: ListenerSetup,
+  { listeners, ordering, batchMaxSize, config, hooks }: CallSetup,
   statuses: ListenerStatuses
-): ListenerServiceOptions<{ readonly messageQueue: MessageQueue }> {
+): ListenerServiceOptions<QueueContext> {
   const { consumerGroup, namespace } = config
   const timeoutMs = config.consumeTimeoutMs ?? config.consumeTimeout * 60_000
   const statusOf = statusReader(statuses, config.strictListenerResult, report)
+  const consumer = { clientId, consumerGroup, namespace, timeoutMs, hooks, statusOf }
   return {
-    listener: observed(listeners.dispatch, statuses, {
-      clientId,
-      consumerGroup,
-      namespace,
-      timeoutMs,
-      hooks,
-      statusOf
-    }),
+    listener: observed(listeners.dispatch, statuses, consumer),
     statusOf,
     concurrency: config.consumeThreadMax,
     batchMaxSize,

@@ -1,16 +1,18 @@
 import type { MessageExt } from '../../message/message-ext.js'
-import type { ProcessQueue } from '../queues/process-queue.js'
+import type { HeldMessages } from '../queues/arrivals.js'
 
 /** The list is compacted after this many committed messages. */
 const COMPACT_AFTER = 256
 
 /** Messages of a queue that are consumed in order, one listener call at a time. */
 export class OrderlyLane {
-  readonly processQueue: ProcessQueue
+  readonly processQueue: HeldMessages
   /** Unique among lanes; undefined for unordered messages. */
   readonly id: string | undefined
   /** Whether a call is in flight or scheduled, possibly after a delay. No other call may start meanwhile. */
   busy = false
+  /** Set while it waits for a retry. */
+  pause: NodeJS.Timeout | undefined
   /** Replaces this lane, once it is free, after its queue's reader has restarted. */
   successor: OrderlyLane | undefined
   #messages: MessageExt[] = []
@@ -18,7 +20,7 @@ export class OrderlyLane {
   #first = 0
   #next = 0
 
-  constructor(processQueue: ProcessQueue, id: string | undefined) {
+  constructor(processQueue: HeldMessages, id: string | undefined) {
     this.processQueue = processQueue
     this.id = id
   }

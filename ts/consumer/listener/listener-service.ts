@@ -73,10 +73,9 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   /** Sets a worker's next messages and their source. If there are none, marks it idle and returns false. */
   abstract next(worker: ListenerWorker<From, Context>): boolean
-  abstract newContext(mq: MessageQueue): Context
-  /** The listener returned, or its promise was fulfilled. */
-  abstract returned(worker: ListenerWorker<From, Context>, context: Context, status: string): void
-  protected abstract failed(worker: ListenerWorker<From, Context>, context: Context, error: Error): void
+  abstract newContext(mq: MessageQueue, messages: readonly MessageExt[]): Context
+  /** Acts on the status that a call returned, or the error that it threw. */
+  abstract ended(worker: ListenerWorker<From, Context>, context: Context, result: string | Error): void
   /** Called once for a call that exceeds `timeoutMs`. It may replace the worker in {@link workers}. Returns the error. */
   protected abstract timedOut(worker: ListenerWorker<From, Context>, heldMs: number): Error
   /** Whether messages wait for a worker. */
@@ -86,12 +85,12 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   threw(worker: ListenerWorker<From, Context>, context: Context, thrown: unknown): void {
     const error = toError(thrown)
     if (!isOwnAbort(context, error)) this.reportCall(worker, error)
-    this.failed(worker, context, error)
+    this.ended(worker, context, error)
   }
 
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.stopped = true
-    for (const timer of this.#delays) timers.clearTimeout(timer)
+    for (const timer of this.#delays) this.cancel(timer)
     this.limiter?.stop()
     // Calls still time out meanwhile, so that one that hangs does not use up the deadline.
     return this.inFlight.drain(deadlineMs, signal).finally(() => timers.clearTimeout(this.#timeoutCheck))
@@ -102,13 +101,9 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   }
 
   listenerState(): ListenerState {
-    const nowMs = timers.now()
     const calls = this.workers
       .filter(({ waitsSinceMs }) => waitsSinceMs > 0)
-      .map(({ source, waitsSinceMs }) => ({
-        messageQueue: source!.processQueue.messageQueue,
-        runningMs: nowMs - waitsSinceMs
-      }))
+      .map(({ source, runningMs }) => ({ messageQueue: source!.processQueue.messageQueue, runningMs }))
     return { concurrency: this.concurrency, calls, isRateLimited: this.limiter?.isNearlyUsed() === true }
   }
 
@@ -134,25 +129,29 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   }
 
   /** Runs `task` after a delay, unless the service stops first. */
-  protected after(ms: number, task: () => void): void {
-    if (this.stopped) return
+  protected after(ms: number, task: () => void): NodeJS.Timeout | undefined {
+    if (this.stopped) return undefined
     const timer = timers.setTimeout(() => {
-      this.#delays.delete(timer)
+      this.cancel(timer)
       task()
     }, ms)
     this.#delays.add(timer)
+    return timer
+  }
+
+  protected cancel(timer: NodeJS.Timeout): void {
+    timers.clearTimeout(timer)
+    this.#delays.delete(timer)
   }
 
   #checkTimeouts(): void {
     const { timeoutMs } = this.#options
-    const nowMs = timers.now()
-    for (const worker of this.workers.filter(each => each.canTimeOut)) {
-      if (nowMs - worker.waitsSinceMs < timeoutMs) continue
+    for (const worker of this.workers.filter(each => each.canTimeOut && each.runningMs >= timeoutMs)) {
       worker.timedOut = true
-      timeoutOf(worker.context!).abort(this.timedOut(worker, nowMs - worker.waitsSinceMs))
+      timeoutOf(worker.context!).abort(this.timedOut(worker, worker.runningMs))
     }
     this.#timeoutCheck = undefined
-    const oldestMs = Math.min(...this.workers.filter(each => each.canTimeOut).map(worker => worker.waitsSinceMs))
-    if (oldestMs < Infinity) this.watchTimeouts(oldestMs + timeoutMs - nowMs)
+    const longestMs = Math.max(...this.workers.filter(each => each.canTimeOut).map(worker => worker.runningMs))
+    if (longestMs > -Infinity) this.watchTimeouts(timeoutMs - longestMs)
   }
 }

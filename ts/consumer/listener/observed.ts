@@ -2,13 +2,18 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ConsumeMessageContext, ConsumeReturnType, ConsumerHooks } from '../member/hooks.js'
 import { consumeContext } from '../member/hooks.js'
+import type { CallContext } from './call-signals.js'
+import { waitedMs } from './call-signals.js'
 import type { ProcessEvent } from './process-event.js'
 import { processTracing } from './process-event.js'
 import { timers } from '../../timers.js'
 import type { ListenerStatuses, StatusOf } from './results.js'
 import { isThenable } from './worker.js'
 
-/** A listener of either kind. */
+/** The context of a listener of any kind. */
+export type QueueContext = CallContext & { readonly messageQueue: MessageQueue }
+
+/** A listener of any kind. */
 type Listener<Context, Result> = (messages: readonly MessageExt[], context: Context) => Result
 
 /** The consumer of the observed calls. */
@@ -23,7 +28,7 @@ export interface ObservedConsumer {
 }
 
 /** Reports each listener call to hooks and the tracing channel. Without subscribers the overhead is negligible. */
-export function observed<Context extends { readonly messageQueue: MessageQueue }, Result>(
+export function observed<Context extends QueueContext, Result>(
   listener: Listener<Context, Result>,
   statuses: ListenerStatuses,
   consumer: ObservedConsumer
@@ -31,7 +36,7 @@ export function observed<Context extends { readonly messageQueue: MessageQueue }
   const { hooks } = consumer
   return (messages, context) => {
     if (!hooks.anyConsume && !processTracing.active) return listener(messages, context)
-    const call = new ObservedCall(messages, context.messageQueue, statuses, consumer)
+    const call = new ObservedCall(messages, context, statuses, consumer)
     let result: Result
     try {
       result = call.make(() => listener(messages, context))
@@ -60,17 +65,20 @@ export function observed<Context extends { readonly messageQueue: MessageQueue }
 class ObservedCall {
   readonly #statuses: ListenerStatuses
   readonly #consumer: ObservedConsumer
+  readonly #call: CallContext
   readonly #startMs = timers.now()
   readonly #context: ConsumeMessageContext
   readonly #event: ProcessEvent
 
   constructor(
     messages: readonly MessageExt[],
-    mq: MessageQueue,
+    call: QueueContext,
     statuses: ListenerStatuses,
     consumer: ObservedConsumer
   ) {
     const { consumerGroup: group, namespace, clientId } = consumer
+    const mq = call.messageQueue
+    this.#call = call
     this.#consumer = consumer
     this.#statuses = statuses
     this.#context = consumeContext(messages, mq, group, namespace)
@@ -95,17 +103,13 @@ class ObservedCall {
       if (error === result) return this.threw(error)
       this.#event.error = error
     }
-    const returnType = status === later ? 'FAILED' : 'SUCCESS'
-    this.#ended(status, this.#tookTooLong ? 'TIME_OUT' : returnType)
+    const tookTooLong = timers.now() - this.#startMs - waitedMs(this.#call) >= this.#consumer.timeoutMs
+    this.#ended(status, tookTooLong ? 'TIME_OUT' : status === later ? 'FAILED' : 'SUCCESS')
   }
 
   threw(error: unknown): void {
     this.#event.error = error
     this.#ended(this.#statuses[1], 'EXCEPTION')
-  }
-
-  get #tookTooLong(): boolean {
-    return timers.now() - this.#startMs >= this.#consumer.timeoutMs
   }
 
   #ended(status: string, returnType: ConsumeReturnType): void {

@@ -1,7 +1,6 @@
 import type { MessageExt } from '../../message/message-ext.js'
-import type { MessageQueue } from '../../message/message-queue.js'
-import { timeoutOf } from './call-signals.js'
-import { NEVER, invalid } from './types.js'
+import { ListenerContext } from './call-signals.js'
+import { invalid } from './types.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
 export const ConsumeOrderlyStatus = {
@@ -18,11 +17,7 @@ export const ConsumeOrderlyStatus = {
 export type ConsumeOrderlyStatus = (typeof ConsumeOrderlyStatus)[keyof typeof ConsumeOrderlyStatus]
 
 /** The context of one call of an orderly listener (`listener/ConsumeOrderlyContext.java`). */
-export class ConsumeOrderlyContext {
-  /** The queue the messages are from. */
-  readonly messageQueue: MessageQueue
-  /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
-  readonly signal: AbortSignal
+export class ConsumeOrderlyContext extends ListenerContext {
   /**
    * Whether returning commits the messages. With false, a later COMMIT commits them and a ROLLBACK redelivers them.
    *
@@ -30,16 +25,6 @@ export class ConsumeOrderlyContext {
    */
   autoCommit = true
   #suspendCurrentQueueTimeMillis = -1
-
-  constructor(messageQueue: MessageQueue, signal = NEVER) {
-    this.messageQueue = messageQueue
-    this.signal = signal
-  }
-
-  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. Later messages wait until the call ends. */
-  get timeoutSignal(): AbortSignal {
-    return timeoutOf(this).signal
-  }
 
   /**
    * The delay before failed messages are retried, in milliseconds, clamped to between 10 and 30000. With −1 the

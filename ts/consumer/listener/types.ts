@@ -1,8 +1,7 @@
 import { inspect } from 'node:util'
 import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import type { MessageQueue } from '../../message/message-queue.js'
-import { timeoutOf } from './call-signals.js'
+import { ListenerContext } from './call-signals.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
 export const ConsumeConcurrentlyStatus = {
@@ -14,27 +13,10 @@ export const ConsumeConcurrentlyStatus = {
 /** One of {@link ConsumeConcurrentlyStatus}. */
 export type ConsumeConcurrentlyStatus = (typeof ConsumeConcurrentlyStatus)[keyof typeof ConsumeConcurrentlyStatus]
 
-/** A signal that never fires. */
-export const NEVER: AbortSignal = new AbortController().signal
-
 /** The context of one listener call (`listener/ConsumeConcurrentlyContext.java`). */
-export class ConsumeConcurrentlyContext {
-  /** The queue the messages are from. */
-  readonly messageQueue: MessageQueue
-  /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
-  readonly signal: AbortSignal
+export class ConsumeConcurrentlyContext extends ListenerContext {
   #delayLevelWhenNextConsume = 0
   #ackIndex = Number.MAX_SAFE_INTEGER
-
-  constructor(messageQueue: MessageQueue, signal = NEVER) {
-    this.messageQueue = messageQueue
-    this.signal = signal
-  }
-
-  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. Stop the work then, or it runs beside its retry. */
-  get timeoutSignal(): AbortSignal {
-    return timeoutOf(this).signal
-  }
 
   /**
    * The delay level of the retry if this call fails: 0 for the default back-off, −1 for the dead letter queue.

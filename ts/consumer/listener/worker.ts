@@ -3,6 +3,7 @@ import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import { timers } from '../../timers.js'
 import type { CallContext } from './call-signals.js'
+import { waitedMs } from './call-signals.js'
 import type { ListenerService } from './listener-service.js'
 
 /** Where messages of a queue wait for the listener. */
@@ -42,6 +43,11 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
     return this.waitsSinceMs > 0 && !this.timedOut
   }
 
+  /** How long the awaited call has run, without its wait for a thread. */
+  get runningMs(): number {
+    return timers.now() - this.waitsSinceMs - waitedMs(this.context!)
+  }
+
   /** Runs synchronously until the listener returns a promise. */
   readonly run = async (): Promise<void> => {
     while (!this.replaced && this.#service.next(this)) {
@@ -51,7 +57,7 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
         this.#stats = stats
       }
       this.#count++
-      const context = this.#service.newContext(userQueue)
+      const context = this.#service.newContext(userQueue, this.messages)
       let status: string
       try {
         let result = this.#listener(this.messages, context)
@@ -67,7 +73,7 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
         this.#service.threw(this, context, error)
         continue
       }
-      this.#service.returned(this, context, status)
+      this.#service.ended(this, context, status)
     }
     if (this.#count > 0) this.#recordCalls()
     this.#stats = undefined

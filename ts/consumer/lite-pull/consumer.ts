@@ -30,7 +30,6 @@ import type { MessagesOptions } from './message-loop.js'
 import { MessageLoop } from './message-loop.js'
 import { MessageStream } from './message-stream.js'
 import { SUB_ALL, subscriptionTo } from '../subscription/subscription.js'
-import { TypedArrivals } from '../member/typed-arrivals.js'
 import type { Received } from '../config/deserializer.js'
 import { timers } from '../../timers.js'
 import { PausedQueues } from './paused-queues.js'
@@ -76,7 +75,8 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
         consumeType: 'CONSUME_ACTIVELY',
         orderly: false,
         explicitCommit: !config.autoCommit,
-        createArrivals: member => new TypedArrivals((this.#stream = this.#createStream(member)), member, config)
+        reading: config,
+        createArrivals: member => (this.#stream = this.#createStream(member))
       }),
       join: member => this.#join(member),
       rebalance: () => this.#queues.rebalance(),

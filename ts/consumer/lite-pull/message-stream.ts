@@ -1,7 +1,6 @@
 import { abortable } from '../../client/abortable.js'
-import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import type { ErrorReporter } from '../../diagnostics.js'
-import { AbortedError, ClientStateError, NotSupportedError, firstOf } from '../../errors.js'
+import { AbortedError, ClientStateError, firstOf } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import type { DeliveryHooks } from './delivery-hooks.js'
@@ -207,10 +206,6 @@ export class MessageStream implements Arrivals {
       this.#reportLeft([...polled, ...this.#unacknowledgedInLoops(), ...this.#returned.keys()])
     }
     return true
-  }
-
-  async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
-    throw new NotSupportedError(`cannot consume ${message.toString()} directly: this consumer has no message listener`)
   }
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {

@@ -5,6 +5,7 @@ import { withoutNamespace } from '../../client/namespace.js'
 import { ServiceState } from '../../client/service-state.js'
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import { checkLiteTopic } from '../../message/lite-topic.js'
+import type { MessageExt } from '../../message/message-ext.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 import { custom, readOptions } from '../../options.js'
 import type { Received } from '../config/deserializer.js'
@@ -15,16 +16,15 @@ import type { ConsumerHealth } from '../member/health.js'
 import type { ConsumeMessageHook } from '../member/hooks.js'
 import { Membership } from '../member/membership.js'
 import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
-import type { LiteTopicListener } from './attempt.js'
-import { Attempts } from './attempt.js'
+import type { LiteTopicContext, LiteTopicListener } from './context.js'
 import { liteHealthOf } from './health.js'
 import type { Change } from './link.js'
 import { Links } from './links.js'
 import type { LiteTopicConsumerConfig, LiteTopicConsumerOptions } from './options.js'
 import { readLiteTopicConsumerOptions } from './options.js'
+import { LiteService } from './service.js'
 import type { LiteTopicStart } from './start.js'
 import { checkStart } from './start.js'
-import { Turns } from './turns.js'
 
 /** Options of `LiteTopicConsumer#subscribe()`. */
 export interface LiteSubscribeOptions {
@@ -98,7 +98,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
    *
    * @throws ClientStateError after `start()`; InvalidArgumentError if it is not a function
    */
-  eachMessage(listener: LiteTopicListener<Received<Value>>): void {
+  eachMessage(listener: (message: Received<Value>, context: Required<LiteTopicContext>) => unknown): void {
     this.#membership.lifecycle.checkFresh()
     if (typeof listener !== 'function')
       throw new InvalidArgumentError(`the listener must be a function, not ${quoted(listener)}`)
@@ -165,12 +165,21 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
     const { config, hooks } = this.#membership
     const listener = this.#listener
     if (listener === undefined) throw new ConfigError('the consumer has no listener; call eachMessage() before start()')
-    let turns: Turns
+    const dispatch = ([message]: readonly MessageExt[], context: unknown): unknown =>
+      listener(message!, context as LiteTopicContext)
+    const setup = {
+      listeners: { dispatch },
+      ordering: 'key',
+      batchMaxSize: 1,
+      config: withPushDefaults(config),
+      hooks
+    } as const
+    let service: LiteService
     return {
       consumeType: 'CONSUME_POP',
       orderly: false,
-      createArrivals: member => (turns = new Turns(member, config, new Attempts(member, config, hooks, listener))),
-      createPopping: member => (this.#links = new Links(member, config, turns, this.#names, this.#early))
+      createArrivals: member => (service = new LiteService(member, setup, () => this.#links!.wake())),
+      createPopping: member => (this.#links = new Links(member, config, service, this.#names, this.#early))
     }
   }
 }

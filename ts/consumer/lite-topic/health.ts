@@ -19,7 +19,8 @@ export async function liteHealthOf(links: Links, signal: AbortSignal | undefined
     brokers,
     missingTopics: isMissing ? [withoutNamespace(config.namespace, links.topic)] : [],
     queues: [],
-    lag: probes.reduce((sum, { lag }) => sum + lag, 0)
+    lag: probes.reduce((sum, { lag }) => sum + lag, 0),
+    expiredMessages: links.member.expiredMessages
   }
 }
 

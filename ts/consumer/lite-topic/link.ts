@@ -10,6 +10,7 @@ import type { RemotingCommand, RemotingRequest } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
 import { Reads } from '../follow/reads.js'
 import type { GroupMember } from '../member/group-member.js'
+import { reportGaps } from '../pop/gaps.js'
 import type { PopCheckpoint } from '../pop/requests.js'
 import { LONG_POLL_MARGIN_MS, MAX_POP_MESSAGES, timesOf } from '../pop/requests.js'
 import type { LiteTopicStart } from './start.js'
@@ -31,9 +32,10 @@ export interface LinkOwner {
   readonly member: GroupMember
   readonly topic: string
   readonly names: ReadonlySet<string>
-  wantsMore(): boolean
+  /** How many more names it can start at once. */
+  readonly wantedNames: number
   /** The next messages of one name. */
-  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint): void
+  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void
 }
 
 /** A member's dealings with one broker: it keeps the broker's copy of its names up to date, and pops. */
@@ -87,7 +89,7 @@ export class Link {
 
   /** Starts a pop, unless one is in flight or the member has enough to do. */
   pop(): void {
-    if (this.#isPopping || this.#isStopped || !this.#owner.wantsMore()) return
+    if (this.#isPopping || this.#isStopped || this.#owner.wantedNames === 0) return
     this.#isPopping = true
     void this.#popOnce()
   }
@@ -144,12 +146,15 @@ export class Link {
       // The broker substitutes its own time.
       bornTime: 0,
       hasNames: this.#owner.names.size > 0,
+      maxNames: this.#owner.wantedNames,
+      reportsGaps: true,
       bname: brokerName
     }
     const response = await this.#invoke(
       { code: RequestCode.POP_LITE_MESSAGE, extFields },
       POLL_MS + LONG_POLL_MARGIN_MS
     )
+    reportGaps(member, brokerName, topic, response.extFields['gaps'])
     if (response.body.length === 0) return false
     const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
     const messages = viewRecords(inflateRecords(response.body), { ...from, topic: withoutNamespace(namespace, topic) })
@@ -160,14 +165,16 @@ export class Link {
     const byName = new Map<string, MessageExt[]>()
     for (const [at, message] of messages.entries()) {
       if (message.liteOffset === undefined) throw new ProtocolError(`${message.toString()} is in no lite topic`)
-      while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
       const name = message.liteTopic!
-      if (byName.get(name)?.push(message) === undefined) byName.set(name, [message])
+      if (byName.get(name)?.push(message) !== undefined) continue
+      byName.set(name, [message])
+      // Apache's broker counts a redelivery against the whole batch, but the later messages were not started.
+      while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
     }
     const times = timesOf(response, brokerName)
-    for (const [liteTopic, own] of byName) {
-      this.#owner.received(own, { brokerName, topic, liteTopic, retryFlag: '0', queueId: 0, startOffset: 0, ...times })
-    }
+    const retryLimit = messages.some(each => each.reconsumeTimes > 0) ? await member.retryLimit(brokerName) : Infinity
+    const shared = { brokerName, topic, retryFlag: '0', queueId: 0, startOffset: 0, ...times } as const
+    for (const [liteTopic, own] of byName) this.#owner.received(own, { ...shared, liteTopic }, retryLimit)
     return true
   }
 

@@ -1,7 +1,7 @@
-import { ClientStateError, toError } from '../../errors.js'
+import { BusyError, ClientStateError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { PermName } from '../../route/topic-route-data.js'
-import { timers } from '../../timers.js'
+import { coalesced, timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping } from '../member/popping.js'
 import type { PopCheckpoint } from '../pop/requests.js'
@@ -9,7 +9,10 @@ import { TopicSearch } from '../rebalance/topic-search.js'
 import type { Change, LinkOwner } from './link.js'
 import { Link, isTransient } from './link.js'
 import type { LiteTopicConsumerConfig } from './options.js'
-import type { Turns } from './turns.js'
+import type { LiteService } from './service.js'
+
+/** Bounds the memory of names that wait for a retry or are suspended. */
+const MAX_HELD_MESSAGES = 10_000
 
 /** A member's names, and its links to all brokers of the parent: a name may be on any of them. */
 export class Links implements Popping, LinkOwner {
@@ -18,7 +21,7 @@ export class Links implements Popping, LinkOwner {
   readonly topic: string
   readonly names: Set<string>
   readonly #config: LiteTopicConsumerConfig
-  readonly #turns: Turns
+  readonly #service: LiteService
   readonly #links = new Map<string, Link>()
   readonly #search: TopicSearch
   /** The changes from before the start. */
@@ -26,19 +29,25 @@ export class Links implements Popping, LinkOwner {
   /** A member that has never subscribed may be in a wildcard group, and takes what it gets. */
   #hasSubscribed = false
   #timer: NodeJS.Timeout | undefined
+  #wasFull = false
   #isStopped = false
 
-  constructor(member: GroupMember, config: LiteTopicConsumerConfig, turns: Turns, names: Set<string>, early: Change[]) {
+  constructor(
+    member: GroupMember,
+    config: LiteTopicConsumerConfig,
+    service: LiteService,
+    names: Set<string>,
+    early: Change[]
+  ) {
     const { instance, report } = member
     this.member = member
     this.topic = config.topic
     this.names = names
     this.#config = config
-    this.#turns = turns
+    this.#service = service
     this.#early = early
     const missing = (): string[] => (instance.routes.get(this.topic) === undefined ? [this.topic] : [])
     this.#search = new TopicSearch(missing, topic => instance.updateTopicRoute(topic), report)
-    turns.onRoom = () => this.#links.forEach(link => link.pop())
   }
 
   get all(): Link[] {
@@ -62,7 +71,7 @@ export class Links implements Popping, LinkOwner {
   async change(change: Change): Promise<void> {
     if (this.#early !== undefined) return void this.#early.push(change)
     if (change.action === 'PARTIAL_REMOVE' || change.from !== undefined)
-      change.names.forEach(name => this.#turns.drop(name))
+      change.names.forEach(name => this.#service.drop(name))
     await Promise.all(this.all.map(link => link.change(change)))
     this.#hasSubscribed = true
   }
@@ -70,20 +79,23 @@ export class Links implements Popping, LinkOwner {
   /** Every broker says so. */
   lost(name: string): void {
     if (!this.names.delete(name)) return
-    this.#turns.drop(name)
+    this.#service.drop(name)
     void this.#notifyLost(name)
   }
 
-  wantsMore(): boolean {
-    return this.#timer !== undefined && this.#turns.hasRoom
+  /** Pops once the current event loop iteration has freed all the workers that it will. */
+  readonly wake = coalesced(() => this.#links.forEach(link => link.pop()))
+
+  get wantedNames(): number {
+    return this.#timer !== undefined && this.#service.leases.heldCount < MAX_HELD_MESSAGES ? this.#service.capacity : 0
   }
 
-  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint): void {
-    this.#turns.add(messages, checkpoint, !this.#hasSubscribed || this.names.has(checkpoint.liteTopic!))
+  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void {
+    const { leases } = this.#service
+    for (const message of messages) leases.hold(message, checkpoint, timers.now())
+    if (this.#hasSubscribed && !this.names.has(checkpoint.liteTopic!)) leases.release(messages)
+    else this.#service.add(messages, checkpoint, retryLimit)
   }
-
-  /** A group starts at the first message of each name anyway. */
-  topicMissing(): void {}
 
   update(): void {
     if (this.#timer === undefined || this.#isStopped) return
@@ -106,12 +118,12 @@ export class Links implements Popping, LinkOwner {
   }
 
   flush(): Promise<void> {
-    return this.#turns.leases.flush()
+    return this.#service.leases.flush()
   }
 
   async close(): Promise<void> {
     timers.clearInterval(this.#timer)
-    this.#turns.leases.release()
+    this.#service.leases.release()
     await this.flush()
     const failed = (error: unknown): void =>
       this.member.report(toError(error), `unsubscribing from the lite topics of ${this.topic}`)
@@ -121,7 +133,14 @@ export class Links implements Popping, LinkOwner {
   }
 
   #tick(): void {
-    this.#turns.tick()
+    this.#service.leases.renew()
+    const isFull = this.#service.leases.heldCount >= MAX_HELD_MESSAGES
+    if (isFull && !this.#wasFull) {
+      const text = `${MAX_HELD_MESSAGES} messages wait for a retry or are suspended, so no other name is fetched; add members`
+      this.member.report(new BusyError(text), 'consuming lite topics')
+    }
+    this.#wasFull = isFull
+    this.wake()
     for (const link of this.all) link.tick()
   }
 

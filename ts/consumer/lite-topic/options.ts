@@ -6,7 +6,7 @@ import type { OptionsInput, OptionsOf } from '../../options.js'
 import { optionalFunction, readOptions, str } from '../../options.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
 import type { DeserializerOption } from '../config/deserializer.js'
-import { PUSH_CONSUMER_OPTIONS, resolveGroupOptions } from '../config/options.js'
+import { PUSH_CONSUMER_OPTIONS, resolveGroupOptions, withTimeout } from '../config/options.js'
 
 /** The options that only a consumer of lite topics has. */
 const OWN_OPTIONS = {
@@ -18,8 +18,10 @@ const OWN_OPTIONS = {
   onLost: optionalFunction<(liteTopic: string) => unknown>(),
   /** The maximum number of concurrent listener calls, each for another name. @default 20 */
   consumeThreadMax: PUSH_CONSUMER_OPTIONS.consumeThreadMax,
-  /** After this many minutes a listener call is reported as a `TimeoutError`. Its name keeps waiting for it. @default 15 */
+  /** After this many minutes a listener call is reported as a `ConsumeTimeoutError`. Its name waits for it. @default 15 */
   consumeTimeout: PUSH_CONSUMER_OPTIONS.consumeTimeout,
+  /** The same limit in milliseconds; set only one of the two. @default `consumeTimeout` */
+  consumeTimeoutMs: PUSH_CONSUMER_OPTIONS.consumeTimeoutMs,
   /** How long the names of a crashed member stay closed, in milliseconds, from 1000. A running member renews it. @default 30000 */
   invisibleTimeMs: PUSH_CONSUMER_OPTIONS.invisibleTimeMs,
   /** The total number of `attempts`, and the `backoff` in milliseconds. @default `maxReconsumeTimes`; 10 s, 30 s, 1 min and so on */
@@ -57,7 +59,9 @@ export type LiteTopicConsumerConfig = OptionsOf<typeof LITE_TOPIC_CONSUMER_OPTIO
 
 /** @throws ConfigError, or InvalidArgumentError for an invalid topic */
 export function readLiteTopicConsumerOptions(given: LiteTopicConsumerOptions): LiteTopicConsumerConfig {
-  const config = resolveGroupOptions(readOptions('LiteTopicConsumer', LITE_TOPIC_CONSUMER_OPTIONS, given))
+  const config = resolveGroupOptions(
+    withTimeout(readOptions('LiteTopicConsumer', LITE_TOPIC_CONSUMER_OPTIONS, given), given)
+  )
   if (config.topic === '')
     throw new ConfigError('a LiteTopicConsumer needs the option topic, the parent of its lite topics')
   checkTopic(config.topic)

@@ -2,6 +2,7 @@ import type { ConsumerInner } from '../../client/client-instance.js'
 import type { ProcessQueueInfo } from '../../client/consumer-info.js'
 import { LONGEST_CALL_PROPERTY, SLOW_CALLS_PROPERTY } from '../../client/consumer-info.js'
 import { decompressBody } from '../../message/compression.js'
+import { NotSupportedError } from '../../errors.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { decodeRecord, encodeRecord } from '../../message/record.js'
 import { MessageSysFlag, compressionTypeOf } from '../../message/sys-flag.js'
@@ -44,7 +45,9 @@ export function brokerRequests(
         maxOffset: undefined,
         retryTopic
       })
-      return arrivals.consumeDirectly(messageWithoutNamespace(message, config.namespace))
+      if (arrivals.consumeDirectly === undefined)
+        throw new NotSupportedError(`cannot consume ${message.toString()} directly: only a PushConsumer's listener can`)
+      return arrivals.consumeDirectly(member.deserializing.read(messageWithoutNamespace(message, config.namespace)))
     }
   }
 }

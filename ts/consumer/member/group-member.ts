@@ -16,6 +16,8 @@ import type { Arrivals } from '../queues/arrivals.js'
 import { Assignment } from '../queues/assignment.js'
 import { brokerRequests } from './broker-requests.js'
 import { ConsumeStats } from '../queues/consume-stats.js'
+import type { ReadingOptions } from './deserializing.js'
+import { Deserializing } from './deserializing.js'
 import { healthOf } from './health.js'
 import type { ConsumerHooks } from './hooks.js'
 import type { HandOver } from '../queues/hand-over.js'
@@ -54,6 +56,8 @@ export interface ConsumerKind {
   readonly hooks?: ConsumerHooks
   /** Whether offsets move only when the application commits. @default false */
   readonly explicitCommit?: boolean
+  /** How pulled messages get their values. @default they have none */
+  readonly reading?: ReadingOptions
   /** Creates the destination of a member's messages. */
   createArrivals(member: GroupMember): Arrivals
   /** For POP consumers. Called after {@link createArrivals}. */
@@ -87,6 +91,7 @@ export class GroupMember {
   /** The queues assigned to this member. */
   readonly assignment: Assignment
   readonly arrivals: Arrivals
+  readonly deserializing: Deserializing
   /** Set if the member receives with POP. Its assignment then stays empty. */
   readonly popping: Popping | undefined
   readonly retryLimit: RetryLimit
@@ -144,6 +149,7 @@ export class GroupMember {
     offsets.verify = (mq, address) => this.assignment.verify(mq, address)
     offsets.superseded = (mq, generation) => this.#superseded(mq, generation)
     this.#rebalance = new Rebalance(instance, config, this.subscriptions, this.assignment, report)
+    this.deserializing = new Deserializing(this, kind.reading ?? { deserializer: undefined, whenUnreadable: 'fail' })
     this.arrivals = kind.createArrivals(this)
     this.popping = kind.createPopping?.(this)
     this.#pullContext = this.#newPullContext()
@@ -269,8 +275,9 @@ export class GroupMember {
     this.#unregister?.()
     this.popping?.stop()
     const deadlineMs = Math.min(this.config.awaitTerminationMillisWhenShutdown, MAX_TIMER_MS)
+    const stops = [this.arrivals.stop(deadlineMs, signal), this.deserializing.inFlight.drain(deadlineMs, signal)]
     // Aborted or not, the rest of the shutdown is the same.
-    if (!(await this.arrivals.stop(deadlineMs, signal).catch(() => true))) {
+    if ((await Promise.all(stops).catch((): boolean[] => [])).includes(false)) {
       const text = `the message listener did not finish within ${deadlineMs} ms${this.#unfinishedQueues()}`
       this.report(new TimeoutError(text, deadlineMs), 'shutting down')
     }
@@ -306,7 +313,7 @@ export class GroupMember {
     const nowMs = Date.now()
     const route = await this.instance.updateTopicRoute(topic)
     this.#startOffset.subscribed(topic, route, nowMs)
-    if (route === undefined) this.popping?.topicMissing(topic)
+    if (route === undefined) this.popping?.topicMissing?.(topic)
   }
 
   #handOver(): HandOver {
@@ -323,6 +330,7 @@ export class GroupMember {
       report,
       retryTopic,
       arrivals,
+      take: (messages, queue) => this.deserializing.take(messages, queue),
       thresholds: rebalance.thresholds,
       isRunning: () => this.#running,
       isSuspended: () => this.suspended,

@@ -33,7 +33,7 @@ export interface ConsumerHealth {
    * those not yet delivered. `NaN` if any part is unknown.
    */
   readonly lag: number
-  /** How many messages expired before this member could pull them, since its start. Absent unless it runs. */
+  /** How many messages expired before this member could get them, since its start. Absent unless it runs. */
   readonly expiredMessages?: number
   /**
    * How many listener calls have exceeded `consumeTimeout` and are still running. Unless they are orderly, they run beside their retries

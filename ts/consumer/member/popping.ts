@@ -17,7 +17,7 @@ export interface Popping {
   /** @throws NotSupportedError if a broker has no POP, BrokerError if it rejects a filter */
   start(): Promise<void>
   /** A subscribed topic does not exist yet, so a new group must not skip its first messages. */
-  topicMissing(topic: string): void
+  topicMissing?(topic: string): void
   /** Applies changes of subscriptions and routes. */
   update(): void
   /** Retries failed requests now, and continues after a suspension. */

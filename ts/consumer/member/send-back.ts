@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import type { ClientInstance } from '../../client/client-instance.js'
 import { wrapNamespace } from '../../client/namespace.js'
 import type { ErrorReporter } from '../../diagnostics.js'
@@ -11,6 +12,7 @@ import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
+import { timers } from '../../timers.js'
 import type { MemberConfig } from '../config/options.js'
 import { hasAttempt, retriesUsed } from '../config/attempts.js'
 import type { RetryLimit } from './retry-limits.js'
@@ -22,6 +24,8 @@ const TIMEOUT_MS = 5_000
 export const FIRST_DELAY_LEVEL = 3
 /** The delay level that means "do not retry". */
 export const DEAD_LETTER = -1
+/** The pause before a retry or dead letter that the broker has not taken is tried again, as in Java. */
+export const REFUSED_RETRY_MS = 5_000
 /** Left free for the properties that a broker adds to a delayed message. */
 const BROKER_PROPERTIES_BYTES = 1_024
 
@@ -54,6 +58,20 @@ export interface Retry {
   /** Replaces the delay level with a timer. Only a copy can have one. */
   readonly delayMs?: number | undefined
   readonly failure: MessageFailure | undefined
+}
+
+/** The first request of each retry or dead letter that no broker has confirmed yet. */
+const unconfirmed = new WeakMap<MessageExt, { readonly copyId: string; readonly sinceMs: number }>()
+
+/** Sends one request for a copy. All have one id until one succeeds, so that the broker stores the copy once. */
+async function once(
+  message: MessageExt,
+  send: (copyId: string, retryAgeMs?: number) => Promise<unknown>
+): Promise<void> {
+  const first = unconfirmed.get(message)
+  if (first === undefined) unconfirmed.set(message, { copyId: randomUUID(), sinceMs: timers.now() })
+  await send(unconfirmed.get(message)!.copyId, first && Math.ceil(timers.now() - first.sinceMs))
+  unconfirmed.delete(message)
 }
 
 /** The member that sends messages back. */
@@ -103,15 +121,6 @@ export async function sendMessageBack(
   }
 }
 
-/** Moves a message to the dead letter queue (`impl/consumer/ConsumeMessageOrderlyService.java#sendMessageBack`). */
-export function sendToDeadLetters(
-  context: SendBackContext,
-  message: MessageExt,
-  failure: MessageFailure | undefined
-): Promise<void> {
-  return sendCopyOrReference(context, message, { delayLevel: DEAD_LETTER, failure })
-}
-
 /**
  * A copy carries the failure, the count of local retries and an exact delay on every broker. If it is refused, for example as
  * too large, the broker is asked to use its own record.
@@ -141,10 +150,16 @@ async function sendReference(
   const address = instance.requireMaster(message.brokerName)
   const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
   const retry = { delayLevel, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
-  await instance.brokerApi.consumerSendMessageBack(address, config.consumerGroup, stored, retry, {
-    timeoutMs: TIMEOUT_MS,
-    signal
-  })
+  const limits = { timeoutMs: TIMEOUT_MS, signal }
+  await once(message, (copyId, retryAge) =>
+    instance.brokerApi.consumerSendMessageBack(
+      address,
+      config.consumerGroup,
+      stored,
+      { ...retry, copyId, retryAge },
+      limits
+    )
+  )
 }
 
 /** Undefined lets the broker apply the group's `retryMaxTimes`. */
@@ -162,7 +177,7 @@ function cannotBeDelayed(error: unknown): boolean {
 }
 
 /**
- * Sends a copy to the group's retry topic, on any broker that has it
+ * Sends a copy to the group's retry topic, on the message's broker if that takes it
  * (`impl/consumer/DefaultMQPushConsumerImpl.java#sendMessageBackAsNormalMessage`).
  *
  * @throws what `InnerProducer.send` throws
@@ -182,7 +197,12 @@ async function sendCopy(context: SendBackContext, message: MessageExt, retry: Re
     reconsumeTimes: retriesUsed(message) + 1
   }
   // A limit that the message has already exceeded makes it a dead letter.
-  await instance.innerProducer.send(retryTopic, fields, retry.delayLevel < 0 ? retriesUsed(message) : ownLimit(config))
+  const limit = retry.delayLevel < 0 ? retriesUsed(message) : ownLimit(config)
+  await once(message, (copyId, retryAgeMs) =>
+    instance.innerProducer.send(retryTopic, { ...fields, copyId, retryAgeMs }, limit, {
+      brokerName: message.brokerName
+    })
+  )
 }
 
 function propertiesOfCopy(message: MessageExt, topic: string, { delayLevel, delayMs, failure }: Retry): string {

@@ -1,17 +1,17 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
+import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { hasAttempt } from '../config/attempts.js'
 import type { GroupMember } from '../member/group-member.js'
-import type { ReadingOptions } from '../member/typed-arrivals.js'
-import { decompressionError, readValue } from '../member/typed-arrivals.js'
+import type { ReadingOptions } from '../member/deserializing.js'
+import { decompressionError, readValue } from '../member/deserializing.js'
 import { DEAD_LETTER } from '../member/send-back.js'
 import type { Leases } from './leases.js'
 import type { PoppedMessages } from './popped-messages.js'
 import type { PopRetries } from './retries.js'
-import { deliveryLimitError } from './retries.js'
 
 /** Settles the popped messages that the application must not get: filtered, unreadable, or out of attempts. */
 export class Intake {
@@ -19,7 +19,6 @@ export class Intake {
   readonly #leases: Leases
   readonly #retries: PopRetries
   readonly #options: ReadingOptions
-  readonly #deadLetters = new Set<Promise<void>>()
 
   constructor(member: GroupMember, leases: Leases, retries: PopRetries, options: ReadingOptions) {
     this.#member = member
@@ -42,37 +41,42 @@ export class Intake {
     return picked.filter(message => this.#isDeliverable(message, queue, retryLimit))
   }
 
-  /** Waits for the dead letters in flight. */
-  async flush(): Promise<void> {
-    await Promise.all(this.#deadLetters)
-  }
-
   #isDeliverable(message: MessageExt, queue: PoppedMessages, retryLimit: number): boolean {
-    const { report } = this.#member
-    let error: Error | undefined
-    if (!hasAttempt(message, retryLimit, 'current') || !isReadable(message)) {
-      error = isReadable(message) ? deliveryLimitError(message) : decompressionError()
-      report(error, 'moving a message to the dead letters', failedMessage([message]))
-      this.#deadLetter(message, error)
-    } else {
-      error = readValue(message, this.#options, report)
-      if (error === undefined) return true
-      if (this.#options.whenUnreadable === 'skip') this.#leases.finish([message])
-      else this.#deadLetter(message, error)
-    }
+    const fault = faultOf(message, retryLimit, this.#options, this.#member.report)
+    if (fault === undefined) return true
+    if (fault === 'skip') this.#leases.finish([message])
+    else this.#deadLetter(message, fault)
     queue.stats.failed++
     return false
   }
 
   #deadLetter(message: MessageExt, error: Error): void {
-    const sent: Promise<void> = this.#retries
-      .sendBack(message, { error, delayLevel: DEAD_LETTER })
-      .catch((thrown: unknown) => {
-        this.#member.report(toError(thrown), `sending ${message.toString()} to the dead letters`)
-        // Without renewal the broker redelivers it after its invisible time, for another try.
-        if (this.#leases.holds(message)) this.#leases.handOut(message, 0)
-      })
-      .then(() => void this.#deadLetters.delete(sent))
-    this.#deadLetters.add(sent)
+    this.#retries.sendBack(message, { error, delayLevel: DEAD_LETTER }).catch((thrown: unknown) => {
+      this.#member.report(toError(thrown), `sending ${message.toString()} to the dead letters`)
+      // Without renewal the broker redelivers it after its invisible time, for another try.
+      if (this.#leases.holds(message)) this.#leases.handOut(message, 0)
+    })
   }
+}
+
+/** Reports and returns why the application must not get a popped message, or else sets its `value`. */
+export function faultOf(
+  message: MessageExt,
+  retryLimit: number,
+  options: ReadingOptions,
+  report: ErrorReporter
+): Error | 'skip' | undefined {
+  if (hasAttempt(message, retryLimit, 'current') && isReadable(message)) {
+    const error = readValue(message, options, report)
+    return error !== undefined && options.whenUnreadable === 'skip' ? 'skip' : error
+  }
+  const error = isReadable(message) ? deliveryLimitError(message) : decompressionError()
+  report(error, 'moving a message to the dead letters', failedMessage([message]))
+  return error
+}
+
+/** The failure of a message that used up its attempts without an outcome, for example because it crashed each consumer. */
+function deliveryLimitError({ reconsumeTimes }: MessageExt): Error {
+  const text = `the message was delivered ${reconsumeTimes} times, and the last delivery was not acknowledged within its invisible time`
+  return Object.assign(new Error(text), { name: 'DeliveryLimitError' })
 }

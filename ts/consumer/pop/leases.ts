@@ -185,9 +185,14 @@ export class Leases {
     checkOpen(message, this.#leaseOf(message))
   }
 
-  /** Waits for all requests in flight. */
+  /** Waits for the requests that are in flight now. */
+  settled(): Promise<unknown> {
+    return Promise.all(this.#inFlight)
+  }
+
+  /** Waits until no request is in flight. */
   async flush(): Promise<void> {
-    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight)
+    while (this.#inFlight.size > 0) await this.settled()
   }
 
   #leaseOf(message: MessageExt): Lease {

@@ -17,25 +17,21 @@ export class PoppedMessages implements HeldMessages {
   readonly userQueue: MessageQueue
   readonly stats: ConsumeStats
   readonly heldSinceMs: number
-  readonly dropped = false
+  dropped = false
   readonly offsetReleased = false
-  readonly #leases: Leases
+  protected readonly leases: Leases
 
   constructor(member: GroupMember, leases: Leases, { topic, brokerName, queueId }: PopCheckpoint, nowMs: number) {
     this.messageQueue = new MessageQueue(topic, brokerName, queueId)
     this.userQueue = new MessageQueue(withoutNamespace(member.config.namespace, topic), brokerName, queueId)
     this.stats = member.stats(topic)
     this.heldSinceMs = nowMs
-    this.#leases = leases
+    this.leases = leases
   }
 
   remove(messages: readonly MessageExt[]): number {
-    this.#leases.finish(messages)
+    this.leases.finish(messages)
     return -1
-  }
-
-  contains(message: MessageExt): boolean {
-    return this.#leases.holds(message)
   }
 
   began(): void {}

@@ -3,7 +3,6 @@ import { ConsumeConcurrentlyService } from '../listener/concurrent-service.js'
 import type { ListenerSetup } from '../listener/kinds.js'
 import { concurrentOptions, readingOptions } from '../listener/kinds.js'
 import type { ConsumerKind } from '../member/group-member.js'
-import { TypedArrivals } from '../member/typed-arrivals.js'
 import type { PopSink } from './receiver.js'
 import { PopReceiver } from './receiver.js'
 
@@ -31,15 +30,13 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   return {
     consumeType: 'CONSUME_POP',
     orderly: false,
-    createArrivals(member) {
-      service = new ConsumeConcurrentlyService({
+    reading,
+    createArrivals: member =>
+      (service = new ConsumeConcurrentlyService({
         ...concurrentOptions(member, setup),
         sendMessageBack: (message, delayLevel, error) => receiver.retries.sendBack(message, { delayLevel, error }),
         onCapacity: () => receiver.wake()
-      })
-      // For messages that an administrator sends directly. The receiver deserializes all others.
-      return new TypedArrivals(service, member, reading)
-    },
+      })),
     createPopping: member => (receiver = new PopReceiver(member, sink, reading))
   }
 }

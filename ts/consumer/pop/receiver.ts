@@ -3,12 +3,14 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import { timers } from '../../timers.js'
+import { coalesced, timers } from '../../timers.js'
 import type { RetryOptions } from '../config/retry.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping, SharedQueue } from '../member/popping.js'
-import type { ReadingOptions } from '../member/typed-arrivals.js'
+import type { ReadingOptions } from '../member/deserializing.js'
 import type { HeldMessages } from '../queues/arrivals.js'
+import { endsWithin } from '../queues/in-flight.js'
+import { reportGaps } from './gaps.js'
 import { Intake } from './intake.js'
 import { Leases } from './leases.js'
 import { PoppedMessages, messagesOf } from './popped-messages.js'
@@ -68,7 +70,6 @@ export class PopReceiver implements Popping {
   #reserved = 0
   /** The source that is served first. It rotates, so that one backlog does not starve the others. */
   #turn = 0
-  #isScheduled = false
   #ticks: NodeJS.Timeout | undefined
   #state: 'created' | 'running' | 'stopping' | 'closed' = 'created'
 
@@ -140,14 +141,7 @@ export class PopReceiver implements Popping {
   }
 
   /** Sends requests for the sink's demand, once the current event loop iteration has freed all that it will. */
-  wake(): void {
-    if (this.#isScheduled) return
-    this.#isScheduled = true
-    timers.setImmediate(() => {
-      this.#isScheduled = false
-      this.#poll()
-    })
-  }
+  readonly wake = coalesced(() => this.#poll())
 
   /** Sends requests now, and waits for those that brokers respond to immediately. */
   async pollNow(): Promise<void> {
@@ -175,11 +169,9 @@ export class PopReceiver implements Popping {
 
   async close(): Promise<void> {
     await Promise.all(this.#immediate)
-    let timer: NodeJS.Timeout | undefined
-    const grace = new Promise(resolve => (timer = timers.setTimeout(resolve, LONG_POLL_GRACE_MS)))
-    await Promise.race([Promise.all(this.#longPolls), grace])
-    timers.clearTimeout(timer)
-    await this.#intake.flush()
+    await endsWithin(LONG_POLL_GRACE_MS, Promise.all(this.#longPolls))
+    // Dead letters in flight must not be handed back.
+    await this.leases.flush()
     timers.clearInterval(this.#ticks)
     this.leases.release()
     await this.leases.flush()
@@ -257,6 +249,7 @@ export class PopReceiver implements Popping {
       })
       .then(response => {
         const isEmpty = response.records.length === 0
+        if (response.gaps !== undefined) reportGaps(this.#member, brokerName, subscription.topic, response.gaps)
         source.error = undefined
         source.isReady = true
         // The group has offsets now, so a queue without one is new.
@@ -347,6 +340,6 @@ export class PopReceiver implements Popping {
 
 /** Whether the consumer can never work with this broker as it is configured. */
 function isFatal(error: Error | undefined): boolean {
-  const isBadFilter = error instanceof BrokerError && error.responseCode === ResponseCode.SUBSCRIPTION_PARSE_FAILED
-  return isBadFilter || error instanceof NotSupportedError
+  const refusals: number[] = [ResponseCode.SUBSCRIPTION_PARSE_FAILED, ResponseCode.INVALID_PARAMETER]
+  return error instanceof BrokerError ? refusals.includes(error.responseCode) : error instanceof NotSupportedError
 }

@@ -1,13 +1,12 @@
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
-import { abortable } from '../../client/abortable.js'
-import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
-import { AbortedError, NotSupportedError, asRocketMQError, toError } from '../../errors.js'
+import { AbortedError, asRocketMQError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import type { DeliveryHooks } from '../lite-pull/delivery-hooks.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
+import { endsWithin } from '../queues/in-flight.js'
 import type { SimpleConsumerConfig } from './options.js'
 import type { Demand, PopSink } from './receiver.js'
 import { PopReceiver } from './receiver.js'
@@ -134,25 +133,14 @@ export class Receives implements Arrivals, PopSink {
     if (this.#inLoops.delete(message)) for (const notify of this.#onLoopProgress.splice(0)) notify()
   }
 
-  async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
+  stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     for (const waiter of this.#waiters) this.#remove(waiter).resolve([])
-    let timer: NodeJS.Timeout | undefined
-    const timeout = new Promise<boolean>(resolve => (timer = timers.setTimeout(resolve, deadlineMs, false)))
-    try {
-      const finished = this.#loopsFinished([]).then(() => true)
-      return await abortable('waiting for message loops', Promise.race([finished, timeout]), signal)
-    } finally {
-      timers.clearTimeout(timer)
-    }
+    return endsWithin(deadlineMs, this.#loopsFinished([]), signal)
   }
 
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
     const locations = [...this.#inLoops.values()].filter(own => callers.some(({ location }) => location === own))
     return locations.length === 0 ? undefined : this.#loopsFinished(locations)
-  }
-
-  consumeDirectly(): Promise<ConsumeMessageDirectlyResult> {
-    return Promise.reject(new NotSupportedError('a SimpleConsumer has no listener to pass a message to'))
   }
 
   async #loopsFinished(except: readonly (string | undefined)[]): Promise<void> {

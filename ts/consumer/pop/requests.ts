@@ -68,6 +68,8 @@ export interface PopResponse {
   readonly redeliveries?: ReadonlyMap<string, number>
   /** Whether the broker has more messages for the group. */
   readonly hasMore: boolean
+  /** See `reportGaps`. */
+  readonly gaps?: string | undefined
 }
 
 /**
@@ -112,22 +114,23 @@ export class PopRequests {
       bname: brokerName,
       // Our broker hands back what it could only deliver later.
       timeout: timeoutMs,
+      reportsGaps: true,
       ...(request.renews && { renews: true }),
       ...(request.endsHeld && { endsHeld: true })
     }
     const response = await this.#instance.remoting.invoke(address, { code, extFields }, { timeoutMs })
-    const hasMore = Number(response.extFields['restNum']) > 0
+    const rest = { hasMore: Number(response.extFields['restNum']) > 0, gaps: response.extFields['gaps'] }
     switch (response.code) {
       case ResponseCode.SUCCESS:
         return {
           records: response.body,
           checkpoints: checkpointsOf(response, request),
           ...redeliveriesOf(response),
-          hasMore
+          ...rest
         }
       case ResponseCode.POLLING_TIMEOUT:
       case ResponseCode.PULL_NOT_FOUND:
-        return { records: Buffer.alloc(0), checkpoints: [], hasMore }
+        return { records: Buffer.alloc(0), checkpoints: [], ...rest }
       case ResponseCode.REQUEST_CODE_NOT_SUPPORTED:
         throw new NotSupportedError(
           `broker ${brokerName} (${address}) does not support POP for topic ${subscription.topic}: ${response.remark ?? ''}; ` +

@@ -1,3 +1,4 @@
+import type { ErrorReporter } from '../../diagnostics.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { failureOf } from '../config/record-failure.js'
 import type { RetryOptions } from '../config/retry.js'
@@ -38,8 +39,7 @@ export class PopRetries {
     if (delayLevel < 0 || !hasAttempt(message, await member.retryLimit(message.brokerName), 'next')) {
       return leases.replace(message, sendCopyOrReference(member, message, { delayLevel: DEAD_LETTER, failure }))
     }
-    if (delayLevel === 0) delayMs ??= backoffOf(this.#options, message, member.report)
-    delayMs ??= defaultDelayMs(delayLevel || FIRST_DELAY_LEVEL + retriesUsed(message))
+    delayMs ??= delayLevel === 0 ? retryDelayMs(this.#options, message, member.report) : defaultDelayMs(delayLevel)
     delayMs = Math.min(Math.ceil(delayMs), MAX_INVISIBLE_TIME_MS)
     // In an ordered read, an invisible message would block its queue for the whole delay.
     if (isReadInOrder(leases.checkpointOf(message)?.topic ?? '')) {
@@ -49,8 +49,7 @@ export class PopRetries {
   }
 }
 
-/** The failure of a message that used up its attempts without an outcome, for example because it crashed each consumer. */
-export function deliveryLimitError({ reconsumeTimes }: MessageExt): Error {
-  const text = `the message was delivered ${reconsumeTimes} times, and the last delivery was not acknowledged within its invisible time`
-  return Object.assign(new Error(text), { name: 'DeliveryLimitError' })
+/** The delay of a message's next retry, unless its listener chose one. */
+export function retryDelayMs(options: RetryOptions, message: MessageExt, report: ErrorReporter): number {
+  return backoffOf(options, message, report) ?? defaultDelayMs(FIRST_DELAY_LEVEL + retriesUsed(message))
 }

@@ -13,8 +13,8 @@ export interface HeldMessages {
   readonly heldSinceMs: number
   readonly dropped: boolean
   readonly offsetReleased: boolean
+  readonly lock?: { readonly holds: boolean } | undefined
   remove(messages: readonly MessageExt[]): number
-  contains(message: MessageExt): boolean
   began(): void
   ended(): void
 }
@@ -58,5 +58,5 @@ export interface Arrivals {
   /** Undefined without a listener. */
   listenerState?(): ListenerState | undefined
   /** Consumes a message sent by an administrator (request 309), and returns the result. */
-  consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult>
+  consumeDirectly?(message: MessageExt): Promise<ConsumeMessageDirectlyResult>
 }

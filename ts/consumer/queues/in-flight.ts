@@ -66,17 +66,19 @@ export class InFlight {
    */
   async drain(deadlineMs: number, signal: AbortSignal | undefined): Promise<boolean> {
     this.#ending.abort()
-    let timer: NodeJS.Timeout | undefined
     try {
       if (this.#count === 0) return true
-      const ended = new Promise<boolean>(resolve => {
-        timer = timers.setTimeout(() => resolve(false), deadlineMs)
-        this.#onDrained = () => resolve(true)
-      })
-      return await abortable('waiting for the listener', ended, signal)
+      return await endsWithin(deadlineMs, new Promise<void>(resolve => (this.#onDrained = resolve)), signal)
     } finally {
-      timers.clearTimeout(timer)
       this.#drained.abort()
     }
   }
+}
+
+/** Whether the work of the application ends in time. @throws AbortedError when the signal fires first */
+export function endsWithin(deadlineMs: number, work: Promise<unknown>, signal?: AbortSignal): Promise<boolean> {
+  let timer: NodeJS.Timeout | undefined
+  const timeout = new Promise<boolean>(resolve => (timer = timers.setTimeout(resolve, deadlineMs, false)))
+  const ended = Promise.race([work.then(() => true), timeout])
+  return abortable('waiting for the listener', ended, signal).finally(() => timers.clearTimeout(timer))
 }

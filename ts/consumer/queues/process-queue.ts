@@ -158,12 +158,6 @@ export class ProcessQueue {
     })
   }
 
-  /** Whether a message is held and not done. */
-  contains(message: MessageExt): boolean {
-    const index = this.#find(message.queueOffsetNumber)
-    return index >= 0 && this.#done[index & (this.#offsets.length - 1)] === 0
-  }
-
   #offset(index: number): number {
     return this.#offsets[index & (this.#offsets.length - 1)]!
   }

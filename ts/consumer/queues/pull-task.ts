@@ -49,6 +49,7 @@ export interface PullContext {
   pick(messages: readonly MessageExt[], mq: MessageQueue): readonly MessageExt[] | undefined
   /** Where messages go. */
   readonly arrivals: Arrivals
+  readonly take: Arrivals['take']
   /** A topic's subscription, as announced to the brokers. */
   subscription(topic: string): SubscriptionData | undefined
   /** The statistics of a topic. */
@@ -259,7 +260,7 @@ export class PullTask implements QueueReader {
     this.#nextOffset = batch.nextBeginOffset.toNumber()
     const messages = this.#accept(batch)
     this.processQueue.lastPullTimestamp = timers.now()
-    this.#context.arrivals.take(messages, this.processQueue)
+    this.#context.take(messages, this.processQueue)
   }
 
   #returnToMaster(): void {
@@ -346,7 +347,7 @@ export class PullTask implements QueueReader {
     // The next pull overlaps with the listener's work.
     if (messages.length > 0 && pullInterval > 0) this.#pullLater(pullInterval)
     else this.read()
-    this.#context.arrivals.take(messages, this.processQueue)
+    this.#context.take(messages, this.processQueue)
   }
 
   /** Puts the wanted messages of a response into the process queue, and returns them. */

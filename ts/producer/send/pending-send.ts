@@ -395,7 +395,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   /** A priority decides the queue, but leaves the choice of the broker free. */
   #byPriority(info: TopicPublishInfo, mq: MessageQueue): MessageQueue {
-    return this.#priority === undefined || this.#dropsPriority ? mq : info.queueOfPriority(mq, this.#priority)
+    return this.#priority === undefined || this.#dropsPriority
+      ? info.lowestOn(mq)
+      : info.queueOfPriority(mq, this.#priority)
   }
 
   #attempt(mq: MessageQueue): void {

@@ -20,7 +20,7 @@ export interface TopicCheck {
   recheckAtMs: number
 }
 
-/** Finds out which topics deliver by priority; routes do not have a topic's type. */
+/** Finds out which topics deliver by priority; Apache's routes do not have a topic's type. */
 export class PriorityTopics {
   readonly #context: Sender
   readonly #checks = new Map<string, TopicCheck>()
@@ -36,6 +36,7 @@ export class PriorityTopics {
     const overdueMs = timers.now() - check.recheckAtMs
     // A steady sender never waits for a recheck. After a pause, a whole burst could lose its priorities before the response.
     if (overdueMs >= RECHECK_MS && check.kind !== 'priority' && check.pending === undefined) check.kind = undefined
+    if (check.kind === 'priority') this.#context.table.get(topic)?.notePriorities()
     if (overdueMs >= 0) check.pending ??= this.#lookUp(topic, check)
     return check
   }

@@ -1,23 +1,17 @@
-import type { ConsumeMessageDirectlyResult } from '../../client/consumer-info.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { ConfigError, ProtocolError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
-import type { Arrivals, ListenerState } from '../queues/arrivals.js'
 import type { Schemas } from '../config/deserializer.js'
 import { valueOf } from '../config/deserializer.js'
 import type { GroupMember } from './group-member.js'
 import type { PushConsumerConfig } from '../config/options.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
-import { DEAD_LETTER } from './send-back.js'
+import { DEAD_LETTER, REFUSED_RETRY_MS } from './send-back.js'
 import { InFlight } from '../queues/in-flight.js'
 import { timers } from '../../timers.js'
-import type { Frame } from '../queues/call-stack.js'
-
-/** The retry delay for a dead letter that its broker did not accept. */
-const RETRY_MS = 5_000
 
 /** The deserialization options. */
 export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnreadable'> & {
@@ -56,39 +50,28 @@ export function decompressionError(): Error {
 }
 
 /** Deserializes pulled messages before passing them on. It settles those that cannot be decompressed or deserialized. */
-export class TypedArrivals implements Arrivals {
-  readonly concurrency: number
-  readonly maxSpan: number
-  readonly #next: Arrivals
+export class Deserializing {
+  readonly inFlight = new InFlight()
   readonly #member: GroupMember
   readonly #options: ReadingOptions
-  readonly #inFlight = new InFlight()
-  #stopped = false
 
-  constructor(next: Arrivals, member: GroupMember, options: ReadingOptions) {
-    this.concurrency = next.concurrency
-    this.maxSpan = next.maxSpan
-    this.#next = next
+  constructor(member: GroupMember, options: ReadingOptions) {
     this.#member = member
     this.#options = options
   }
 
-  wants(queue: ProcessQueue): boolean {
-    return this.#next.wants?.(queue) ?? true
-  }
-
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
+    const { arrivals, clustering, config } = this.#member
     const isUntyped = this.#options.deserializer === undefined && this.#options.schemas?.hasSchemas !== true
-    if (isUntyped && messages.every(isReadable)) return this.#next.take(messages, queue)
+    if (isUntyped && messages.every(isReadable)) return arrivals.take(messages, queue)
     const unreadable = new Map<MessageExt, Error>()
     for (const message of messages) {
       // The reader has reported the bodies that it could not decompress.
       const error = isReadable(message) ? readValue(message, this.#options, this.#member.report) : decompressionError()
       if (error !== undefined) unreadable.set(message, error)
     }
-    this.#next.take(unreadable.size === 0 ? messages : messages.filter(each => !unreadable.has(each)), queue)
+    arrivals.take(unreadable.size === 0 ? messages : messages.filter(each => !unreadable.has(each)), queue)
     queue.stats.failed += unreadable.size
-    const { clustering, config } = this.#member
     // A group that reads its own dead letters would copy an unreadable one forever.
     const dropsAll = !clustering || queue.messageQueue.topic === deadLetterTopicOf(config.consumerGroup)
     for (const [message, error] of unreadable) {
@@ -97,44 +80,23 @@ export class TypedArrivals implements Arrivals {
     }
   }
 
-  async stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
-    this.#stopped = true
-    const ended = await Promise.all([this.#next.stop(deadlineMs, signal), this.#inFlight.drain(deadlineMs, signal)])
-    return !ended.includes(false)
-  }
-
-  drainOthers(callers: readonly Frame[]): Promise<void> | undefined {
-    return this.#next.drainOthers(callers)
-  }
-
-  get overdueCalls(): number | undefined {
-    return this.#next.overdueCalls
-  }
-
-  isPaused(queue: ProcessQueue): boolean {
-    return this.#next.isPaused?.(queue) ?? false
-  }
-
-  listenerState(): ListenerState | undefined {
-    return this.#next.listenerState?.()
-  }
-
-  consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
+  /** Sets the `value` of a message that an administrator has sent. */
+  read(message: MessageExt): MessageExt {
     readValue(message, this.#options, this.#member.report)
-    return this.#next.consumeDirectly(message)
+    return message
   }
 
   async #deadLetter(message: MessageExt, queue: ProcessQueue, cause: Error): Promise<void> {
-    if (this.#stopped || queue.dropped) return
-    this.#inFlight.began(queue)
+    if (this.inFlight.signal.aborted || queue.dropped) return
+    this.inFlight.began(queue)
     try {
       await this.#member.sendMessageBack(message, DEAD_LETTER, { error: cause })
       this.#done(message, queue)
     } catch (error) {
       this.#member.report(toError(error), `sending ${message.toString()} to the dead letters`)
-      timers.setTimeout(() => void this.#deadLetter(message, queue, cause), RETRY_MS).unref()
+      timers.setTimeout(() => void this.#deadLetter(message, queue, cause), REFUSED_RETRY_MS).unref()
     }
-    this.#inFlight.ended(queue)
+    this.inFlight.ended(queue)
   }
 
   #done(message: MessageExt, queue: ProcessQueue): void {

@@ -1,0 +1,25 @@
+import type { MessageExt } from '../../message/message-ext.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+
+/** The second argument of a `LiteTopicConsumer`'s listener. The consumer always sets both signals. */
+export interface LiteTopicContext {
+  /** The message's lite topic. */
+  readonly liteTopic: string
+  /** The message's queue in the parent. */
+  readonly messageQueue: MessageQueue
+  /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
+  readonly signal?: AbortSignal
+  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. The name waits until the call ends. */
+  readonly timeoutSignal?: AbortSignal
+  /**
+   * Pauses this name when the listener returns, and then delivers the same message again. It uses no attempt. Other names go on,
+   * unless 10,000 messages wait in this member.
+   *
+   * @param ms from 0 to 43200000 (12 hours)
+   * @throws InvalidArgumentError
+   */
+  suspend(ms: number): void
+}
+
+/** Processes one message. It fails by throwing, or by returning `'RECONSUME_LATER'`. */
+export type LiteTopicListener<Message = MessageExt> = (message: Message, context: LiteTopicContext) => unknown

@@ -1,0 +1,30 @@
+import type { MessageExt } from '../../message/message-ext.js'
+import { PoppedMessages } from '../pop/popped-messages.js'
+
+/** The unfinished messages of one name. */
+export class HeldName extends PoppedMessages {
+  readonly messages = new Set<MessageExt>()
+  /** Whether an earlier member may have crashed on one of them. */
+  isRedelivered = false
+  #calls = 0
+
+  /** Hands the messages back, once a call in flight has ended. */
+  drop(): void {
+    this.dropped = true
+    if (this.#calls === 0) this.leases.release(this.messages)
+  }
+
+  override remove(messages: readonly MessageExt[]): number {
+    for (const message of messages) this.messages.delete(message)
+    return super.remove(messages)
+  }
+
+  override began(): void {
+    this.#calls++
+  }
+
+  override ended(): void {
+    this.#calls--
+    if (this.dropped) this.drop()
+  }
+}

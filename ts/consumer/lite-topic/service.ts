@@ -1,0 +1,147 @@
+import { InvalidArgumentError, quoted } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { timers } from '../../timers.js'
+import { MAX_INVISIBLE_TIME_MS } from '../config/options.js'
+import { timeoutOf } from '../listener/call-signals.js'
+import { queueOf } from '../listener/consume-directly.js'
+import type { CallSetup } from '../listener/kinds.js'
+import { laneOptions } from '../listener/kinds.js'
+import { LaneService } from '../listener/lane-service.js'
+import type { OrderlyLane } from '../listener/lane.js'
+import { CONCURRENT_STATUSES } from '../listener/results.js'
+import { statusError } from '../listener/types.js'
+import type { GroupMember } from '../member/group-member.js'
+import { REFUSED_RETRY_MS } from '../member/send-back.js'
+import { faultOf } from '../pop/intake.js'
+import { Leases } from '../pop/leases.js'
+import type { PopCheckpoint } from '../pop/requests.js'
+import { PopRequests } from '../pop/requests.js'
+import { retryDelayMs } from '../pop/retries.js'
+import type { Arrivals } from '../queues/arrivals.js'
+import type { LiteTopicContext } from './context.js'
+import { HeldName } from './held-name.js'
+
+type Context = Required<LiteTopicContext>
+
+/** Has a lane for each name. Retries wait here with their leases renewed, because a redelivery would bring back the whole batch. */
+export class LiteService extends LaneService<Context> implements Arrivals {
+  readonly leases: Leases
+  readonly #member: GroupMember
+  readonly #config: CallSetup['config']
+  readonly #names = new Map<string, HeldName>()
+  /** Messages that become dead letters when their turn comes, without a call. */
+  readonly #faults: WeakMap<MessageExt, Error>
+  readonly #suspensions = new WeakMap<Context, number>()
+
+  constructor(member: GroupMember, setup: CallSetup, onCapacity: () => void) {
+    const options = laneOptions(member, setup, CONCURRENT_STATUSES)
+    const faults = new WeakMap<MessageExt, Error>()
+    super({
+      ...options,
+      onCapacity,
+      listener: (messages, context) => (faults.has(messages[0]!) ? undefined : options.listener(messages, context)),
+      sendToDeadLetters(message, failure, cause) {
+        faults.set(message, cause)
+        return options.sendToDeadLetters(message, failure, cause)
+      }
+    })
+    const { consumerGroup, mqClientApiTimeout } = (this.#config = setup.config)
+    this.#member = member
+    this.#faults = faults
+    this.leases = new Leases(new PopRequests(member.instance, consumerGroup), mqClientApiTimeout, member.report)
+  }
+
+  /** How many more names could start right now. */
+  get capacity(): number {
+    return this.idle.length
+  }
+
+  /** Takes the next messages of one name, whose leases are held. */
+  add(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void {
+    if (this.stopped) return this.leases.release(messages)
+    const name = checkpoint.liteTopic!
+    const [first] = this.#names.get(name)?.messages ?? []
+    // A broker that delivers an open name again has forgotten the earlier batch. Another broker has it after a move.
+    if (first?.brokerName === checkpoint.brokerName) this.drop(name)
+    const held = this.#names.get(name) ?? new HeldName(this.#member, this.leases, checkpoint, timers.now())
+    held.isRedelivered ||= messages[0]!.reconsumeTimes > 0
+    const wanted = messages.filter(message => {
+      const fault = faultOf(message, retryLimit, this.#config, this.#member.report)
+      if (fault === 'skip') this.leases.finish([message])
+      else if (fault !== undefined) this.#faults.set(message, fault)
+      return fault !== 'skip'
+    })
+    for (const message of wanted) held.messages.add(message)
+    if (wanted.length > 0) this.#names.set(name, held)
+    this.take(wanted, held)
+  }
+
+  /** Hands back the messages of a name. A call in flight goes on. */
+  drop(name: string): void {
+    this.#names.get(name)?.drop()
+    this.#names.delete(name)
+    this.endPause(name)
+  }
+
+  override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
+    for (const name of this.#names.keys()) this.drop(name)
+    return super.stop(deadlineMs, signal)
+  }
+
+  newContext(_mq: unknown, [message]: readonly MessageExt[]): Context {
+    const context: Context = {
+      liteTopic: message!.liteTopic!,
+      messageQueue: queueOf(message!),
+      signal: this.inFlight.signal,
+      get timeoutSignal() {
+        return timeoutOf(context).signal
+      },
+      suspend: ms => void this.#suspensions.set(context, checkSuspension(ms))
+    }
+    return context
+  }
+
+  protected laneIdOf(message: MessageExt): string {
+    return message.liteTopic!
+  }
+
+  protected judge(lane: OrderlyLane, messages: readonly MessageExt[], context: Context, status: string): void {
+    const suspendMs = this.#suspensions.get(context)
+    const error = status === CONCURRENT_STATUSES[0] ? this.#faults.get(messages[0]!) : statusError(status)
+    if (suspendMs !== undefined) {
+      lane.rollback()
+      this.scheduleAfter(suspendMs, lane)
+    } else if (error !== undefined) {
+      void this.retry(lane, messages, context, error)
+    } else {
+      lane.processQueue.stats.consumed++
+      this.finish(lane.processQueue, lane.commit())
+      this.advance(lane)
+    }
+  }
+
+  /** A crash is charged to the first message that is not acknowledged, so after one the next call waits for the acknowledgement. */
+  protected override advance(lane: OrderlyLane): void {
+    const { messages, isRedelivered, dropped } = lane.processQueue as HeldName
+    if (messages.size === 0 && !dropped) this.#names.delete(lane.id!)
+    if (messages.size === 0 || !isRedelivered) return this.schedule(lane)
+    void this.leases.settled().then(() => this.scheduleAfter(0, lane))
+  }
+
+  protected override isDoomed(message: MessageExt): boolean {
+    return this.#faults.has(message)
+  }
+
+  protected retryLimit(message: MessageExt): Promise<number> {
+    return this.#member.retryLimit(message.brokerName)
+  }
+
+  protected pauseOf(_context: Context, [message]: readonly MessageExt[]): number {
+    return this.isDoomed(message!) ? REFUSED_RETRY_MS : retryDelayMs(this.#config.retry, message!, this.#member.report)
+  }
+}
+
+function checkSuspension(ms: number): number {
+  if (typeof ms === 'number' && ms >= 0 && ms <= MAX_INVISIBLE_TIME_MS) return ms
+  throw new InvalidArgumentError(`a suspension must last 0 to ${MAX_INVISIBLE_TIME_MS} ms, not ${quoted(ms)}`)
+}
