@@ -40,6 +40,7 @@ export function fail() {
   const cause = new AggregateError([Object.assign(new Error('refused'), { code: 'ECONNREFUSED' })], 'no address')
   throw new (class Corrupt extends NonRetryableError {})('unusable', { cause })
 }
+export const work = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
 export const measure = ({ body }) => ({ length: body.length })
 export const scheduleOf = ({ schedule }) => schedule
 export function exit() {
@@ -103,6 +104,20 @@ describe('a thread handler', () => {
       job.errors.map(error => error.constructor),
       [ConsumeTimeoutError]
     )
+  })
+
+  it('does not time out while it waits for a thread', async () => {
+    await using producer = await startProducer(server)
+    await producer.sendBatch(Array.from({ length: 10 }, () => ({ topic: 'Waiting', body: 'x' })))
+    const [handler, errors] = [threadHandler(module, { threads: 1, export: 'work' }), [] as Error[]]
+    await using consumer = await TestConsumer.start(server, {
+      topic: 'Waiting',
+      consumeTimeoutMs: 3_500,
+      onError: error => errors.push(error),
+      listener: async ([message], context) => void (await handler(message!, context))
+    })
+    await consumer.untilReceived(10)
+    assert.deepEqual(errors, [])
   })
 
   it('is terminated when the shutdown stops waiting for it', async () => {

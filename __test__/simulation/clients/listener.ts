@@ -42,6 +42,7 @@ export class Listener {
       if (!delivery.isRetry && !subscriber.firstDeliveredAt.has(key)) {
         subscriber.firstDeliveredAt.set(key, world.model.next())
       }
+      if (delivery.isRetry) subscriber.firstDeliveredAt.set(`retry ${key}`, world.model.next())
       subscriber.of(delivery.message).deliveries++
       this.inFlight.add(delivery)
       return delivery

@@ -36,6 +36,10 @@ export class SentMessage {
   fate: Fate = 'optional'
   key?: string
   deduplicationId?: string
+  /** A purge may have freed its id. */
+  mayBeForgotten = false
+  /** A purge with `includeWaiting` may have dropped its delayed record or its retries. */
+  wasPurged = false
   /** Where the broker acknowledged to have stored it, unless it waits. */
   position?: QueueName & { readonly offset: number }
   /** A range, because the delay of a level can change at a restart. */

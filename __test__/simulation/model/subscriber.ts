@@ -24,6 +24,8 @@ class Progress {
   replayedAt = 0
   /** It expired, or was skipped or deleted, before a retry was certain. */
   retryExcused = false
+  /** Its last retry expired before the group had got it. */
+  retryLost = false
 }
 
 /** Whoever must get every message: a consumer group, or one member of a broadcasting group. */
@@ -97,7 +99,7 @@ export class Subscriber {
   changeKind(kind: GroupSpec['kind'], at: number): void {
     if (this.isPop) this.#leftPopAt = at
     this.spec = { ...this.spec, kind }
-    // Only pull members report them.
+    // A member of the former kind may have been told.
     this.expired.clear()
   }
 
@@ -133,10 +135,15 @@ export class Subscriber {
   }
 
   expire(queue: QueueLog, entry: Entry): void {
-    // The broker reports what a pop skips, and the audit does not follow the expiry of POP retries.
-    if (this.mayHavePopped(entry.message)) this.of(entry.message).retryExcused = true
+    const progress = this.of(entry.message)
+    if (queue.topic === this.retries.name && !this.firstDeliveredAt.has(`retry ${keyOf(entry)}`))
+      progress.retryLost = true
+    // The audit does not follow the expiry of POP retries.
+    if (this.mayHavePopped(entry.message)) progress.retryExcused = true
+    // Only a pop that comes later finds the gap, and its response may be lost.
+    const isTold = !this.mayHavePopped(entry.message) || (this.isPop && progress.deliveries === 0)
     // Without an offset the group counts as new, and a new group misses nothing.
-    else if (this.storedOffsets.get(queue) && this.unfinished(queue).includes(entry)) {
+    if (isTold && this.storedOffsets.get(queue) && this.unfinished(queue).includes(entry)) {
       this.expired.set(queue, [...(this.expired.get(queue) ?? []), entry])
     }
     this.#skip(queue, entry, entry.message.id)

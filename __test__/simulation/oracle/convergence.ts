@@ -113,6 +113,7 @@ export function expiryIsReported(world: World): Promise<void> {
         .filter(queue => !subscriber.expiryReports.has(String(queue)))
         .flatMap(queue => subscriber.expired.get(queue) ?? [])
         .filter(({ message }) => subscriber.of(message).lastHandledAt === 0)
+        .filter(({ message }) => !subscriber.isPop || subscriber.popLostAt < message.id)
         .map(({ message }) => `${subscriber} did not report that ${message} expired`)
     )
   )

@@ -40,13 +40,23 @@ export async function readTopic(world: World, topic: Topic, readers: readonly Su
 
 function expire(world: World, topic: Topic, log: QueueLog, entries: Entry[], readers: readonly Subscriber[]): void {
   for (const entry of entries) {
-    if (!topic.retention.mayHaveDropped(entry, world.model.time, world.hadFullDisk)) {
+    if (
+      !topic.retention.mayHaveDropped(entry, world.model.time, world.hadFullDisk) ||
+      outlivesRetry(world, topic, entry)
+    ) {
       throw new Violation('stored', `${entry.message} left ${log} before it expired`)
     }
     world.trace.count('expired', `${entry.message.id} in ${log}`)
     topic.onceExpired.add(entry.message)
     for (const reader of readers) reader.expire(log, entry)
   }
+}
+
+/** Whether the topic of a retry's message still has to keep that. */
+function outlivesRetry({ model, hadFullDisk }: World, { name }: Topic, entry: Entry): boolean {
+  const origin = model.topics.get(entry.message.spec.topic)
+  if (!name.startsWith('%RETRY%') || origin?.messages.includes(entry.message) !== true) return false
+  return !origin.retention.mayHaveDropped({ ...entry, storedAt: Infinity }, model.time, hadFullDisk)
 }
 
 async function readQueue(
@@ -59,6 +69,8 @@ async function readQueue(
   const { admin, model, mode, hadFullDisk } = world
   // A log file that could not be copied leaves a gap between the archive and the log.
   const mayHaveGaps = hadFullDisk && topic.retention.hasOutlivedLog
+  // Tools do not get the retries of a message that was purged or has expired.
+  const hidesSpent = topic.name.startsWith('%RETRY%')
   const from = log.stale || mayHaveGaps ? log.min : Math.max(log.min, log.end)
   const end = stats.maxOffset.toNumber()
   const read: Entry[] = []
@@ -67,11 +79,15 @@ async function readQueue(
     offset => !read.some(entry => entry.offset === offset)
   )
   // Retention may be at work, so this is a violation only if it lasts.
-  if (read.length + (mayHaveGaps ? missing.length : 0) !== end - from) {
+  if (read.length + (mayHaveGaps || hidesSpent ? missing.length : 0) !== end - from) {
     throw new Error(`${log} has ${read.length} messages from offset ${from} to ${end}`)
   }
   if (mode !== 'single') checkNothingTruncated(log, read, end)
-  const removed = log.live.filter(({ offset }) => missing.includes(offset))
+  const isSpent = ({ message }: Entry): boolean =>
+    hidesSpent &&
+    (message.wasPurged ||
+      !model.topics.get(message.spec.topic)?.queues.some(({ live }) => live.some(each => each.message === message)))
+  const removed = log.live.filter(entry => missing.includes(entry.offset) && !isSpent(entry))
   expire(world, topic, log, removed, readers)
   // The broker reports a gap to the operator, and a member passes it like filtered messages.
   if (removed.length > 0) for (const reader of readers) reader.expiryReports.add(String(log))

@@ -39,11 +39,12 @@ function samples({ model, mode }: World, subscriber: Subscriber) {
 function statesOf(subscriber: Subscriber, queue: QueueLog, entry: Entry, mode: Mode): MessageState[] {
   const { message } = entry
   const { deadLetters, hasPopped } = subscriber
-  const { succeeded, failures, replayedAt, retryExcused } = subscriber.of(message)
+  const { succeeded, failures, replayedAt, retryExcused, retryLost } = subscriber.of(message)
   // Delivery is at least once: a lost acknowledgement or a failover can leave a delivery that no member has got yet.
   const mayRepeat = hasPopped || failures > 0 || mode !== 'single'
   const repeated: MessageState[] = mayRepeat ? ['waiting', 'running', 'retrying'] : []
   if (subscriber.unfinished(queue).includes(entry)) return mayRepeat ? repeated : ['waiting']
+  if (retryLost && !succeeded) return ['unknown', 'dead', ...repeated]
   if (replayedAt > 0 || retryExcused) return []
   if (deadLetters.messages.includes(message)) return succeeded ? [] : ['dead', 'unknown', ...repeated]
   return succeeded && deadLetters.unread === 0 ? ['done', 'unknown', ...repeated] : []

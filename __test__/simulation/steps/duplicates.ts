@@ -43,7 +43,7 @@ async function sendAgain(world: World, original: SentMessage): Promise<void> {
   const stored = earlier.filter(({ fate }) => fate === 'required' || fate === 'optional')
   if (result?.duplicate !== true) {
     const isInWindow = ({ sentAt }: SentMessage) => model.time.mostSince(sentAt) < DEDUPLICATION_WINDOW_MS - MARGIN_MS
-    const first = stored.find(each => each.fate === 'required' && isInWindow(each))
+    const first = stored.find(each => each.fate === 'required' && !each.mayBeForgotten && isInWindow(each))
     if (result !== undefined && first !== undefined) throw new Violation('once', `${message} repeats ${first}`)
     return track(world, message, sent)
   }
@@ -54,7 +54,7 @@ async function sendAgain(world: World, original: SentMessage): Promise<void> {
     const { messageQueue, queueOffset } = result
     for await (const each of world.admin.messages.readRange(messageQueue, queueOffset, queueOffset.add(1)))
       return each.body
-    // Neither a purge nor the topic's own retention frees an id.
+    // An id outlives its message, unless that was purged before any group had received it.
     if (queueOffset.lt(await world.admin.offsets.min(messageQueue))) return undefined
     throw new Error(`there is no first copy of ${message} at offset ${queueOffset}`)
   })
@@ -76,7 +76,9 @@ export const DUPLICATE_STEPS = {
 
   /** Repeats one of the latest ids, whatever has become of its send. */
   sendAgain: step(8, fc.record({ message: INDEX, losesResponse: fc.boolean() }), async (world, args) => {
-    const identified = [...world.model.messages.values()].filter(each => each.deduplicationId !== undefined)
+    const identified = [...world.model.messages.values()].filter(
+      each => each.deduplicationId !== undefined && !each.delay
+    )
     const original = pick(identified.slice(-6), args.message)
     if (original === undefined) return
     await (args.losesResponse ? losingResponses(world, () => sendAgain(world, original)) : sendAgain(world, original))

@@ -3,6 +3,7 @@ import * as fc from 'fast-check'
 import { decide, toInit } from '../clients/producers.js'
 import { DELIVERY_SLACK_MS } from '../model/message.js'
 import { DAY, HOUR, MINUTE, SECOND } from '../model/time.js'
+import { Violation } from '../oracle/violation.js'
 import { delayOfLevel } from '../system/settings.js'
 import { INDEX, NO_ARGS, pick, step } from './define.js'
 import { MESSAGE, track } from './sends.js'
@@ -35,12 +36,14 @@ export const WAITING_STEPS = {
       const producer = await world.producers.plain()
       const message = world.model.createMessage(spec)
       message.delay = { minMs: ms, maxMs: ms }
+      if (message.id % 2 === 1) message.deduplicationId = `id-${message.id}`
       const value = { delayMs: ms, delayTimeSec: ms / SECOND, deliverAt: new Date(message.sentAt.wall + ms) }[by]
       await world.wait.during('a send', track(world, message, producer.send({ ...toInit(message), [by]: value })))
     }
   ),
 
-  recall: step(4, fc.record({ timer: INDEX }), async ({ model, producers, wait, trace }, { timer }) => {
+  recall: step(4, fc.record({ timer: INDEX }), async (world, { timer }) => {
+    const { model, producers, wait, trace } = world
     const waiting = [...model.messages.values()].filter(each => each.fate === 'required' && each.earliestIn > 0)
     const message = pick(
       waiting.filter(each => each.recallHandle),
@@ -55,6 +58,15 @@ export const WAITING_STEPS = {
     if (status === 'rejected' || message.earliestIn <= DELIVERY_SLACK_MS) return
     message.fate = 'cancelled'
     trace.count('recalled', `${message.id}`)
+    if (message.deduplicationId === undefined) return
+    await ensureTopic(world, message.spec.topic)
+    const again = model.createMessage({ topic: message.spec.topic })
+    again.deduplicationId = message.deduplicationId
+    const sent = producer.send(toInit(again))
+    await wait.during('a send', track(world, again, sent))
+    trace.count('sent after a recall', `${again.id}`)
+    if ((await sent.catch(() => undefined))?.duplicate)
+      throw new Violation('stored', `the recalled ${message} still holds its id`)
   }),
 
   /** `undecidedFor` counts the local transaction and then the checks. */

@@ -117,9 +117,9 @@ async function theMessage(admin: Admin, topic: string, id: string): Promise<Mess
   const message = await admin.messages.find(topic, id)
   if (message !== undefined) return message
   // It only explains the failure, and needs further permissions.
-  const [status] = await admin.messages.status(topic, { id }).catch(() => [])
-  if (status?.state === 'scheduled' || status?.state === 'recalled')
-    throw new Error(`message ${id} is delayed, and has not reached topic ${topic}: ${statusText(status)}`)
+  const [found] = await admin.messages.status(topic, { id }).catch(() => [])
+  if (found?.state === 'scheduled' || found?.state === 'recalled')
+    throw new Error(`message ${id} is delayed, and has not reached topic ${topic}: ${statusText(found)}`)
   throw new Error(`topic ${topic} has no message ${id}; it may have expired`)
 }
 

@@ -371,7 +371,7 @@ describe('a call of the listener that does not end', () => {
     assert.equal(reports.length, 2, 'the error is told all the same')
   })
 
-  it('keeps its message here when the broker refuses it, until some call is done with it', async t => {
+  it('keeps its message here when the broker refuses it, until a call is done with it in time', async t => {
     mockTimers(t)
     const open: (() => void)[] = []
     const { submit, commits, queue } = setUp({
@@ -388,6 +388,9 @@ describe('a call of the listener that does not end', () => {
     await settle()
     assert.equal(open.length, 2, 'tried again')
     open[0]!()
+    await settle()
+    assert.deepEqual(commits, [], 'the call that timed out cannot acknowledge')
+    open[1]!()
     await settle()
     assert.deepEqual([commits, queue.messageCount], [[2], 0])
     t.mock.timers.tick(TIMEOUT_MS + 5_000)

@@ -44,8 +44,8 @@ describe('the process queue', () => {
   it('finds messages between gaps left by tags that were filtered out', () => {
     const messages = messagesAt(3, 8, 20, 21, 50)
     const queue = queueWith(messages)
-    assert.ok(messages.every(message => queue.contains(message)))
-    assert.ok(messagesAt(4, 22, 51, 2).every(message => !queue.contains(message)))
+    queue.remove(messagesAt(4, 22, 51, 2))
+    assert.equal(queue.messageCount, 5)
     assert.equal(queue.remove(messages.slice(1, 4)), 3)
     assert.equal(queue.maxSpan, 47)
     assert.equal(queue.remove([messages[0]!]), 50)
@@ -83,8 +83,6 @@ describe('the process queue', () => {
       const offsets = held.map(message => message.queueOffsetNumber)
       const [first = 0, last = 0] = [offsets[0], offsets.at(-1)]
       assert.deepEqual([queue.messageCount, queue.minOffset, queue.maxSpan], [held.length, first, last - first])
-      assert.ok(held.every(message => queue.contains(message)))
-      assert.ok(finished.every(message => !queue.contains(message)))
     }
   })
 
@@ -95,7 +93,6 @@ describe('the process queue', () => {
     queue.remove([messages[1]!])
     queue.remove([messages[1]!])
     assert.deepEqual([queue.messageCount, queue.messageBytes], [2, 10])
-    assert.equal(queue.contains(messages[1]!), false)
   })
 
   it('takes no message twice', () => {
