@@ -1,8 +1,9 @@
 /** A message stays one message through its delays, retries and dead letters. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { FollowOptions, MessageExt, MessageInit, ServerOptions, TopicSettings } from '../../ts/index.js'
+import type { FollowOptions, MessageExt, MessageInit, Server, ServerOptions, TopicSettings } from '../../ts/index.js'
 import { Admin, LiteTopicConsumer, MessagesExpiredError, SimpleConsumer, follow, startServer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, startProducer } from './helpers/clients.js'
@@ -15,13 +16,21 @@ const PRIORITIES = { readQueueNums: 4, writeQueueNums: 4, attributes: { 'message
 const LITE = { ...ONE_QUEUE, attributes: { 'message.type': 'LITE' } }
 
 /** A broker with a virtual clock and the topic, and what its clients report. */
-async function setUp(settings: Partial<TopicSettings> = ONE_QUEUE, config: ServerOptions['config'] = {}) {
-  const server = await startServer({ clock: 'virtual', config: { channelExpiredTimeout: 400 * DAY_MS, ...config } })
+async function setUp(
+  settings: Partial<TopicSettings> = ONE_QUEUE,
+  config: ServerOptions['config'] = {},
+  dataDir?: string
+) {
+  const server = await startServer({
+    clock: 'virtual',
+    dataDir,
+    config: { channelExpiredTimeout: 400 * DAY_MS, ...config }
+  })
   const errors: Error[] = []
   const at = { namesrvAddr: server.nameServerAddress, onError: (error: Error) => void errors.push(error) }
   const admin = new Admin(at)
   await admin.start()
-  await admin.topics.create(topic, settings)
+  if (!(await admin.topics.list()).includes(topic)) await admin.topics.create(topic, settings)
   const producer = await startProducer(server)
   const clients: { shutdown(): Promise<unknown> }[] = [producer, admin, server]
   return {
@@ -114,6 +123,21 @@ describe('a purge', { concurrency: true }, () => {
     assert.deepEqual(consumer.bodies, ['failed', 'later'])
   })
 
+  it('does not undo the recall of a timer that was stored again since', async () => {
+    await using t = await setUp(ONE_QUEUE, { recallMessageEnable: true })
+    const { recallHandle } = await t.send('recalled', { delayMs: 3 * DAY_MS })
+    await t.send('kept', { delayMs: 3 * DAY_MS + 5_000 })
+    await t.producer.recallMessage(topic, recallHandle!)
+    const before = t.server.clock.now.getTime() + 1_000
+    const stored = async () => (await bodiesOf(t.admin, 'rmq_sys_wheel_timer')).filter(body => body === 'kept').length
+    t.server.clock.advance(2 * DAY_MS)
+    await t.passUntil('both are stored again', async () => (await stored()) === 2)
+    await t.admin.topics.purge(topic, { before, includeWaiting: true })
+    t.server.clock.advance(DAY_MS)
+    await t.passUntil('the later one is delivered', async () => (await bodiesOf(t.admin, topic)).includes('kept'))
+    assert.deepEqual(await bodiesOf(t.admin, topic), ['kept'])
+  })
+
   it('hides the record of a timer that was delivered, but not that of one which waits', async () => {
     await using t = await setUp()
     await t.send('delivered', { delayMs: 2_000 })
@@ -200,6 +224,37 @@ describe('a gap is reported', { concurrency: true }, () => {
     await t.send('new')
     assert.deepEqual([(await next(worker)).body.toString(), expiredIn(t.errors)], ['new', 3])
     assert.equal((await worker.health()).expiredMessages, 3)
+  })
+
+  it('in a queue that was added while the group was away', async () => {
+    await using t = await setUp()
+    await t.send('first')
+    await using first = await t.worker()
+    await first.ack(await next(first))
+    await first.shutdown()
+    await t.admin.topics.update(topic, { readQueueNums: 2, writeQueueNums: 2 })
+    await t.producer.send({ topic, body: 'missed' }, (await t.admin.topics.stats(topic)).queues[1]!.queue)
+    await t.purge()
+    await t.worker()
+    await until('it is told', () => expiredIn(t.errors) === 1)
+  })
+
+  it('after a restart, for a message that expired in flight', async () => {
+    using directory = new TemporaryDirectory()
+    const untold = async ({ admin, server }: { admin: Admin; server: Server }) =>
+      (await admin.topics.config('%RETRY%G', server.brokerAddress)).attributes['expired.untold.Jobs']
+    {
+      await using t = await setUp(ONE_QUEUE, {}, directory.path)
+      await t.send('x')
+      const worker = await t.worker()
+      await worker.nack(await next(worker), { delayMs: 5_000 })
+      await worker.shutdown()
+      await t.purge()
+      await t.passUntil('the broker has noticed', async () => (await untold(t)) === '1')
+    }
+    await using t = await setUp(ONE_QUEUE, {}, directory.path)
+    await t.worker()
+    assert.deepEqual([expiredIn(t.errors), await untold(t)], [1, undefined])
   })
 
   it('to a consumer of lite topics', async () => {

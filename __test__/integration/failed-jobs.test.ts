@@ -77,7 +77,7 @@ describe('a failed job', () => {
   it('is refused with the name of the limit if its delay is too long', async () => {
     await using producer = await startProducer(server)
     await assert.rejects(
-      producer.send({ topic: 'Later', body: 'x', delayMs: 7 * 86_400_000 }),
+      producer.send({ topic: 'Later', body: 'x', delayMs: 366 * 86_400_000 }),
       /: the send to topic Later failed on broker \S+ after \d+ ms: .*response code 13.*timerMaxDelaySec$/
     )
   })

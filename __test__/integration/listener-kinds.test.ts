@@ -148,8 +148,7 @@ for (const kind of ['pull', 'orderly', 'pop', 'lite'] as const) {
         if (body.toString() === 'c') process.exit()
       })`
       const args = ['-e', program, join(__dirname, '../../ts/index.js'), JSON.stringify([kind, topic, options])]
-      // The first crash may come before the acknowledgement of the message ahead, and is then charged to that.
-      for (let run = 0; run < (kind === 'lite' ? 3 : 2); run++) await once(execFile(process.execPath, args), 'exit')
+      for (let run = 0; run < 2; run++) await once(execFile(process.execPath, args), 'exit')
       await using _ = await consume(() => undefined)
       assert.equal(await letter(), 'poison DeliveryLimitError')
       assert.ok(

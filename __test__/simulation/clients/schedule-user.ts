@@ -7,6 +7,8 @@ import { Violation } from '../oracle/violation.js'
 import type { World } from '../world.js'
 
 const TOPIC = 'Ticks'
+/** Its schedule waits for a group that never comes. */
+const UNREAD_TOPIC = 'Runs'
 /** No outage is long enough for the limits on catching up and on counting. */
 const KINDS = [
   { everyMs: 20 * SECOND, catchUp: 'latest', cron: undefined },
@@ -26,8 +28,14 @@ export class ScheduleUser {
   async open(): Promise<void> {
     const { admin, wait } = this.world
     await wait.retry('creating the topic of schedules', async () => {
-      if ((await admin.topics.list()).includes(TOPIC)) return
-      await admin.topics.create(TOPIC, { readQueueNums: 1, writeQueueNums: 1, retentionMs: 10_000 * DAY })
+      const existing = await admin.topics.list()
+      for (const topic of [TOPIC, UNREAD_TOPIC].filter(each => !existing.includes(each)))
+        await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1, retentionMs: 10_000 * DAY })
+      await admin.schedules.set('waits', {
+        everyMs: 20 * SECOND,
+        waitFor: 'away',
+        message: { topic: UNREAD_TOPIC, body: 'run' }
+      })
     })
     for (const kind of KINDS.keys()) await this.#create(kind)
   }
@@ -59,11 +67,14 @@ export class ScheduleUser {
 
   /** Waits until every schedule has fired its latest due time. */
   async check(): Promise<void> {
-    const { wait, model } = this.world
+    const { admin, wait, model } = this.world
     const { wall } = model.time.reached
     // A clock that was stepped wakes no service, so time has to pass.
     await wait.until('scheduled', 200, async () => {
       await this.#read()
+      const { maxOffset } = (await admin.topics.stats(UNREAD_TOPIC)).queues[0]!
+      if (maxOffset.gt(1) && !this.world.hadFullDisk)
+        throw new Violation('scheduled', `${maxOffset} runs have piled up`)
       const late = this.#schedules.filter(schedule => schedule.overdue(wall) !== undefined)
       return late.map(schedule => `${schedule.name} has not fired for ${schedule.overdue(wall)}`).join('\n')
     })

@@ -159,7 +159,7 @@ export class StatusQuery {
       return undefined
     }
     // Brokers move a replay for a priority topic on to a POP retry topic.
-    for (const topic of [retryTopicOf(view.group), ...popRetryTopics(view.group, this.#topic), this.#topic]) {
+    for (const topic of [retryTopicOf(view.group), popRetryTopics(view.group, this.#topic)[0]!, this.#topic]) {
       const found = await unlessRefused(search(topic))
       if (found !== undefined) return found
     }

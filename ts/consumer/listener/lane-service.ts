@@ -151,11 +151,13 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
 
   protected scheduleAfter(pauseMs: number, lane: OrderlyLane): void {
     if (lane.processQueue.dropped) return this.#end(lane)
-    lane.pause = this.after(pauseMs, () => {
-      lane.pause = undefined
-      this.schedule(lane)
-      this.work()
-    })
+    lane.pause = this.after(pauseMs, () => this.resume(lane))
+  }
+
+  protected resume(lane: OrderlyLane): void {
+    lane.pause = undefined
+    this.schedule(lane)
+    this.work()
   }
 
   /** Closes the lane of a dropped queue now, if it only waits for a retry. */

@@ -4,8 +4,6 @@ import { PoppedMessages } from '../pop/popped-messages.js'
 /** The unfinished messages of one name. */
 export class HeldName extends PoppedMessages {
   readonly messages = new Set<MessageExt>()
-  /** Whether an earlier member may have crashed on one of them. */
-  isRedelivered = false
   #calls = 0
 
   /** Hands the messages back, once a call in flight has ended. */

@@ -64,7 +64,6 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     // A broker that delivers an open name again has forgotten the earlier batch. Another broker has it after a move.
     if (first?.brokerName === checkpoint.brokerName) this.drop(name)
     const held = this.#names.get(name) ?? new HeldName(this.#member, this.leases, checkpoint, timers.now())
-    held.isRedelivered ||= messages[0]!.reconsumeTimes > 0
     const wanted = messages.filter(message => {
       const fault = faultOf(message, retryLimit, this.#config, this.#member.report)
       if (fault === 'skip') this.leases.finish([message])
@@ -120,12 +119,12 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     }
   }
 
-  /** A crash is charged to the first message that is not acknowledged, so after one the next call waits for the acknowledgement. */
+  /** A crash is charged to the first message that is not acknowledged, so the next call waits for the acknowledgement. */
   protected override advance(lane: OrderlyLane): void {
-    const { messages, isRedelivered, dropped } = lane.processQueue as HeldName
+    const { messages, dropped } = lane.processQueue as HeldName
     if (messages.size === 0 && !dropped) this.#names.delete(lane.id!)
-    if (messages.size === 0 || !isRedelivered) return this.schedule(lane)
-    void this.leases.settled().then(() => this.scheduleAfter(0, lane))
+    if (messages.size === 0) return this.schedule(lane)
+    void this.leases.finished.then(() => this.resume(lane))
   }
 
   protected override isDoomed(message: MessageExt): boolean {

@@ -52,6 +52,8 @@ class Lease {
  * that it has handed out are the application's responsibility, and are not kept in memory.
  */
 export class Leases {
+  /** Resolves when the last message that was passed to {@link finish} is acknowledged, or that has failed. */
+  finished = Promise.resolve()
   readonly #requests: PopRequests
   readonly #acks: AckBatcher
   readonly #report: ErrorReporter
@@ -98,7 +100,10 @@ export class Leases {
       }
       if (sent === this.#lastAck) continue
       this.#lastAck = sent
-      this.#track(sent, `acknowledging messages at ${lease.checkpoint.brokerName}; they will be redelivered`)
+      this.finished = this.#track(
+        sent,
+        `acknowledging messages at ${lease.checkpoint.brokerName}; they will be redelivered`
+      )
     }
   }
 
@@ -185,14 +190,9 @@ export class Leases {
     checkOpen(message, this.#leaseOf(message))
   }
 
-  /** Waits for the requests that are in flight now. */
-  settled(): Promise<unknown> {
-    return Promise.all(this.#inFlight)
-  }
-
   /** Waits until no request is in flight. */
   async flush(): Promise<void> {
-    while (this.#inFlight.size > 0) await this.settled()
+    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight)
   }
 
   #leaseOf(message: MessageExt): Lease {

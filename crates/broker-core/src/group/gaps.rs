@@ -11,7 +11,8 @@ use rocketmq_store::{GetResult, MessageStore, StoreError};
 use smol_str::SmolStr;
 
 use crate::event::BrokerEvent;
-use crate::meta::attributes::RETRIES_LOST;
+use crate::meta::attributes::{RETRIES_LOST, UNTOLD_PREFIX};
+use crate::meta::topic::Topic;
 use crate::names;
 use crate::pipeline::writer::Writer;
 
@@ -29,11 +30,13 @@ pub struct Gap {
     pub(crate) lite_topic: Option<SmolStr>,
     pub(crate) offsets: Range<i64>,
     pub(crate) is_damaged: bool,
+    /// Whether [`UNTOLD_PREFIX`] counts it.
+    is_stored: bool,
 }
 
 impl Gap {
     pub(crate) fn expired(topic: &str, queue_id: i32, offsets: Range<i64>) -> Self {
-        Self { topic: topic.into(), queue_id, lite_topic: None, offsets, is_damaged: false }
+        Self { topic: topic.into(), queue_id, lite_topic: None, offsets, is_damaged: false, is_stored: false }
     }
 
     pub(crate) fn in_lite_topic(parent: &str, name: &str, offsets: Range<i64>) -> Self {
@@ -100,21 +103,45 @@ impl Gaps {
         self.keep(group, gap);
     }
 
+    /// As [`report_to_members`](Self::report_to_members), for a gap that no pop has found. The next may come after a restart or a
+    /// failover, so its size is stored.
+    pub(crate) fn store_for_members(&self, group: &str, gap: Gap) {
+        let (key, count) = (untold_key(names::pop_origin(&gap.topic, group).0), gap.offsets.end - gap.offsets.start);
+        self.writer.meta.topics.edit(&names::retry_topic(group), |config| {
+            let known = config.attributes.get(&key).and_then(|count| count.parse().ok()).unwrap_or(0_i64);
+            config.attributes.insert(key, known.saturating_add(count).to_string());
+        });
+        self.report_to_members(group, Gap { is_stored: true, ..gap });
+    }
+
     /// Keeps a gap that the caller logs.
     pub(crate) fn keep(&self, group: &str, gap: Gap) {
         let (mut untold, popped) = (self.untold.lock(), SmolStr::from(names::pop_origin(&gap.topic, group).0));
         let listed = untold.entry(group.into()).or_default().entry(popped.clone()).or_default();
         let (count, has_room) = (gap.offsets.end - gap.offsets.start, listed.len() < MAX_LISTED);
         match listed.last_mut().filter(|last| last.queue_id == OTHERS || gap.continues(last)) {
-            Some(last) => last.offsets.end += count,
+            Some(last) => {
+                (last.offsets.end, last.is_stored) = (last.offsets.end + count, last.is_stored || gap.is_stored)
+            }
             None if has_room => listed.push(gap),
-            None => listed.push(Gap::expired(&popped, OTHERS, 0..count)),
+            None => listed.push(Gap { is_stored: gap.is_stored, ..Gap::expired(&popped, OTHERS, 0..count) }),
         }
     }
 
     /// The gaps of which no member was told yet.
     pub(crate) fn take(&self, group: &str, topic: &str) -> Vec<Gap> {
-        self.untold.lock().get_mut(group).and_then(|topics| topics.remove(topic)).unwrap_or_default()
+        let mut gaps = self.untold.lock().get_mut(group).and_then(|topics| topics.remove(topic)).unwrap_or_default();
+        let (topics, mut stored) = (&self.writer.meta.topics, None);
+        let has_count = |retries: &Arc<Topic>| {
+            retries.config().attributes.keys().any(|key| key.strip_prefix(UNTOLD_PREFIX) == Some(topic))
+        };
+        if let Some(retries) = topics.select(&names::retry_topic(group)).filter(has_count) {
+            topics.edit(retries.name(), |config| stored = config.attributes.remove(&untold_key(topic)));
+        }
+        let listed: i64 = gaps.iter().filter(|gap| gap.is_stored).map(|gap| gap.offsets.end - gap.offsets.start).sum();
+        let earlier = stored.and_then(|count| count.parse().ok()).unwrap_or(0) - listed;
+        gaps.extend((earlier > 0).then(|| Gap::expired(topic, OTHERS, 0..earlier)));
+        gaps
     }
 
     /// Forgets those for which `is_deleted(group, topic)` holds.
@@ -138,6 +165,10 @@ impl Gaps {
         }
         Ok(lost_ms)
     }
+}
+
+fn untold_key(topic: &str) -> String {
+    format!("{UNTOLD_PREFIX}{topic}")
 }
 
 /// What a queue has lost was stored before this time; `None` if it is empty.

@@ -129,7 +129,7 @@ fn move_from(groups: &Groups, group: &str, source: &Topic, destination: Destinat
             meta.journal.note(|| Key::Offset { group: group.to_owned(), topic: topic.to_owned(), queue_id });
             meta.order_infos.lock().remove(group, topic, queue_id);
             if let Some(offset) = committed.filter(|offset| *offset < min) {
-                groups.gaps.report_to_members(group, Gap::expired(topic, queue_id, offset..min));
+                groups.gaps.store_for_members(group, Gap::expired(topic, queue_id, offset..min));
             }
             has_more |= next < max && Some(next) > committed;
         }

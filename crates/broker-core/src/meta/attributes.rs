@@ -14,11 +14,12 @@ pub type Attributes = BTreeMap<String, String>;
 pub const MESSAGE_TYPE: &str = "message.type";
 /// The attribute of a retry topic that lists the groups whose POP retries it holds, separated by commas. Only the broker sets it.
 pub(crate) const POP_GROUPS: &str = "pop.groups";
-/// The attribute of a pull group's retry topic that lists the topics whose retention its retries inherit. Only the broker sets it.
-pub(super) const RETRY_ORIGINS: &str = "retry.topics";
 /// The attribute of a retry topic with a time, in milliseconds since the epoch, before which it has lost retries that were not
 /// finished. Only the broker sets it.
 pub(crate) const RETRIES_LOST: &str = "retry.lost.before.ms";
+/// With a topic appended, the attribute of a group's retry topic that counts the messages which expired in flight, until a member is told.
+/// Only the broker sets it.
+pub(crate) const UNTOLD_PREFIX: &str = "expired.untold.";
 /// The group attribute that sets the percentage of its pops that respect the priorities of a topic.
 pub(crate) const PRIORITY_FACTOR: &str = "priority.factor";
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 use rocketmq_codec::body::TopicConfig;
 use rocketmq_store::{Keep, RetentionRules};
 
-use super::attributes::RETRY_ORIGINS;
 use crate::names;
 
+/// The attribute of a pull group's retry topic that lists the topics whose retention its retries inherit. Only the broker sets it.
+pub(super) const RETRY_ORIGINS: &str = "retry.topics";
 /// The topic attribute with its retention in milliseconds. Apache's broker loads it, and ignores it.
 pub(crate) const RETENTION_MS: &str = "retention.ms";
 /// Apache's attribute for its tiered store. Its broker accepts it without one, so a stored value has never deleted anything, and

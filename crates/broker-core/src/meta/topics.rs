@@ -13,9 +13,8 @@ use serde::Serialize;
 use smol_str::SmolStr;
 
 use super::attributes;
-use super::attributes::RETRY_ORIGINS;
 use super::journal::{Journal, Key};
-use super::retention::Rules;
+use super::retention::{RETRY_ORIGINS, Rules};
 use super::routes::{Published, RouteUpdates};
 use super::system_topics::{auto_create_template, plain, system_topics};
 use super::topic::{Topic, TopicWait};

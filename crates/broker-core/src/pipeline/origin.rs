@@ -20,13 +20,22 @@ pub(crate) struct Origin<'a> {
     /// The id that its sender gave it.
     pub(crate) id: Option<&'a str>,
     pub(crate) priority: Option<i32>,
+    /// Whether it only cancels a timer.
+    pub(crate) is_recall: bool,
 }
 
 impl<'a> Origin<'a> {
     pub(crate) fn new(stored_in: &'a str, message_properties: &'a [u8]) -> Self {
-        let wanted =
-            [name::REAL_TOPIC, name::RETRY_TOPIC, name::DLQ_ORIGIN_TOPIC, name::ORIGIN_GROUP, name::UNIQ_KEY, PRIORITY];
-        let [waited_for, failed_in, letter_of, group, id, priority] =
+        let wanted = [
+            name::REAL_TOPIC,
+            name::RETRY_TOPIC,
+            name::DLQ_ORIGIN_TOPIC,
+            name::ORIGIN_GROUP,
+            name::UNIQ_KEY,
+            PRIORITY,
+            name::TIMER_DEL_UNIQKEY,
+        ];
+        let [waited_for, failed_in, letter_of, group, id, priority, recalled] =
             properties::bytes_of_each(message_properties, wanted).map(|value| str::from_utf8(value?).ok());
         let place = waited_for.filter(|_| names::WAITING_TOPICS.contains(&stored_in)).unwrap_or(stored_in);
         let letter_of = letter_of.filter(|_| place.starts_with(names::DLQ_GROUP_TOPIC_PREFIX));
@@ -40,6 +49,7 @@ impl<'a> Origin<'a> {
                 .filter(|group| names::pop_origin(place, group).1 != RetryKind::None && waited_for != Some(place)),
             id,
             priority: priority.and_then(|text| text.parse().ok()).filter(|priority| *priority >= 0),
+            is_recall: recalled.is_some() && stored_in == names::TIMER_TOPIC,
         }
     }
 
@@ -70,8 +80,10 @@ impl<'a> Origin<'a> {
     }
 
     /// Whether it is a delayed message or a retry, at this position of the commit log, that a purge has dropped with its topic's messages.
+    /// A recall stays, because its timer may have been stored again since.
     pub(crate) fn is_purged(&self, store: &MessageStore, position: i64) -> bool {
         (self.is_delayed() || self.retried_by().is_some())
+            && !self.is_recall
             && [self.topic(), self.place].iter().any(|topic| position < store.cutoff(&copies_of(topic)))
     }
 }

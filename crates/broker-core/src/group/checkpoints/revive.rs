@@ -213,7 +213,7 @@ fn copy_messages(
             Ok(()) => {}
         }
     }
-    expired.into_iter().for_each(|offsets| gaps.report_to_members(group, Gap::expired(topic, *queue_id, offsets)));
+    expired.into_iter().for_each(|offsets| gaps.store_for_members(group, Gap::expired(topic, *queue_id, offsets)));
     Ok(())
 }
 

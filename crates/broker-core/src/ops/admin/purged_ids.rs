@@ -25,7 +25,10 @@ pub(super) struct Holders(Vec<(i32, i64, u64)>);
 pub(super) fn received(core: &Core, topic: &str) -> Received {
     let (Core { store, meta, .. }, found) = (core, core.meta.topics.select(topic));
     let mut groups = meta.offsets.groups_of(topic);
-    groups.extend(core.clients.consumers.groups_subscribing(topic));
+    // A broadcasting group has no offsets here.
+    if let Some(stats) = found.as_ref().and_then(|topic| topic.known_stats()) {
+        stats.each_group(|group, _| _ = groups.insert(group.to_owned()));
+    }
     // Their offsets are not those of the queues.
     let has_lite_groups = meta.groups.lite_groups().iter().any(|(_, parent)| parent == topic);
     let of_queue = |queue_id| {

@@ -1,5 +1,6 @@
 //! Creating and changing topics (`broker/processor/AdminBrokerProcessor.java`).
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use rocketmq_auth::Resource;
@@ -21,6 +22,9 @@ use crate::persist::Written;
 use crate::stats::measures::{Created, Creation};
 use crate::{limits, names};
 
+/// A topic may be given any number of queues, which costs nothing until they are used.
+const MAX_STARTED_QUEUES: usize = 1_024;
+
 /// Creates or changes all of the topics, or none. Calls `then` when they are on disk, confirmed and published, so that the caller finds their routes.
 pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) -> Result<(), Refusal> {
     let topics = &core.meta.topics;
@@ -37,6 +41,9 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) ->
     let mut is_changed = edit.may_be_repeated();
     for config in configs {
         let (name, requested) = (config.topic_name.clone(), config.read_queue_nums);
+        let current = topics.select(&name).map_or(requested, |topic| topic.config().read_queue_nums);
+        // Another replica group may have passed the change on already.
+        start_groups_in(core, &name, if edit.may_be_repeated() { 0 } else { current }..requested);
         is_changed |=
             topics.update(config, |first| has_messages_from(core, &name, first)).map_err(Refusal::system_error)?;
         if topics.select(&name).is_some_and(|topic| topic.config().read_queue_nums > requested) {
@@ -49,6 +56,19 @@ pub fn update(core: &Arc<Core>, mut configs: Vec<TopicConfig>, then: Written) ->
     let then = if is_changed { core.meta.routes.publish_before(then) } else { core.meta.after_routes(then) };
     topics.when_written(core.writer.confirming(then));
     Ok(())
+}
+
+/// Gives the groups of a topic an offset in its new queues. Without one they would count as new there, and miss messages unreported.
+fn start_groups_in(Core { meta, store, .. }: &Core, topic: &str, queues: Range<i32>) {
+    for group in if queues.is_empty() { Default::default() } else { meta.offsets.groups_of(topic) } {
+        for queue_id in queues.clone().take(MAX_STARTED_QUEUES) {
+            if meta.offsets.query(&group, topic, queue_id).is_none()
+                && matches!(store.max_offset(topic, queue_id), Ok(0))
+            {
+                meta.offsets.commit(&group, topic, queue_id, 0);
+            }
+        }
+    }
 }
 
 /// As [`update`], for a static topic.

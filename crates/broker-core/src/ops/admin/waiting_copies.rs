@@ -55,11 +55,10 @@ pub(super) fn count(core: &Core, topic: &str, positions: Range<i64>) -> Attempt<
     let (mut counts, mut timers) = (WaitingCopies::default(), HashMap::new());
     counts.is_partial = !visit(core, topic, positions, MAX_EXAMINED, |record, _| {
         let origin = Origin::of(record);
-        let is_recall = properties::get(&record.properties, name::TIMER_DEL_UNIQKEY).is_some();
         match origin.id.filter(|_| origin.place == topic && record.topic == names::TIMER_TOPIC) {
             Some(id) => {
                 let due = properties::get(&record.properties, name::TIMER_OUT_MS).map(java_string_hash);
-                *timers.entry((id.to_owned(), due)).or_default() |= is_recall;
+                *timers.entry((id.to_owned(), due)).or_default() |= origin.is_recall;
             }
             None if origin.place == topic => counts.delayed += 1,
             None => counts.retries += 1,

@@ -91,6 +91,10 @@ pub fn gaps(core: &Core, topic: &str, group: &str, id: &str) -> Result<Gaps, Sto
 
 /// Whether a group has yet to finish the message with this id, or one of its retries. A dead letter is finished.
 pub(crate) fn is_outstanding(core: &Core, topic: &str, group: &str, id: &str) -> Result<bool, Refusal> {
+    // Its members keep their progress to themselves.
+    if core.clients.consumers.is_broadcasting(group) {
+        return Ok(false);
+    }
     let id = IndexKey::Unique(id);
     let is_unfinished = |record: &[u8]| {
         let (record, _) = decode_record(record, false).map_err(Refusal::system_error)?;
