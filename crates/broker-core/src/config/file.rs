@@ -114,6 +114,9 @@ const ONCE_IGNORED_OF_USERS: &str = "authenticationMetadataProvider authenticati
 
 /// Settings of Apache's that may have a password or a key in them.
 const SECRETS: [&str; 2] = ["metricsGrpcExporterHeader", "socksProxyConfig"];
+/// Apache's defaults, which programs expect in the list of settings. They act only when somebody sets them.
+const LISTED_WHEN_UNSET: &[(&str, &str)] =
+    &[("popFromRetryProbabilityForPriority", "0"), ("useSeparateRetryQueue", "false")];
 
 impl BrokerConfigFile {
     /// Reads the text of a `broker.conf`. A value that cannot be honoured is an error; a key without effect a warning.
@@ -211,6 +214,9 @@ impl BrokerConfig {
         let fixed = ONLY_VALUES.iter().chain(LITE_SWITCHES).map(|(key, value)| (*key, (*value).to_owned()));
         let mut all: BTreeMap<String, String> = own.chain(fixed).map(|(key, value)| (key.to_owned(), value)).collect();
         all.retain(|_, value| !value.is_empty());
+        for (key, value) in LISTED_WHEN_UNSET {
+            all.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
+        }
         all.extend(self.given.clone());
         all
     }

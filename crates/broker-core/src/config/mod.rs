@@ -101,12 +101,12 @@ pub struct BrokerConfig {
     /// `popFromRetryProbability`: the percentage of pops that read the retry topic first. Default: `20`.
     pub pop_from_retry_probability: u8,
     /// `popFromRetryProbabilityForPriority`: the same on priority topics. Without it a retry goes before the messages of its own and
-    /// lower priorities, and after the others. Default: none.
+    /// lower priorities, and after the others. Default: none, which tools list as 0.
     pub pop_from_retry_probability_for_priority: Option<u8>,
     /// `priorityOrderAsc`: on a priority topic a larger number is a higher priority. Default: `true`.
     pub priority_order_asc: bool,
     /// `useSeparateRetryQueue`: a POP retry topic has a queue for each queue of its topic, so that redeliveries keep
-    /// their priority. Default: on priority topics.
+    /// their priority. Default: on priority topics, which tools list as false.
     pub use_separate_retry_queue: Option<bool>,
     /// `timerWheelEnable`: accepts timer messages, which have a delay in seconds or milliseconds, or a delivery time.
     /// Default: `true`.
