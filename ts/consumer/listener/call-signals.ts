@@ -11,7 +11,7 @@ export interface CallContext {
 const NEVER: AbortSignal = new AbortController().signal
 
 /** The part that the contexts of concurrent and orderly calls share. */
-export class ListenerContext implements CallContext {
+export class ListenerContext {
   /** The queue the messages are from. */
   readonly messageQueue: MessageQueue
   /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
@@ -20,14 +20,6 @@ export class ListenerContext implements CallContext {
   constructor(messageQueue: MessageQueue, signal = NEVER) {
     this.messageQueue = messageQueue
     this.signal = signal
-  }
-
-  /**
-   * Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. A concurrent call has then failed, whatever it returns,
-   * and runs beside its retry unless it stops. An orderly call is awaited, and its result counts.
-   */
-  get timeoutSignal(): AbortSignal {
-    return timeoutOf(this).signal
   }
 }
 

@@ -1,5 +1,5 @@
 import type { MessageExt } from '../../message/message-ext.js'
-import { ListenerContext } from './call-signals.js'
+import { ListenerContext, timeoutOf } from './call-signals.js'
 import { invalid } from './types.js'
 
 /** The result of an orderly listener (`client/consumer/listener/ConsumeOrderlyStatus.java`). */
@@ -25,6 +25,11 @@ export class ConsumeOrderlyContext extends ListenerContext {
    */
   autoCommit = true
   #suspendCurrentQueueTimeMillis = -1
+
+  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. Later messages wait until the call ends. */
+  get timeoutSignal(): AbortSignal {
+    return timeoutOf(this).signal
+  }
 
   /**
    * The delay before failed messages are retried, in milliseconds, clamped to between 10 and 30000. With −1 the

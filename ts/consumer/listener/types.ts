@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
 import { InvalidArgumentError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { ListenerContext } from './call-signals.js'
+import { ListenerContext, timeoutOf } from './call-signals.js'
 
 /** The result of a listener (`client/consumer/listener/ConsumeConcurrentlyStatus.java`). */
 export const ConsumeConcurrentlyStatus = {
@@ -17,6 +17,11 @@ export type ConsumeConcurrentlyStatus = (typeof ConsumeConcurrentlyStatus)[keyof
 export class ConsumeConcurrentlyContext extends ListenerContext {
   #delayLevelWhenNextConsume = 0
   #ackIndex = Number.MAX_SAFE_INTEGER
+
+  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. It has then failed, and runs beside its retry unless it stops. */
+  get timeoutSignal(): AbortSignal {
+    return timeoutOf(this).signal
+  }
 
   /**
    * The delay level of the retry if this call fails: 0 for the default back-off, −1 for the dead letter queue.
