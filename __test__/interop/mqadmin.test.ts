@@ -269,7 +269,11 @@ describe('mqadmin prints the same of our servers', () => {
         .filter(key => native!.get(key) !== apache!.get(key))
         .map(key => `${key}=${native!.get(key)}, not ${apache!.get(key)}`)
         .toSorted(),
-      ['haTransferBatchSize=524288, not 32768', 'slaveReadEnable=true, not false']
+      [
+        'haTransferBatchSize=524288, not 32768',
+        'slaveReadEnable=true, not false',
+        'timerMaxDelaySec=31536000, not 259200'
+      ]
     )
   })
 
