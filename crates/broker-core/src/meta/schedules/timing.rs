@@ -14,6 +14,8 @@ const MAX_INTERVAL_MS: i64 = 3_650 * 86_400_000;
 const MAX_CRON_BYTES: usize = 256;
 /// The missed times of a cron expression are counted one by one, and only this far.
 const MAX_COUNTED: usize = 10_000;
+/// No two offsets of a time zone differ by more seconds.
+const MAX_SHIFT: i64 = 2 * 86_400;
 
 /// A cron expression with its time zone, or an interval.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -127,7 +129,9 @@ impl Calendar {
             let offset = self.offset_at(after + 1)?;
             let due = self.next_local(after + offset)? - offset;
             match self.next_transition(after + 1).filter(|transition| *transition <= due) {
-                Some(transition) => after = transition - 1,
+                Some(transition) if transition - after <= MAX_SHIFT => after = transition - 1,
+                // No later change shows a time from before `after` again, and none moves the match by more.
+                Some(transition) => after = (transition - 1).max(due - MAX_SHIFT),
                 None => return Some(due),
             }
         }
@@ -213,6 +217,12 @@ mod tests {
             &["2027-10-31T00:15", "2027-10-31T01:15", "2027-10-31T02:15"],
         );
         assert_in_berlin("0 * 1 7 *", "2027-01-01T00:00", &["2027-06-30T22:00"]);
+    }
+
+    #[test]
+    fn a_far_year_is_found_in_the_offset_of_its_season() {
+        assert_in_berlin("0 0 * * 1 * 4999", "2030-07-01T00:00", &["4998-12-31T23:00", "4999-01-01T00:00"]);
+        assert_in_berlin("0 0 * * 7 * 4999", "2030-01-01T00:00", &["4999-06-30T22:00"]);
     }
 
     #[test]
