@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rocketmq_codec::message::RetryKind;
 
-use super::lite::{Progress, progress};
+use super::lite::{Progress, progress_of_all};
 use crate::context::Core;
 use crate::names;
 use crate::stats::page::{Kind, Page, flag};
@@ -51,15 +51,17 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
     for (group, view) in core.clients.consumers.views() {
         pairs.extend(view.subscriptions.into_keys().map(|topic| (group.clone(), topic)));
     }
-    if core.writer.lite.is_active() {
-        pairs.extend(core.meta.groups.lite_groups());
-    }
+    let lite = progress_of_all(core);
+    pairs.extend(lite.keys().cloned());
     let lags: Vec<Lag> = pairs
         .into_iter()
         // Broadcasting members keep their offsets to themselves, so their lag is unknown here.
         .filter(|(group, _)| !core.clients.consumers.is_broadcasting(group))
         // Unreadable entries are omitted.
-        .filter_map(|(group, topic)| lag(core, group, topic))
+        .filter_map(|pair| match lite.get(&pair) {
+            Some(progress) => lag(core, pair, Some((*progress)?)),
+            None => lag(core, pair, None),
+        })
         .collect();
     let gauges: [Gauge; 6] = [
         ("rocketmq_consumer_expired_messages", "Unconsumed messages that retention has deleted", |lag| lag.expired),
@@ -86,12 +88,12 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
     }
 }
 
-fn lag(core: &Core, group: String, topic: String) -> Option<Lag> {
+fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) -> Option<Lag> {
     let known = core.meta.topics.select(&topic)?;
     let committed = core.meta.offsets.on_topic(&group, &topic);
     let now_ms = core.clock.now_ms();
     let mut all = Lag { group, topic, lag: 0, lag_ms: 0, inflight: 0, ready: 0, queueing_ms: 0, expired: 0 };
-    if let Some(Progress { lag, in_flight, oldest_ms, .. }) = progress(core, &all.group, &all.topic).ok()? {
+    if let Some(Progress { lag, in_flight, oldest_ms, .. }) = lite {
         let lag_ms = oldest_ms.map_or(0, |stored_ms| now_ms - stored_ms);
         return Some(Lag { lag, lag_ms, inflight: in_flight, ready: lag - in_flight, queueing_ms: lag_ms, ..all });
     }

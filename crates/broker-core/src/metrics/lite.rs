@@ -1,7 +1,7 @@
 //! Lite topics and their groups, as tools show them (`LiteManagerProcessor.java`). What passes over all lite topics blocks.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
 use rocketmq_codec::body::SubscriptionGroupConfig;
@@ -102,23 +102,70 @@ pub(super) struct Progress {
     pub(super) oldest_ms: Option<i64>,
 }
 
-/// Also returns the `count` names with the largest lag, and those that have waited longest.
-fn measure(core: &Core, viewer: &Viewer, parent: &str, count: usize) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
-    let (mut progress, mut largest, mut oldest) = (Progress::default(), Least::new(count), Least::new(count.max(16)));
+/// What a group has in the names that were added so far.
+struct Tally {
+    viewer: Viewer,
+    progress: Progress,
+    largest: Least<(Reverse<i64>, Lagging)>,
+    oldest: Least<(i64, Lagging)>,
+}
+
+impl Tally {
+    /// It keeps `count` names for each of its lists.
+    fn new(viewer: Viewer, count: usize) -> Self {
+        Self { viewer, progress: Progress::default(), largest: Least::new(count), oldest: Least::new(count.max(16)) }
+    }
+
+    fn add(&mut self, parent: &Parent, name: &str, topic: &LiteTopic) {
+        let (Some(offset), span) = (self.viewer.offset(parent, name, topic), topic.span) else { return };
+        self.progress.end += span.next;
+        self.progress.lag += span.next - offset;
+        if offset < span.next {
+            // The position of the message at the offset would take a read, so it is estimated.
+            let share = (offset - span.first) as f64 / (span.next - 1 - span.first).max(1) as f64;
+            let position = span.first_position + ((span.last_position - span.first_position) as f64 * share) as i64;
+            let lagging: Lagging = (name.into(), span.into(), offset);
+            self.largest.add((Reverse(span.next - offset), lagging.clone()));
+            self.oldest.add((position, lagging));
+        }
+    }
+}
+
+/// Adds the names that each group follows. All groups share one pass, and only a wildcard group looks at every name.
+fn add_names(core: &Core, parent: &str, tallies: &mut [Tally]) {
+    let (wildcards, others): (Vec<_>, Vec<_>) = (0..tallies.len()).partition(|at| tallies[*at].viewer.is_wildcard);
     core.writer.lite.pass(parent, |of_parent, range| {
+        let with_group =
+            |at: &usize| of_parent.groups.get(&*tallies[*at].viewer.group).map(|it| (it.number, (*at, it)));
+        let by_number: HashMap<_, _> = others.iter().filter_map(with_group).collect();
         for (name, topic) in &of_parent.topics[range] {
-            let (Some(offset), span) = (viewer.offset(of_parent, name, topic), topic.span) else { continue };
-            (progress.end, progress.lag) = (progress.end + span.next, progress.lag + span.next - offset);
-            if offset < span.next {
-                // The position of the message at the offset would take a read, so it is estimated.
-                let share = (offset - span.first) as f64 / (span.next - 1 - span.first).max(1) as f64;
-                let position = span.first_position + ((span.last_position - span.first_position) as f64 * share) as i64;
-                let lagging: Lagging = (name.as_ref().into(), span.into(), offset);
-                largest.add((Reverse(span.next - offset), lagging.clone()));
-                oldest.add((position, lagging));
-            }
+            let with_offset = topic.groups().filter_map(|number| by_number.get(&number));
+            let unsubscribed = with_offset.filter(|(_, group)| group.subscribers(name).is_empty()).map(|(at, _)| at);
+            wildcards.iter().chain(unsubscribed).for_each(|at| tallies[*at].add(of_parent, name, topic));
         }
     });
+    for at in others {
+        core.writer.lite.view(|state| {
+            let of_parent = state.parents.get(parent)?;
+            for name in of_parent.groups.get(&*tallies[at].viewer.group)?.names() {
+                of_parent.topics.get(&**name).inspect(|topic| tallies[at].add(of_parent, name, topic));
+            }
+            Some(())
+        });
+    }
+}
+
+/// Also returns the `count` names with the largest lag, and those that have waited longest.
+fn measure(core: &Core, viewer: Viewer, parent: &str, count: usize) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
+    let mut tallies = [Tally::new(viewer, count)];
+    add_names(core, parent, &mut tallies);
+    let [tally] = tallies;
+    complete(core, tally, parent)
+}
+
+/// Adds what is in flight, and the times, which take reads.
+fn complete(core: &Core, tally: Tally, parent: &str) -> Result<(Progress, [Vec<LagInfo>; 2]), Refusal> {
+    let (count, Tally { viewer, mut progress, largest, oldest }) = (tally.largest.limit, tally);
     let in_flight =
         |group: &Group| group.batches.values().filter(|it| !it.is_overdue).flat_map(|it| it.info.pending()).count();
     let in_flight = core.writer.lite.view(|state| state.parents.get(parent)?.groups.get(&*viewer.group).map(in_flight));
@@ -142,7 +189,26 @@ fn measure(core: &Core, viewer: &Viewer, parent: &str, count: usize) -> Result<(
 /// `None` unless the group consumes the lite topics of this topic.
 pub(super) fn progress(core: &Core, group: &str, topic: &str) -> Result<Option<Progress>, Refusal> {
     let viewer = core.writer.lite.is_active().then(|| Viewer::named(core, group, topic)).flatten();
-    viewer.map(|viewer| Ok(measure(core, &viewer, topic, 0)?.0)).transpose()
+    viewer.map(|viewer| Ok(measure(core, viewer, topic, 0)?.0)).transpose()
+}
+
+/// That of all lite groups, by group and parent; `None` for one whose messages cannot be read.
+pub(super) fn progress_of_all(core: &Core) -> BTreeMap<(String, String), Option<Progress>> {
+    let (mut by_parent, mut all) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+    for (group, parent) in if core.writer.lite.is_active() { core.meta.groups.lite_groups() } else { Vec::new() } {
+        let tally = Viewer::named(core, &group, &parent).map(|viewer| Tally::new(viewer, 0));
+        by_parent.entry(parent).or_default().extend(tally);
+    }
+    for (parent, mut tallies) in by_parent {
+        add_names(core, &parent, &mut tallies);
+        for tally in tallies {
+            all.insert(
+                (tally.viewer.group.clone(), parent.clone()),
+                complete(core, tally, &parent).ok().map(|it| it.0),
+            );
+        }
+    }
+    all
 }
 
 /// Whether this broker has ever had a parent.
@@ -259,7 +325,7 @@ pub fn of_group(core: &Core, group: &str, name: Option<&str>, count: usize) -> R
         json!({ "group": group, "parentTopic": parent, "totalLagCount": 0, "earliestUnconsumedTimestamp": -1 });
     let Some(viewer) = Viewer::named(core, group, &parent) else { return Ok(info) };
     let Some(name) = name else {
-        let (progress, [largest, oldest]) = measure(core, &viewer, &parent, count.min(MAX_LISTED))?;
+        let (progress, [largest, oldest]) = measure(core, viewer, &parent, count.min(MAX_LISTED))?;
         (info["totalLagCount"], info["earliestUnconsumedTimestamp"]) =
             (progress.lag.into(), progress.oldest_ms.unwrap_or(-1).into());
         (info["lagCountTopK"], info["lagTimestampTopK"]) = (json!(largest), json!(oldest));

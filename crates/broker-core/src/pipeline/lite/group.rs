@@ -115,6 +115,11 @@ impl Group {
         self.subscribers.get(name).map_or(&[], Vec::as_slice)
     }
 
+    /// The names that it subscribes to.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &SmolStr> {
+        self.subscribers.keys()
+    }
+
     pub(crate) fn subscriptions(&self) -> usize {
         self.subscriptions
     }

@@ -52,6 +52,11 @@ impl LiteTopic {
         self.offsets.iter().find(|(number, _)| *number == group).map(|(_, offset)| *offset)
     }
 
+    /// The numbers of the groups that have an offset.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = u32> {
+        self.offsets.iter().map(|(number, _)| *number)
+    }
+
     pub(crate) fn offset_count(&self) -> usize {
         self.offsets.len()
     }
