@@ -61,12 +61,15 @@ pub fn unregister(core: &Core, connection: &dyn ClientChannel, leaving: &Unregis
     }
 }
 
-/// Removes the clients of a closed connection.
+/// Ends all that a closed connection holds: its held requests and its memberships.
 pub fn forget_clients(core: &Core, connection: &dyn ClientChannel) {
     core.waiters.wake_if(|interest| interest.channel.id() == connection.id());
     core.meta.journal.disconnected(connection.id());
     core.clients.producers.disconnected(connection);
     core.groups.disconnected(connection);
+    if core.writer.lite.is_active() {
+        core.writer.lite.forget_connection(connection.id());
+    }
 }
 
 /// Removes the producers of a client that can no longer receive transaction checks. Its consumers stay.

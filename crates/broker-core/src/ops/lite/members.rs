@@ -124,7 +124,11 @@ pub(super) fn touch<'g>(
         limits::check(group.members.len() + 1, limits::MAX_LITE_MEMBERS, "members of a lite group")?;
     }
     let member = group.members.entry(client.into()).or_default();
-    (member.seen, member.channel) = (core.clock.uptime(), Some(Arc::clone(channel)));
+    member.seen = core.clock.uptime();
+    // A held pop may get here after its connection was forgotten.
+    if channel.is_open() {
+        member.channel = Some(Arc::clone(channel));
+    }
     member.renewer = Some(Renewer::new(&**channel, &**core.connection_clock()));
     Ok(member)
 }

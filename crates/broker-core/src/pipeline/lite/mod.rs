@@ -98,6 +98,15 @@ impl Lite {
         Ok(result)
     }
 
+    /// Lets go of a closed connection, whose socket stays open as long as anybody refers to it. Its members keep their subscriptions.
+    pub(crate) fn forget_connection(&self, connection: u64) {
+        let mut state = self.state.lock();
+        let groups = state.parents.values_mut().flat_map(|parent| parent.groups.values_mut());
+        for member in groups.flat_map(|group| group.members.values_mut()) {
+            member.channel.take_if(|channel| channel.id() == connection);
+        }
+    }
+
     /// Runs `look` on the state, which on a slave lags behind its log.
     pub(crate) fn view<T>(&self, look: impl FnOnce(&State) -> T) -> T {
         look(&self.state.lock())
