@@ -56,6 +56,23 @@ describe('the properties of a send', { concurrency: true }, () => {
     })
   }
 
+  it("name a schedule only in a super user's send, a retry or a dead letter", async () => {
+    await using setup = await setUpSecured(['T', '%RETRY%g'])
+    await setup.addUser('shop', 'Allow Sub Group:g', 'Allow Pub Topic:T')
+    const firing = Object.fromEntries(documented('A super user,').map(name => [name, '1']))
+    const sends = [
+      ['shop', SEND, 'T'],
+      ['shop', SEND_BATCH, 'T'],
+      ['root', SEND, 'T'],
+      ['shop', SEND, '%RETRY%g']
+    ] as const
+    for (const [user, code, topic] of sends) assert.equal((await send(setup, user, code, topic, firing)).code, 0)
+    const named = []
+    for (const topic of ['T', '%RETRY%g'])
+      for await (const { schedule } of setup.admin.messages.read(topic)) named.push(schedule !== undefined)
+    assert.deepEqual(named, [false, false, true, true])
+  })
+
   it('name as the origin of a failed message only a topic that the sender may use', async () => {
     await using setup = await setUpSecured(['Own', 'Payments', '%DLQ%g'])
     await setup.addUser('shop', 'Allow Sub Group:g', 'Allow Sub Topic:Own', 'Allow Pub Topic:%DLQ%g')

@@ -15,13 +15,19 @@ pub(crate) enum Setter {
     Broker,
     /// Whoever sends a failed message to a retry or dead letter topic.
     Consumer,
+    /// Without authentication any other sender, and with it a super user.
     Producer,
+    User,
 }
 
 impl Setter {
     /// As whom a client sends to a topic.
-    pub(crate) fn of_topic(topic: &str) -> Self {
-        if names::holds_failed_messages(topic) { Self::Consumer } else { Self::Producer }
+    pub(crate) fn of_send(topic: &str, is_ordinary_user: bool) -> Self {
+        match names::holds_failed_messages(topic) {
+            true => Self::Consumer,
+            false if is_ordinary_user => Self::User,
+            false => Self::Producer,
+        }
     }
 
     pub(crate) fn may_set(self, property: &str) -> bool {
@@ -40,7 +46,8 @@ impl Setter {
             | name::COPY_ID
             | name::INNER_MULTI_QUEUE_OFFSET => Self::Broker,
             name::RETRY_TOPIC | name::DLQ_ORIGIN_TOPIC | name::DLQ_ORIGIN_MESSAGE_ID => Self::Consumer,
-            _ => Self::Producer,
+            name::SCHEDULE | name::SCHEDULE_DUE_MS | name::SCHEDULE_MISSED => Self::Producer,
+            _ => Self::User,
         };
         self <= least_trusted
     }

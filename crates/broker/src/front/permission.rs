@@ -6,6 +6,7 @@ use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::request_modes::RequestMode;
 use rocketmq_broker_core::metrics::consume_stats::topics_of;
+use rocketmq_broker_core::metrics::lite::parent_of;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_origins, visit_record, visit_topic};
 use rocketmq_broker_core::ops::schedules;
@@ -30,6 +31,8 @@ pub(super) enum Target {
     Group(&'static str),
     /// A group, if the field is present.
     OptionalGroup(&'static str),
+    /// The parent of a lite group, whose names are returned. Its consumers have Sub on that.
+    ParentOf(&'static str),
     /// A topic that is sent to. A consumer sends to its retry topic with Sub on its group, and must be able to use the
     /// topic that it names as the origin.
     Destination(&'static str),
@@ -59,6 +62,9 @@ impl Target {
             Self::Topic(key) => visit_topic(core, name(key), &mut |resource| visit(resource, actions)),
             Self::OptionalGroup(key) if name(key).is_empty() => Ok(()),
             Self::Group(key) | Self::OptionalGroup(key) => visit(Resource::group(name(key)), actions),
+            // The handler reports any other group.
+            Self::ParentOf(key) => parent_of(core, name(key))
+                .map_or(Ok(()), |parent| visit(Resource::topic(&parent), actions.or(Actions::SUB))),
             Self::Destination(key) => {
                 let topic = Resource::topic(name(key));
                 visit(topic, if topic.is_group() { Actions::SUB } else { actions })?;

@@ -64,12 +64,12 @@ pub(super) fn send_request<'a>(
             unit_mode: header.unit_mode == Some(true),
             retry_age_ms: header.retry_age.map(i64::unsigned_abs),
             copy_id: header.copy_id.as_deref(),
-            skips_committed: false,
+            ..SendOptions::default()
         },
     }
 }
 
-pub(super) fn send_message(Call { core, connection, session, request, .. }: Call<'_>) -> Handled {
+pub(super) fn send_message(Call { front, core, connection, session, request, user, .. }: Call<'_>) -> Handled {
     let header = send_header(request)?;
     let mut send = send_request(&header, request.body, connection);
     if let Some(age_ms) = send.options.retry_age_ms
@@ -79,6 +79,8 @@ pub(super) fn send_message(Call { core, connection, session, request, .. }: Call
         return Ok(());
     }
     send.options.skips_committed = request.code == request_code::SEND_MESSAGE_ONCE;
+    send.options.is_ordinary_user =
+        front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super());
     let added = session.batch.add(core, &send)?;
     let (opaque, serialize_type, is_oneway) = (request.opaque, request.serialize_type, request.is_oneway());
     session.pending_sends.push(PendingSend { opaque, serialize_type, is_oneway, added });

@@ -127,7 +127,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         GET_PARENT_TOPIC_INFO => row(Control, GET, &[TOPIC], lite::get_parent_topic_info),
         GET_LITE_TOPIC_INFO => row(Control, GET, &[PARENT], lite::get_lite_topic_info),
         GET_LITE_CLIENT_INFO => row(Control, GET, &[PARENT, GROUP], lite::get_lite_client_info),
-        GET_LITE_GROUP_INFO => row(Control, GET, &[GROUP], lite::get_lite_group_info),
+        GET_LITE_GROUP_INFO => row(Control, GET, &[GROUP, Target::ParentOf("group")], lite::get_lite_group_info),
         TRIGGER_LITE_DISPATCH => row(Change, UPDATE, &[GROUP], lite::trigger_lite_dispatch),
         LIST_LITE_TOPICS => row(Control, GET, &[TOPIC], lite::list_lite_topics),
         POP_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::pop_message),
@@ -173,7 +173,8 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
             row(Control, GET.or(LIST), &[Cluster], admin_topics::get_system_topic_list)
         }
         DELETE_TOPIC_IN_BROKER => row(Change, DELETE, &[TOPIC], admin_topics::delete_topic),
-        GET_TOPIC_STORAGE => row(Control, GET, &[TOPIC], admin_retention::get_topic_storage),
+        // A purge begins with it.
+        GET_TOPIC_STORAGE => row(Control, GET.or(DELETE), &[TOPIC], admin_retention::get_topic_storage),
         PURGE_TOPIC => row(Change, DELETE, &[TOPIC], admin_retention::purge_topic),
         SET_SCHEDULE => row(Change, PUB, &[TOPIC, SCHEDULE], admin_schedules::set_schedule),
         GET_SCHEDULE => row(Control, PUB.or(GET), &[SCHEDULE], admin_schedules::get_schedule),

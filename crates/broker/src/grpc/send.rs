@@ -161,6 +161,8 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -
     if checked.message_type == MessageType::Transaction {
         accept_checks(call, topic)?;
     }
+    let is_ordinary_user =
+        call.identity.as_ref().is_some_and(|it| !it.user.as_ref().is_some_and(|user| user.is_super()));
     let request = SendRequest {
         topic,
         queue_id,
@@ -168,7 +170,7 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -
         body: &checked.body,
         born_timestamp: checked.born_ms,
         peer: call.peer,
-        options: SendOptions::default(),
+        options: SendOptions { is_ordinary_user, ..SendOptions::default() },
     };
     let send = batch.add(core, &request)?;
     Ok((send, checked.message_type))

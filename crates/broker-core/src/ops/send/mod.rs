@@ -180,7 +180,7 @@ impl SendBatch {
             return Ok((queue_id, None));
         }
         let stored = topic.queue(&core.store, queue_id).map_err(store_error).and_then(|queue| {
-            let properties = &*Setter::Producer.permitted(request.properties);
+            let properties = &*Setter::User.permitted(request.properties);
             let mut batch = Batch::default();
             let message = PutMessage { properties, ..message_to(core, &queue, request, &topic) };
             batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
@@ -224,8 +224,11 @@ impl SendBatch {
         let dead_letters;
         let mut topic = topic;
         let source = request.properties;
-        let mut parsed =
-            core.broker_properties.load().edit(source, Setter::of_topic(request.topic), &mut self.properties);
+        let mut parsed = core.broker_properties.load().edit(
+            source,
+            Setter::of_send(request.topic, request.options.is_ordinary_user),
+            &mut self.properties,
+        );
         let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
         // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
         parsed.no_wait &= !is_retry;
@@ -345,7 +348,7 @@ impl SendBatch {
         if request.body.len() > core.store.limits().max_message_bytes() {
             return Err(core.writer.message_illegal());
         }
-        let (outer, sender) = (request.properties, Setter::of_topic(request.topic));
+        let (outer, sender) = (request.properties, Setter::of_send(request.topic, request.options.is_ordinary_user));
         let parsed = core.broker_properties.load().edit(outer, sender, &mut self.properties);
         let uniq_key_start = self.uniq_keys.len();
         if let Some(value) = parsed.uniq_key.clone().and_then(|range| self.properties.get(range)) {

@@ -46,4 +46,6 @@ pub struct SendOptions<'a> {
     pub copy_id: Option<&'a str>,
     /// Whether the sender runs no local transaction when a half message turns out to be a duplicate.
     pub skips_committed: bool,
+    /// Whether authentication is on, and the sender is no super user.
+    pub is_ordinary_user: bool,
 }

@@ -107,3 +107,17 @@ fn a_transaction_check_goes_only_to_a_producer_that_may_publish_to_its_topic() {
     user.stream.set_nonblocking(false).unwrap();
     assert_eq!(user.receive().records()[0].topic, "T");
 }
+
+#[test]
+fn the_names_in_the_lag_of_a_lite_group_need_its_parent() {
+    let mut secured = Secured::start("");
+    let mut user = secured.user("shop", ALL_BUT_PAYROLL);
+    let mut lag_when_bound_to = |parent: &str| {
+        user.call(DELETE_SUBSCRIPTIONGROUP, &[("groupName", "CG")], &[]);
+        let group = json!({"groupName": "CG", "attributes": {"+lite.bind.topic": parent}});
+        assert_succeeds(&user.call(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], group.to_string().as_bytes()));
+        user.call(GET_LITE_GROUP_INFO, &[("group", "CG"), ("topK", "10")], &[])
+    };
+    assert_succeeds(&lag_when_bound_to("Chats"));
+    assert_refused(&lag_when_bound_to("Payroll"), "Topic:Payroll");
+}
