@@ -24,6 +24,7 @@ const EVERYWHERE = new Set([
   'options',
   'diagnostics',
   'abort-listeners',
+  'heap',
   'timers',
   'realm',
   'format',

@@ -6,6 +6,7 @@ import type { Admin } from '../../admin/admin.js'
 import { queueOf } from '../../admin/read-queue.js'
 import { toError } from '../../errors.js'
 import { counted, grouped } from '../../format.js'
+import { Heap } from '../../heap.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { renameFile } from '../../rename.js'
@@ -102,21 +103,18 @@ async function* chunksOf(admin: Admin, options: Options): AsyncGenerator<string,
 
 /** Queue by queue. But a lite topic may have been in several queues, so from its first message on the queues are merged. */
 async function* inExportOrder(readers: AsyncIterator<MessageExt>[]): AsyncGenerator<MessageExt, void, void> {
-  const heads = new Map<MessageExt, AsyncIterator<MessageExt>>()
+  const heads = new Heap<[MessageExt, AsyncIterator<MessageExt>]>(([a], [b]) => isStoredBefore(a, b))
   const advance = async (reader: AsyncIterator<MessageExt>): Promise<void> => {
     const next = await reader.next()
-    if (next.done !== true) heads.set(next.value, reader)
+    if (next.done !== true) heads.push([next.value, reader])
   }
-  while (heads.size > 0 || readers.length > 0) {
-    const [first] = heads.keys()
-    if (readers.length > 0 && (first === undefined || first.liteTopic !== undefined)) {
+  while (heads.first !== undefined || readers.length > 0) {
+    if (readers.length > 0 && (heads.first === undefined || heads.first[0].liteTopic !== undefined)) {
       await advance(readers.shift()!)
       continue
     }
-    const oldest = [...heads.keys()].reduce((a, b) => (isStoredBefore(b, a) ? b : a))
-    const reader = heads.get(oldest)!
-    heads.delete(oldest)
-    yield oldest
+    const [message, reader] = heads.shift()!
+    yield message
     await advance(reader)
   }
 }

@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from '../../errors.js'
 import { javaStringHash } from '../../message/java-hash.js'
+import { MAX_TOPIC_QUEUES } from '../../route/topic-route-data.js'
 
 /** How far a reader has come in one queue, or in a lite topic on one broker. */
 export interface Position {
@@ -10,8 +11,8 @@ export interface Position {
 }
 
 const VERSION = 1
-/** Enough for thousands of queues. */
-const MAX_LENGTH = 65_536
+/** A position has at most 32 characters. */
+const MAX_LENGTH = 32 * MAX_TOPIC_QUEUES
 const QUEUES_PER_BROKER = 2 ** 20
 /** A place that no queue has. See {@link Cursor.markComplete}. */
 const COMPLETE = QUEUES_PER_BROKER - 1
@@ -31,6 +32,8 @@ export class Cursor {
   sinceMs = 0
   readonly positions = new Map<number, Position>()
   readonly #seed: number
+  /** Grows only, so any earlier state is a prefix of it. A later entry replaces an earlier one. */
+  #history: [number, Position][] = []
 
   /** @param stream identifies the topic and the lite topic */
   constructor(stream: string) {
@@ -44,17 +47,17 @@ export class Cursor {
     const [, sinceMs = 0, ...rest] = isText ? numbersOf(Buffer.from(text, 'base64url')) : []
     cursor.sinceMs = sinceMs
     for (let at = 0, place = 0; at + 3 < rest.length; at += 3) {
-      cursor.positions.set((place += rest[at]!), { offset: rest[at + 1]!, timeMs: rest[at + 2]! })
+      cursor.set((place += rest[at]!), { offset: rest[at + 1]!, timeMs: rest[at + 2]! })
     }
     // Writing it again checks everything: alphabet, version, length and checksum.
-    if (cursor.toString() === text) return cursor
+    if (cursor.now()() === text) return cursor
     // The text is not quoted, because it may come from anybody and end up in a log.
     throw new InvalidArgumentError(`from must be 'first', 'end', a Date, or the cursor of a message of ${stream}`)
   }
 
   /** Records that every queue has a position. One that has none later on was empty or is new. */
   markComplete(): void {
-    this.positions.set(COMPLETE, START)
+    this.set(COMPLETE, START)
   }
 
   /** Gives such a queue its position, so that what has expired in it counts as missed. */
@@ -62,21 +65,32 @@ export class Cursor {
     const place = placeOf(brokerName, queueId)
     // A broker that was not in the route may have messages from before `sinceMs`.
     const isKnown = this.sinceMs === 0 || this.positions.has(placeOf(brokerName, 0))
-    if (isKnown && this.positions.has(COMPLETE) && !this.positions.has(place)) this.positions.set(place, START)
+    if (isKnown && this.positions.has(COMPLETE) && !this.positions.has(place)) this.set(place, START)
   }
 
-  toString(): string {
-    const bytes = [VERSION]
-    write(bytes, this.sinceMs)
-    let before = 0
-    for (const [place, { offset, timeMs }] of [...this.positions].sort((a, b) => a[0] - b[0])) {
-      if (offset === 0 && this.sinceMs === 0 && place !== COMPLETE) continue
-      for (const number of [place - before, offset, timeMs]) write(bytes, number)
-      before = place
-    }
-    write(bytes, bytes.reduce((sum, byte) => Math.imul(sum ^ byte, 0x01000193), this.#seed) >>> 0)
-    return Buffer.from(bytes).toString('base64url')
+  set(place: number, position: Position): void {
+    this.positions.set(place, position)
+    if (this.#history.push([place, position]) > 2 * this.positions.size) this.#history = [...this.positions]
   }
+
+  /** Returns a function that gives its present text. That takes time for each queue, and most are never read. */
+  now(): () => string {
+    const [history, { length }, sinceMs] = [this.#history, this.#history, this.sinceMs]
+    return () => textOf(new Map(history.slice(0, length)), sinceMs, this.#seed)
+  }
+}
+
+function textOf(positions: Map<number, Position>, sinceMs: number, seed: number): string {
+  const bytes = [VERSION]
+  write(bytes, sinceMs)
+  let before = 0
+  for (const [place, { offset, timeMs }] of [...positions].sort((a, b) => a[0] - b[0])) {
+    if (offset === 0 && sinceMs === 0 && place !== COMPLETE) continue
+    for (const number of [place - before, offset, timeMs]) write(bytes, number)
+    before = place
+  }
+  write(bytes, bytes.reduce((sum, byte) => Math.imul(sum ^ byte, 0x01000193), seed) >>> 0)
+  return Buffer.from(bytes).toString('base64url')
 }
 
 function write(bytes: number[], number: number): void {

@@ -93,7 +93,7 @@ export class FollowLane {
     const hadAll = this.isAtEnd && !isStale
     this.#checkedMs = timers.now()
     this.isAtEnd = false
-    if (known === undefined) this.position = { offset, timeMs: 0 }
+    if (known === undefined) this.#skipTo(offset)
     if (offset < result.min) {
       if (known !== undefined) this.#reportExpired(offset, result.min)
       this.#skipTo(result.min)
@@ -111,16 +111,13 @@ export class FollowLane {
   get position(): Position | undefined {
     return this.#stream.cursor.positions.get(this.#place)
   }
-  set position(position: Position) {
-    this.#stream.cursor.positions.set(this.#place, position)
-  }
 
   #skipTo(offset: number): void {
     if (offset !== this.position?.offset) this.#moveTo({ offset, timeMs: 0 })
   }
 
   #moveTo({ offset, timeMs, after }: Mark): void {
-    this.position = { offset, timeMs }
+    this.#stream.cursor.set(this.#place, { offset, timeMs })
     this.#after = after
   }
 

@@ -4,6 +4,7 @@ import { Backoff } from '../../client/backoff.js'
 import type { ClientConfig } from '../../client/client-config.js'
 import type { ClientStatus } from '../../client/client-status.js'
 import { BrokerError, RouteError, asRocketMQError } from '../../errors.js'
+import { Heap } from '../../heap.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
@@ -34,8 +35,6 @@ const MAX_PAUSE_MS = 500
 interface Turn {
   readonly lane: FollowLane
   readonly pause: Backoff
-  /** `catchingUp`: a request is in flight that may bring older messages than those of other lanes. */
-  state: 'idle' | 'catchingUp' | 'waiting'
   hasFailed: boolean
   isRouted: boolean
   /** The reader's count of responses when its last request began, and when that ended. */
@@ -52,6 +51,12 @@ export class FollowReader implements RouteListener, AbortListener {
   readonly #stream: Stream
   readonly #watch: RouteWatch
   readonly #turns = new Map<string, Turn>()
+  /** A turn is in one of these two, unless it has a request in flight or pauses. */
+  readonly #buffered = new Heap<Turn>((a, b) => a.lane.head!.storeTimestamp < b.lane.head!.storeTimestamp)
+  readonly #idle = new Set<Turn>()
+  /** Those whose request the next message waits for, and those that have never had a response. */
+  readonly #awaited = new Set<Turn>()
+  readonly #unheard = new Set<Turn>()
   #startsAtEnd: boolean
   /** When a reader from the end began, by the monotonic clock, until its first message. */
   #beganMs: number | undefined
@@ -77,8 +82,8 @@ export class FollowReader implements RouteListener, AbortListener {
   async next(): Promise<FollowedMessage | undefined> {
     while (this.#closing === undefined) {
       if (this.#error !== undefined) throw this.#error
-      const lane = this.#advance()
-      if (lane !== undefined) return this.#withCursor(lane.take())
+      this.#fetchIdle()
+      if (this.#awaited.size === 0 && this.#buffered.first !== undefined) return this.#take(this.#buffered.shift()!)
       await new Promise<void>(resolve => (this.#wake = resolve))
     }
     return undefined
@@ -103,7 +108,8 @@ export class FollowReader implements RouteListener, AbortListener {
     if (this.#startsAtEnd && route === undefined) this.#stream.cursor.sinceMs = 0
     for (const turn of this.#turns.values()) turn.isRouted = false
     for (const mq of queues) {
-      if (this.#stream.liteTopic === undefined || mq.queueId === 0) this.#turnOf(mq).isRouted = true
+      if (this.#stream.liteTopic === undefined || mq.queueId === 0)
+        (this.#turns.get(mq.key) ?? this.#add(mq)).isRouted = true
     }
     this.#startsAtEnd = false
     this.#wake?.()
@@ -115,20 +121,21 @@ export class FollowReader implements RouteListener, AbortListener {
     this.#wake?.()
   }
 
-  #withCursor(message: MessageExt): FollowedMessage {
-    const { cursor } = this.#stream
+  #take(turn: Turn): FollowedMessage {
+    const [message, { cursor }] = [turn.lane.take(), this.#stream]
+    this.#resume(turn)
     // Brokers search by their own clock, which only a message tells. This errs on the early side.
     if (this.#beganMs !== undefined && cursor.sinceMs !== 0)
       cursor.sinceMs = Math.max(1, Math.floor(message.storeTimestamp - (timers.now() - this.#beganMs)))
     this.#beganMs = undefined
-    return Object.assign(message, { cursor: cursor.toString() })
+    const descriptor = { get: cursor.now(), enumerable: true, configurable: true }
+    return Object.defineProperty(message, 'cursor', descriptor) as FollowedMessage
   }
 
-  #turnOf(mq: MessageQueue): Turn {
-    const turn = this.#turns.get(mq.key) ?? {
+  #add(mq: MessageQueue): Turn {
+    const turn = {
       lane: new FollowLane(this.#stream, mq, this.#startsAtEnd),
       pause: new Backoff(MIN_PAUSE_MS, MAX_PAUSE_MS),
-      state: 'idle',
       hasFailed: false,
       isRouted: true,
       requestedAt: 0,
@@ -136,38 +143,26 @@ export class FollowReader implements RouteListener, AbortListener {
       timer: undefined
     }
     this.#turns.set(mq.key, turn)
+    this.#idle.add(turn)
+    this.#unheard.add(turn)
     return turn
   }
 
-  /** Starts the requests of empty lanes, and returns the lane whose message is next. */
-  #advance(): FollowLane | undefined {
-    let oldest: Turn | undefined
-    for (const turn of this.#turns.values()) {
-      if ((turn.lane.head?.storeTimestamp ?? Infinity) < (oldest?.lane.head!.storeTimestamp ?? Infinity)) oldest = turn
+  #fetchIdle(): void {
+    const oldestAt = this.#stream.liteTopic === undefined ? 0 : (this.#buffered.first?.respondedAt ?? 0)
+    for (const turn of this.#idle) {
+      // A lane that was at its end after the oldest buffered message arrived has no earlier one.
+      if (turn.isRouted && this.#idle.delete(turn))
+        void this.#fetch(turn, turn.lane.isAtEnd && turn.requestedAt >= oldestAt)
     }
-    // Only a lite topic has one order across its lanes.
-    const isOrdered = this.#stream.liteTopic !== undefined
-    let [mustWait, isComplete] = [false, this.#turns.size > 0]
-    for (const turn of this.#turns.values()) {
-      if (turn.state === 'idle' && turn.isRouted && turn.lane.head === undefined) {
-        // A lane that was at its end after that message arrived has no earlier one.
-        const mayHaveEarlier = isOrdered && turn.requestedAt < (oldest?.respondedAt ?? 0)
-        void this.#fetch(turn, turn.lane.isAtEnd && !mayHaveEarlier)
-      }
-      // The first cursor waits for the positions of the lanes.
-      mustWait ||= turn.state === 'catchingUp' && (isOrdered || turn.lane.position === undefined)
-      isComplete &&= turn.lane.position !== undefined
-    }
-    if (isComplete) this.#stream.cursor.markComplete()
-    return mustWait ? undefined : oldest?.lane
   }
 
   async #fetch(turn: Turn, holds: boolean): Promise<void> {
     const { lane, pause } = turn
     const { topic, liteTopic, reads } = this.#stream
     const { brokerName, address } = this.#watch.locate(lane.mq)
-    // A broker that is down must not hold up the others.
-    turn.state = holds || turn.hasFailed ? 'waiting' : 'catchingUp'
+    // Only a lite topic has one order across its lanes, and a cursor needs all positions. A broker that is down must not hold up the others.
+    if (!holds && !turn.hasFailed && (liteTopic !== undefined || lane.position === undefined)) this.#awaited.add(turn)
     turn.requestedAt = this.#responses
     let pauses = true
     try {
@@ -178,6 +173,7 @@ export class FollowReader implements RouteListener, AbortListener {
       await lane.fetch({ address, brokerName, mq: lane.mq, liteTopic }, holds)
       turn.respondedAt = ++this.#responses
       turn.hasFailed = false
+      if (this.#unheard.delete(turn) && this.#unheard.size === 0) this.#stream.cursor.markComplete()
       this.#connections.responded(address)
       const isPolled = liteTopic !== undefined && reads.isPullOnly(address)
       pauses = holds && lane.head === undefined && lane.isAtEnd && (isPolled || timers.now() - startMs < MIN_PAUSE_MS)
@@ -187,9 +183,9 @@ export class FollowReader implements RouteListener, AbortListener {
       // The failure of a closed reader is that of its connection being closed.
       if (this.#closing === undefined) this.#failed(error, address)
     }
+    this.#awaited.delete(turn)
     if (this.#closing !== undefined) return
     if (pauses) {
-      turn.state = 'waiting'
       turn.timer = timers.setTimeout(() => this.#resume(turn), pause.ms)
       pause.grow()
       this.#wake?.()
@@ -200,7 +196,8 @@ export class FollowReader implements RouteListener, AbortListener {
   }
 
   #resume(turn: Turn): void {
-    turn.state = 'idle'
+    if (turn.lane.head === undefined) this.#idle.add(turn)
+    else this.#buffered.push(turn)
     this.#wake?.()
   }
 
