@@ -69,6 +69,10 @@ async function printed(...args: string[]): Promise<string> {
   return command.stdout
 }
 
+async function untold({ admin, server }: { admin: Admin; server: Server }): Promise<string | undefined> {
+  return (await admin.topics.config('%RETRY%G', server.brokerAddress)).attributes['expired.untold.Jobs']
+}
+
 function expiredIn(errors: readonly Error[]): number {
   return errors.reduce((sum, error) => sum + (error instanceof MessagesExpiredError ? error.count : 0), 0)
 }
@@ -128,6 +132,9 @@ describe('a purge', { concurrency: true }, () => {
     const { recallHandle } = await t.send('recalled', { delayMs: 3 * DAY_MS })
     await t.send('kept', { delayMs: 3 * DAY_MS + 5_000 })
     await t.producer.recallMessage(topic, recallHandle!)
+    // A timer that the wheel takes only after the jump would be near enough to stay as it is.
+    await t.send('soon', { delayMs: 2_000 })
+    await t.passUntil('the wheel has all', async () => (await bodiesOf(t.admin, topic)).includes('soon'))
     const before = t.server.clock.now.getTime() + 1_000
     const stored = async () => (await bodiesOf(t.admin, 'rmq_sys_wheel_timer')).filter(body => body === 'kept').length
     t.server.clock.advance(2 * DAY_MS)
@@ -241,8 +248,6 @@ describe('a gap is reported', { concurrency: true }, () => {
 
   it('after a restart, for a message that expired in flight', async () => {
     using directory = new TemporaryDirectory()
-    const untold = async ({ admin, server }: { admin: Admin; server: Server }) =>
-      (await admin.topics.config('%RETRY%G', server.brokerAddress)).attributes['expired.untold.Jobs']
     {
       await using t = await setUp(ONE_QUEUE, {}, directory.path)
       await t.send('x')

@@ -6,7 +6,6 @@ import { backoffOf } from '../config/retry.js'
 import type { ConsumerKind, GroupMember } from '../member/group-member.js'
 import type { ConsumerHooks } from '../member/hooks.js'
 import { DEAD_LETTER, sendCopyOrReference } from '../member/send-back.js'
-import type { ReadingOptions } from '../member/deserializing.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
@@ -40,14 +39,10 @@ export function pullKind(setup: ListenerSetup): ConsumerKind {
   return {
     consumeType: 'CONSUME_PASSIVELY',
     orderly,
-    reading: readingOptions(setup),
+    reading: { ...setup.config, schemas: setup.listeners },
     createArrivals: member =>
       orderly ? orderlyService(member, setup) : new ConsumeConcurrentlyService(concurrentOptions(member, setup))
   }
-}
-
-export function readingOptions({ config: { deserializer, whenUnreadable }, listeners }: ListenerSetup): ReadingOptions {
-  return { deserializer, whenUnreadable, schemas: listeners }
 }
 
 export function concurrentOptions(member: GroupMember, setup: ListenerSetup): ConsumeServiceOptions {

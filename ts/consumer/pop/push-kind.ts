@@ -1,7 +1,7 @@
 import { ConfigError } from '../../errors.js'
 import { ConsumeConcurrentlyService } from '../listener/concurrent-service.js'
 import type { ListenerSetup } from '../listener/kinds.js'
-import { concurrentOptions, readingOptions } from '../listener/kinds.js'
+import { concurrentOptions } from '../listener/kinds.js'
 import type { ConsumerKind } from '../member/group-member.js'
 import type { PopSink } from './receiver.js'
 import { PopReceiver } from './receiver.js'
@@ -14,7 +14,7 @@ export function popKind(setup: ListenerSetup): ConsumerKind {
   }
   // Failed messages stay here while brokers refuse their retries.
   const maxHeld = config.consumeThreadMax * batchMaxSize + config.pullThresholdForQueue
-  const reading = { ...readingOptions(setup), retry: config.retry }
+  const reading = { ...config, schemas: setup.listeners }
   let service: ConsumeConcurrentlyService
   let receiver: PopReceiver
   const sink: PopSink = {
