@@ -113,7 +113,7 @@ pub struct BrokerConfig {
     pub timer_wheel_enable: bool,
     /// `timerPrecisionMs`: the precision of timers, in milliseconds: 100, 200, 500 or 1000. Default: `1000`.
     pub timer_precision_ms: i64,
-    /// `timerMaxDelaySec`: the maximum delay of a timer, in seconds. Default: `31536000`.
+    /// `timerMaxDelaySec`: the maximum delay of a timer, in seconds. Apache's default is `259200`. Default: `31536000`.
     pub timer_max_delay_sec: i64,
     /// `timerRollWindowSlot`: a timer that waits longer than this multiple of `timerPrecisionMs` is rewritten, so that
     /// it outlives retention. Default: `172800`.
@@ -186,7 +186,7 @@ pub struct BrokerConfig {
     pub metrics_prom_exporter_host: IpAddr,
     /// `metricsPromExporterPort`: the port to serve metrics on; 0 picks a free port. Default: `5557`.
     pub metrics_prom_exporter_port: u16,
-    /// Maximum held pulls across all clients; further ones get SYSTEM_BUSY. Default 65,536.
+    /// Held requests across all clients; beyond it, the largest holders get SYSTEM_BUSY. Default 65,536.
     pub max_held_pulls: usize,
     /// Maximum bytes of responses waiting for a synchronous flush; further sends get SYSTEM_BUSY. Default 64 MiB.
     pub max_deferred_reply_bytes: usize,

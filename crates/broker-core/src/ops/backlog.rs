@@ -49,7 +49,7 @@ pub fn read_in_background<R: FnOnce(&Arc<Core>, &mut Vec<u8>) + Send + 'static>(
     channel: &Arc<dyn ClientChannel>,
     make: impl FnOnce() -> R,
 ) -> Result<(), Refusal> {
-    let is_queued = core.backlog_readers.submit(channel, || {
+    let queued = core.backlog_readers.submit(channel, || {
         let (core, read) = (Arc::downgrade(core), make());
         Box::new(move |records| {
             if let Some(core) = core.upgrade() {
@@ -57,7 +57,7 @@ pub fn read_in_background<R: FnOnce(&Arc<Core>, &mut Vec<u8>) + Send + 'static>(
             }
         })
     });
-    if is_queued { Ok(()) } else { Err(overload("too many requests wait for the disk")) }
+    queued.map_err(|cause| overload(&cause))
 }
 
 pub(super) fn overload(cause: &str) -> Refusal {

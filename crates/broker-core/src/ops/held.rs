@@ -10,6 +10,7 @@ use rocketmq_codec::Refusal;
 
 use super::backlog::read_in_background;
 use crate::context::Core;
+use crate::pipeline::shares::Share;
 use crate::pipeline::waiters::{Interest, Waiter};
 
 /// The result of one read.
@@ -49,11 +50,13 @@ pub(super) struct Held<R> {
     core: Weak<Core>,
     pub(super) interest: Interest,
     pub(super) request: R,
+    _share: Share,
 }
 
 impl<R: Request> Held<R> {
     pub(super) fn new(core: &Arc<Core>, interest: Interest, request: R) -> Box<Self> {
-        Box::new(Self { core: Arc::downgrade(core), interest, request })
+        let _share = core.waiters.shares.take(interest.channel.id());
+        Box::new(Self { core: Arc::downgrade(core), interest, request, _share })
     }
 
     pub(super) fn wait(self: Box<Self>, core: &Arc<Core>) {

@@ -22,6 +22,7 @@ pub(crate) mod parsed_properties;
 pub mod replicas;
 pub(crate) mod routing;
 pub(crate) mod sender_properties;
+pub(crate) mod shares;
 pub(crate) mod store_times;
 pub(crate) mod transaction_age;
 pub(crate) mod waiters;

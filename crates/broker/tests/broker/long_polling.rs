@@ -160,6 +160,20 @@ fn more_pulls_than_may_be_held_are_answered_busy() {
 }
 
 #[test]
+fn a_connection_that_has_all_held_pulls_leaves_room_for_others() {
+    let server = TestBroker::start_with(Arc::new(rocketmq_env::SystemClock::new()), |config| {
+        config.max_held_pulls = 8;
+    });
+    let (mut greedy, mut modest) = (server.connect(), server.connect());
+    greedy.send("T", 0, b"first", "");
+    (0..8).for_each(|_| pull_and_wait(&mut greedy, "0", "1", "*", "60000"));
+    let ask = |peer: &mut Peer| peer.call(request_code::PULL_MESSAGE, &pull_fields("T", "0", "1", "*", "6", "20"), &[]);
+    assert_eq!(ask(&mut modest).code, response_code::PULL_NOT_FOUND);
+    let refused = ask(&mut greedy);
+    assert!(refused.remark.contains("limit of 8 held requests"), "{}", refused.remark);
+}
+
+#[test]
 fn a_pull_carries_the_offset_to_commit() {
     let server = TestBroker::start();
     let mut consumer = server.connect();

@@ -63,10 +63,11 @@ pub fn pop_or_hold(
     core.waiters.wake_called(&mut Vec::new());
     let is_old = match outcome? {
         Outcome::Found(popped) => return vouch_for(core, &pop.request, popped).map(Some),
-        Outcome::Nothing if core.waiters.is_full() => {
-            return Err(Refusal::new(response_code::POLLING_FULL, "the broker holds too many requests; retry later"));
+        Outcome::Nothing => {
+            let room = core.waiters.check_room(&*pop.request.channel);
+            room.map(|()| false).map_err(|cause| Refusal::new(response_code::POLLING_FULL, cause))?
         }
-        outcome => matches!(outcome, Outcome::Old),
+        Outcome::Old => true,
     };
     let (interest, number) = (pop.request.interest(core), core.waiters.next_number());
     let held = Held::new(core, interest, HeldPop { pop, number, respond: later() });

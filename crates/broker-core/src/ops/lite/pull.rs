@@ -58,9 +58,7 @@ pub fn pull_or_hold(
     if !waits && !is_withheld && found.stop != Stop::Old {
         return respond_or_confirm(core, &request, found.pulled, later);
     }
-    if core.waiters.is_full() {
-        return Err(overload("too many pulls are held"));
-    }
+    core.waiters.check_room(&*request.channel).map_err(|cause| overload(&cause))?;
     let hold_ms = match (request.has_flag(pull_sys_flag::SUSPEND), is_withheld) {
         (true, _) => request.header.suspend_timeout_millis,
         (false, true) => CONFIRMATION_WAIT_MS,

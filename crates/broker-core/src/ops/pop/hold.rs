@@ -142,7 +142,8 @@ fn line_of(request: &PopRequest, takes_messages: bool) -> LineKey {
 
 fn check_room(core: &Core, request: &PopRequest, takes_messages: bool) -> Result<(), Refusal> {
     let (line, limit) = (line_of(request, takes_messages), core.meta.config().pop_polling_size);
-    if core.waiters.is_full() || core.waiters.line_length(&line) >= limit {
+    core.waiters.check_room(&*request.channel).map_err(|cause| Refusal::new(response_code::POLLING_FULL, cause))?;
+    if core.waiters.line_length(&line) >= limit {
         let LineKey { group, topic, .. } = line;
         let remark =
             format!("too many pops of group {group} wait for topic {topic} (popPollingSize is {limit}); retry later");

@@ -63,7 +63,7 @@ pub fn pull_or_hold(
             let pull = &held.request.pull;
             after_waiting(core, pull, read_again(core, pull, max_bytes, records)?).map(Some)
         }
-        Err((_, NotWaiting::Full)) => Err(overload("too many pulls are held")),
+        Err((_, NotWaiting::Full(cause))) => Err(overload(&cause)),
     }
 }
 

@@ -139,11 +139,6 @@ impl QueueWaiters {
         self.wake_called(&mut Vec::new());
     }
 
-    /// Whether the broker holds as many requests as it may.
-    pub(crate) fn is_full(&self) -> bool {
-        self.count.load(Ordering::SeqCst) >= self.limit
-    }
-
     /// Puts a waiter at the end of its line, or back at the front after a turn that found nothing. `look` runs once the
     /// waiter is in line, so that it sees whatever arrived too early to wake it.
     pub(crate) fn wait_in_line(

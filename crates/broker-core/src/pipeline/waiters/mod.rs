@@ -15,6 +15,7 @@ use rocketmq_codec::Refusal;
 use rocketmq_store::{Arrival, MessageFilter, MessageStore, Queue, QueueHandle};
 use smol_str::SmolStr;
 
+use super::shares::Shares;
 use crate::clients::channel::ClientChannel;
 use crate::subscription::Subscription;
 use lines::Lines;
@@ -57,8 +58,8 @@ pub(crate) trait Waiter: Send {
 pub(crate) enum NotWaiting {
     /// The queue has grown since the waiter read it.
     Arrived,
-    /// Too many wait.
-    Full,
+    /// Too many wait, which this says.
+    Full(String),
 }
 
 type Queues = HashMap<i32, Vec<Box<dyn Waiter>>>;
@@ -71,6 +72,8 @@ pub struct QueueWaiters {
     numbered: Numbered,
     count: AtomicUsize,
     limit: usize,
+    /// Each held request has one.
+    pub(crate) shares: Shares,
     arrivals: Mutex<Vec<PendingArrival>>,
     has_arrivals: AtomicBool,
     /// Consumers see the commit log up to here: a failover may still truncate the rest. `i64::MAX` if they see all of it.
@@ -124,6 +127,11 @@ impl QueueWaiters {
         Some(store.entries(queue.topic(), queue.queue_id(), offset, 1).ok()?.first()?.physical_offset)
     }
 
+    /// Whether a client may have one more request held. The error says why not.
+    pub(crate) fn check_room(&self, channel: &dyn ClientChannel) -> Result<(), String> {
+        self.shares.check(channel.id(), (self.count.load(Ordering::SeqCst), self.limit), "held requests")
+    }
+
     /// Adds a waiter, or returns it with the reason.
     pub(crate) fn wait<W: Waiter + 'static>(
         &self,
@@ -131,13 +139,16 @@ impl QueueWaiters {
         queue: &QueueHandle,
         waiter: Box<W>,
     ) -> Result<(), (Box<W>, NotWaiting)> {
-        let is_full = self.count.fetch_add(1, Ordering::SeqCst) >= self.limit;
+        if let Err(cause) = self.check_room(&*waiter.interest().channel) {
+            return Err((waiter, NotWaiting::Full(cause)));
+        }
+        self.count.fetch_add(1, Ordering::SeqCst);
         fence(Ordering::SeqCst);
         let mut topics = self.topics.lock();
         // Under the lock, so that a later arrival finds the waiter.
-        if is_full || store.offsets(queue).1 > waiter.interest().offset {
+        if store.offsets(queue).1 > waiter.interest().offset {
             drop(topics);
-            if !is_full && let Some(position) = self.position_of(store, queue, waiter.interest().offset) {
+            if let Some(position) = self.position_of(store, queue, waiter.interest().offset) {
                 let mut unconfirmed = self.unconfirmed.lock();
                 if position >= self.confirmed() {
                     unconfirmed.push((position, waiter));
@@ -145,7 +156,7 @@ impl QueueWaiters {
                 }
             }
             self.count.fetch_sub(1, Ordering::SeqCst);
-            return Err((waiter, if is_full { NotWaiting::Full } else { NotWaiting::Arrived }));
+            return Err((waiter, NotWaiting::Arrived));
         }
         topics.entry(queue.topic().into()).or_default().entry(queue.queue_id()).or_default().push(waiter);
         Ok(())
