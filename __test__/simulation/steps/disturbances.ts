@@ -144,7 +144,9 @@ export const DISTURBANCES = {
     if (world.mode === 'single') await sendToNewTopic(world)
   }),
 
-  dropConnections: step(2, fc.record({ sends: SENDS }), (world, { sends }) =>
-    withSends(world, sends, () => world.cluster.master.link.dropConnections())
-  )
+  dropConnections: step(2, fc.record({ sends: SENDS }), async (world, { sends }) => {
+    await withSends(world, sends, () => world.cluster.master.link.dropConnections())
+    // The responses to pops are lost with them, and a client does not report every failure of an outage.
+    for (const subscriber of world.model.subscribers) subscriber.popLostAt = world.model.next()
+  })
 }
