@@ -7,7 +7,6 @@ import { after, before, describe, it } from 'node:test'
 import type { MessageExt, Server } from '../../ts/index.js'
 import * as rmq from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
-import { gateway } from './helpers/clients.js'
 
 type Kind = 'pull' | 'orderly' | 'pop' | 'lite'
 type Signals = { signal: AbortSignal; timeoutSignal: AbortSignal }
@@ -124,12 +123,16 @@ for (const kind of ['pull', 'orderly', 'pop', 'lite'] as const) {
     })
 
     it("is awaited by a shutdown from another consumer's listener", async () => {
-      const [worker, control, work] = [await setUp(['a']), await setUp(['stop']), gateway()]
+      const [worker, control] = [await setUp(['a']), await setUp(['stop'])]
       const events: string[] = []
-      await using other = await worker.consume(() => work.passed.then(() => void events.push('finished')))
+      await using other = await worker.consume(async (_message, { signal }) => {
+        await once(signal, 'abort')
+        // More round trips than a shutdown makes, so one that does not wait ends first.
+        for (let trip = 0; trip < 20; trip++) await admin.topics.stats(worker.topic)
+        events.push('finished')
+      })
       await until('it runs', () => worker.calls.length === 1)
       await using _ = await control.consume(async () => {
-        setTimeout(work.open, 200)
         await other.shutdown()
         events.push('shut down')
       })

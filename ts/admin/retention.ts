@@ -25,7 +25,7 @@ export interface BrokerStorage extends StoredMessages {
   /** How long messages are kept after they were stored. */
   readonly retentionMs: number
   /**
-   * Where that comes from: the topic's own setting, the default for dead letters, the topic whose POP retries it holds, or the
+   * Where that comes from: the topic's own setting, the default for dead letters, the topic whose retries it holds, or the
    * broker's `fileReservedTime`.
    */
   readonly retentionSource: 'topic' | 'deadLetters' | 'retries' | 'log'

@@ -38,7 +38,7 @@ export type ScheduleSettings = ScheduleTiming & {
   /** @default 'latest' */
   readonly catchUp?: CatchUp | undefined
   /**
-   * A consumer group. While it has not finished the last message, due times are skipped, so runs neither pile up nor overlap. The next
+   * A consumer group. While it has not finished the last message, due times are skipped, so runs do not pile up. The next
    * message counts them as `missed`. It cannot be combined with `catchUp: 'all'`. @default none
    */
   readonly waitFor?: string | undefined

@@ -32,7 +32,7 @@ export class Cursor {
   sinceMs = 0
   readonly positions = new Map<number, Position>()
   readonly #seed: number
-  /** Grows only, so any earlier state is a prefix of it. A later entry replaces an earlier one. */
+  /** Only appended to or swapped for a new array, so a snapshot is an array and a length. The last entry of a place counts. */
   #history: [number, Position][] = []
 
   /** @param stream identifies the topic and the lite topic */

@@ -175,7 +175,6 @@ export class FollowLane {
     const tags = filter?.tagsSet ?? []
     const messages = this.#view(source, result)
     const next = Math.max(offset, result.next)
-    // The reader may take a message as soon as it is buffered, so the requests come first.
     if (this.position!.timeMs === 0) this.#moveTo(await this.#markAt(source, offset, result.min))
     if (next > offset) this.#next = await this.#markAt(source, next, result.min, messages.at(-1))
     else this.#next = { ...this.position!, after: this.#after }

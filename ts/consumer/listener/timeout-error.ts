@@ -2,8 +2,8 @@ import { TimeoutError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 
 /**
- * A listener call exceeded `consumeTimeout`. Its messages are retried, unless the listener is orderly. It is reported
- * to `onError`, `logger` and `status()`.
+ * A listener call exceeded `consumeTimeout`. Its messages are retried, unless the listener is orderly or lite. It is
+ * reported to `onError`, `logger` and `status()`.
  */
 export class ConsumeTimeoutError extends TimeoutError {
   /** The messages of the call. */
