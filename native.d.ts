@@ -73,6 +73,12 @@ export declare class NativeClock {
   advance(byMs: number): void
 }
 
+/** The lock of a file. It ends with the process at the latest. */
+export declare class NativeLock {
+  /** Unlocks the file. */
+  release(): void
+}
+
 /** An open store. */
 export declare class NativeMessageStore {
   /** The number of a topic for `put` and reads; the queue is made if there is none yet. */
@@ -125,6 +131,9 @@ export declare class NativeNameServer {
   abandon(): void
 }
 
+/** What would become of a broker with these settings, as JSON. Without the `topics` of a running one, it reads the files. */
+export declare function checkMigration(settings: string, topics?: Buffer | undefined | null): Buffer
+
 /** Compresses a body; `kind` is `ZLIB`, `LZ4` or `ZSTD`. */
 export declare function compress(kind: string, level: number, body: Uint8Array): Buffer
 
@@ -157,6 +166,12 @@ export declare function encodeFrame(frame: NativeFrame): Buffer
 
 /** Encodes a message record as the commit log has it. */
 export declare function encodeRecordBytes(record: NativeRecord): Buffer
+
+/** The position from which the site with these take-overs lacks the log of a former replica; `null` if that has left its cluster. */
+export declare function findUnreplicated(directory: string, takeOvers: Array<Buffer>): Promise<number | null>
+
+/** Tells the servers that start from now on how many bytes of memory the process may use. */
+export declare function limitMemory(bytes: number): void
 
 /** What whoever starts a broker has to know of its configuration beforehand. */
 export interface NativeBrokerConf {
@@ -241,6 +256,13 @@ export interface NativeFrame {
   body: Buffer
 }
 
+/** A file of a backup with the log from `start` to `end`. */
+export interface NativeLogFile {
+  path: string
+  start: number
+  end: number
+}
+
 /** Where the commit log begins and ends, and up to where it is on disk. */
 export interface NativeLogPositions {
   min: bigint
@@ -254,6 +276,8 @@ export interface NativePlacement {
   groups: Array<string>
   /** Whether the master role of its group belongs on this node. */
   isPreferred: boolean
+  /** How many replicas have to run before an empty one may become the first master. */
+  founders: number
 }
 
 /** What the index says of a key. */
@@ -401,6 +425,12 @@ export declare function readBrokerConf(conf: string, file?: string | undefined |
 /** Rebuilds the queues of a stopped store. */
 export declare function rebuildStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
+/** Cuts the log of a stopped replica at `position`, and takes it out of its cluster. */
+export declare function rejoinStore(directory: string, position?: number | undefined | null): Promise<unknown>
+
+/** Fills an empty directory from the files of one broker's backup. `on_progress` receives the bytes of each file that is done. */
+export declare function restoreStore(directory: string, state: string, log: Array<NativeLogFile>, archive: Array<string>, onProgress: (arg: number) => void): Promise<unknown>
+
 /**
  * Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A
  * further replica group needs the broker of the `first`.
@@ -415,6 +445,15 @@ export declare function startLogging(level: string, onLine: (arg: string) => voi
  * `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
  */
 export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null): Promise<NativeNameServer>
+
+/** Makes the store of a stopped standby that of a single broker, and returns the store time of its last record. */
+export declare function takeOverStore(directory: string, controllers: Array<string>): Promise<number>
+
+/** Creates and locks a file; `null` if another process has it. */
+export declare function tryLock(path: string): NativeLock | null
+
+/** Decrypts the users that a broker has sent for a backup; `null` if this is not the password of the request. */
+export declare function unsealUsers(password: string, sealed: Buffer): string | null
 
 /** Checks a stopped store; `on_progress` receives the processed and total bytes. */
 export declare function verifyStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>

@@ -20,7 +20,7 @@ program
   .option('--name <text>', 'only the tests whose names match')
   .option('--late', 'delay routes and background threads in the Node.js tests, to expose races')
   // Most files wait more than they compute.
-  .option('--jobs <count>', 'files that run at once', count, Math.min(3 * availableParallelism(), 16))
+  .option('--jobs <count>', 'the most files that run at once', count, Math.min(3 * availableParallelism(), 16))
   .parse()
 const options = program.opts()
 const [names] = program.processedArgs
@@ -38,7 +38,7 @@ const needsApache = file => /^(interop|long)\//.test(file)
 async function testRust() {
   const test = script('test:rust').concat('--', '--no-fail-fast')
   const live = files.length === 0
-  if (!(await steps.run('build the Rust tests', [...test, '--no-run'], { live }))) return
+  if (!(await steps.run('build the Rust tests', [...test, '--no-run'], { live, nice: 10 }))) return
   await steps.run('Rust tests', test.concat(options.name ?? []), { live, timeoutMs: TIMEOUT_MS })
 }
 

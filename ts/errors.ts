@@ -52,6 +52,9 @@ export const ClientErrorCode = {
 /** One of the numbers of {@link ClientErrorCode}. */
 export type ClientErrorCode = (typeof ClientErrorCode)[keyof typeof ClientErrorCode]
 
+/** That what a call would create exists already, or that what it names does not exist. */
+export type ErrorReason = 'exists' | 'notFound'
+
 /** Optional details of an error. */
 export interface ErrorDetails {
   /** The error that led to this one. */
@@ -60,6 +63,8 @@ export interface ErrorDetails {
   clientErrorCode?: ClientErrorCode | undefined
   /** See {@link RocketMQError.outage}. */
   outage?: boolean | undefined
+  /** See {@link RocketMQError.reason}. */
+  reason?: ErrorReason | undefined
 }
 
 /** The base class of all errors that this package throws. */
@@ -70,12 +75,15 @@ export abstract class RocketMQError extends Error {
   readonly retryable: boolean = false
   /** Java's `ClientErrorCode` for this failure, where Java has one. */
   readonly clientErrorCode: ClientErrorCode | undefined
+  /** Set if the cause is a topic, group, user, policy or schedule that exists already, or does not exist. Absent otherwise. */
+  declare readonly reason?: ErrorReason
   readonly #outage: boolean
 
   constructor(message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })
     this.clientErrorCode = details.clientErrorCode
     this.#outage = details.outage === true
+    if (details.reason !== undefined) this.reason = details.reason
   }
 
   /** Whether the operation was not attempted because a broker, a name server or a route's master is unavailable. */
@@ -144,6 +152,20 @@ const RETRYABLE_RESPONSE_CODES: ReadonlySet<number> = new Set([2, 14, 215, 1500]
 /** Apache's servers end many remarks with this link, whatever the cause (`common/help/FAQUrl.java#suggestTodo`). */
 const FAQ_LINK = /\s*See https?:\/\/rocketmq\.apache\.org\S* for further details\./
 
+/** The start of a remark with which this package's broker names a quota. */
+const QUOTA_PREFIX = /^\[QUOTA (\w+)\]/
+
+/** For a topic, a group, a user and a policy. */
+const NOT_FOUND_RESPONSE_CODES: ReadonlySet<number> = new Set([17, 26, 3001, 3002])
+
+/** Changes of users and policies (3001 to 3010) fail with one code, so only the text tells: that of our broker, or that of Apache's. */
+function reasonOf(responseCode: number, remark: string, requestCode: number): ErrorReason | undefined {
+  if (NOT_FOUND_RESPONSE_CODES.has(responseCode)) return 'notFound'
+  if (responseCode !== 1 || requestCode < 3001 || requestCode > 3010) return undefined
+  if (/^User:.* already exists$|\buser is existed/s.test(remark)) return 'exists'
+  return /^User:.* (?:does not exist$|has no policy for )|\bis not exist/s.test(remark) ? 'notFound' : undefined
+}
+
 /** A broker or name server returned an error. */
 export class BrokerError extends RocketMQError {
   readonly code = 'RMQ_BROKER'
@@ -156,15 +178,21 @@ export class BrokerError extends RocketMQError {
   readonly brokerAddr: string
   /** The `RequestCode` of the request. */
   readonly requestCode: number
+  /** The limit that refused the request, such as `sendMessagesPerSecond`. Absent for any other cause. */
+  declare readonly quota?: string
 
   constructor(responseCode: number, remark: string | undefined, brokerAddr: string, requestCode: number) {
-    const reason = remark?.replace(FAQ_LINK, '').trim() || 'no reason was given'
-    super(`${brokerAddr} rejected the request: ${reason} (response code ${responseCode}, request code ${requestCode})`)
+    const why = remark?.replace(FAQ_LINK, '').trim() || 'no reason was given'
+    super(`${brokerAddr} rejected the request: ${why} (response code ${responseCode}, request code ${requestCode})`, {
+      reason: reasonOf(responseCode, remark ?? '', requestCode)
+    })
     this.responseCode = responseCode
     this.remark = remark ?? ''
     this.brokerAddr = brokerAddr
     this.requestCode = requestCode
     this.retryable = RETRYABLE_RESPONSE_CODES.has(responseCode)
+    const quota = QUOTA_PREFIX.exec(this.remark)?.[1]
+    if (quota !== undefined) this.quota = quota
   }
 }
 
@@ -197,14 +225,23 @@ export class SendError extends RocketMQError {
   readonly attempts: readonly SendAttempt[]
   /** The response code of the last failure if a broker gave one. */
   readonly responseCode: number | undefined
+  /** The limit that refused the last attempt, such as `maxBytes`. Absent for any other cause. */
+  declare readonly quota?: string
 
   constructor(message: string, topic: string, attempts: readonly SendAttempt[], cause = attempts.at(-1)?.error) {
     super(message, { cause, clientErrorCode: cause?.clientErrorCode })
     this.topic = topic
     this.attempts = attempts
     this.retryable = cause?.retryable ?? true
-    this.responseCode = cause instanceof BrokerError || cause instanceof SendError ? cause.responseCode : undefined
+    const refusal = cause instanceof BrokerError || cause instanceof SendError ? cause : undefined
+    this.responseCode = refusal?.responseCode
+    if (refusal?.quota !== undefined) this.quota = refusal.quota
   }
+}
+
+/** Whether the rate of a quota has refused a request. It had no effect, and the broker has paced the refusal, so it may be repeated at once. */
+export function isOverRate(error: unknown): boolean {
+  return (error instanceof BrokerError || error instanceof SendError) && error.quota?.endsWith('PerSecond') === true
 }
 
 /** A message that was written to a stream could not be sent; see `cause`. */

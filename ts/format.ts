@@ -51,3 +51,26 @@ export function size(bytes: number): string {
   }
   return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`
 }
+
+/** Whom a quota is for, such as `user shop`. */
+export function quotaSubject(subject: { readonly user?: string; readonly topic?: string; defaultUser?: true }): string {
+  if (subject.user !== undefined) return `user ${subject.user}`
+  return subject.topic === undefined ? 'the default' : `topic ${subject.topic}`
+}
+
+/** An amount in the unit of the limit with this name. */
+export function quotaAmount(name: string, value: number): string {
+  if (value === Infinity) return 'unlimited'
+  return name.includes('Bytes') ? size(value) : grouped(value)
+}
+
+/** What a limit has done in the last seconds. */
+export function quotaState(usage: {
+  readonly isSlowing: boolean
+  readonly isRefusing: boolean
+  readonly isDropping: boolean
+}): string {
+  if (usage.isRefusing) return 'refusing'
+  if (usage.isDropping) return 'dropping'
+  return usage.isSlowing ? 'slowing' : 'ok'
+}

@@ -24,7 +24,7 @@ export {
   TimeoutError,
   WriteError
 } from './errors.js'
-export type { ErrorCode, SendAttempt } from './errors.js'
+export type { ErrorCode, ErrorReason, SendAttempt } from './errors.js'
 export type { ClientEvent, ErrorReporter, FailedMessage, Logger } from './diagnostics.js'
 
 export { Message } from './message/message.js'
@@ -164,6 +164,7 @@ export type {
   WaitingMessages
 } from './admin/brokers.js'
 export type { ControllerStatus, Replica, ReplicaGroup } from './admin/failover-state.js'
+export type { DrainOptions, DrainResult } from './admin/drain.js'
 export type { LogCopy, PeerProgress } from './admin/peer-progress.js'
 export type { RecoveryPlan, SurvivingReplica } from './admin/peer-recovery.js'
 export type { PeerAdmin, PeerChangeOptions } from './admin/peers.js'
@@ -194,6 +195,33 @@ export type {
   StoredMessages,
   TopicStorage
 } from './admin/retention.js'
+export type {
+  Absent,
+  AppliedChange,
+  ApplyOptions,
+  ChangedSetting,
+  Declaration,
+  Declared,
+  DescribeOptions,
+  GroupDeclaration,
+  PolicyDeclaration,
+  QuotaDeclaration,
+  QuotaDeclarations,
+  ScheduleDeclaration,
+  SecretSource,
+  TopicDeclaration,
+  UserDeclaration
+} from './admin/declaration/types.js'
+export type { QuotaAdmin } from './admin/quotas.js'
+export type {
+  Quota,
+  QuotaLimits,
+  QuotaName,
+  QuotaSettings,
+  QuotaSubject,
+  QuotaUsage,
+  WhenFull
+} from './admin/quota-settings.js'
 export type { ScheduleAdmin, ScheduleCallOptions } from './admin/schedules.js'
 export type {
   CatchUp,

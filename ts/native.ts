@@ -6,6 +6,7 @@
 export {
   NativeChannels,
   NativeClock,
+  checkMigration,
   compress,
   compressAsync,
   crc32,
@@ -16,12 +17,19 @@ export {
   decompress,
   encodeFrame,
   encodeRecordBytes,
+  findUnreplicated,
+  limitMemory,
   openMessageStore,
   readBrokerConf,
   rebuildStore,
+  rejoinStore,
+  restoreStore,
   startBroker,
   startLogging,
   startNameServer,
+  takeOverStore,
+  tryLock,
+  unsealUsers,
   verifyStore,
   writeLiteQueues
 } from '#binding'

@@ -1,5 +1,5 @@
 import { rename } from 'node:fs/promises'
-import { timers } from './timers.js'
+import { pause } from './timers.js'
 
 /** What Node.js calls the refusals of Windows. */
 const REFUSALS = new Set(['EBUSY', 'EPERM', 'EACCES'])
@@ -23,6 +23,6 @@ export async function renameFile(
       const isRefused = platform === 'win32' && REFUSALS.has((error as NodeJS.ErrnoException).code ?? '')
       if (!isRefused || retry === RETRIES) throw error
     }
-    await new Promise(resolve => timers.setTimeout(resolve, 2 ** retry))
+    await pause(2 ** retry)
   }
 }

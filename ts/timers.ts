@@ -18,6 +18,11 @@ export const timers = {
   now: (): number => Math.floor(timeOrigin + elapsed())
 }
 
+/** Resolves after so many milliseconds of real time. */
+export function pause(ms: number): Promise<void> {
+  return new Promise(resolve => timers.setTimeout(resolve, ms))
+}
+
 /** Returns a function that runs `task` after the current event loop iteration, once however often it is called until then. */
 export function coalesced(task: () => void): () => void {
   let isScheduled = false

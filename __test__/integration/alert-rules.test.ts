@@ -7,7 +7,7 @@ import { type TestContext, describe, it } from 'node:test'
 import { startServer } from '../../ts/index.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 
-const rules = join(repositoryRoot, 'examples/deployment/alerts.yaml')
+const rules = join(repositoryRoot, 'examples/deployment/chart/files/alerts.yaml')
 
 /** Skips the test if promtool is not installed, unless REQUIRE_PROMTOOL is set. */
 function promtool(t: TestContext, ...args: string[]): void {
@@ -18,13 +18,19 @@ function promtool(t: TestContext, ...args: string[]): void {
 }
 
 describe('the alert rules', () => {
-  it('use only metrics that the broker exports', async () => {
+  it('and the dashboard use only metrics that the broker exports', async () => {
     // Only a broker with a role exports the replication metrics.
     await using server = await startServer({ metricsPort: 0, config: { brokerRole: 'SYNC_MASTER' } })
     const page = await (await fetch(`http://${server.metricsAddress}/metrics`)).text()
     // A counter without samples has only its TYPE line.
     const exported = new Set(page.match(/(?<=^|^# TYPE )rocketmq_\w+/gm))
-    const used = readFileSync(rules, 'utf8').match(/rocketmq_\w+/g)!
+    const texts = [rules, join(repositoryRoot, 'examples/deployment/chart/files/grafana-board.json')].map(file =>
+      readFileSync(file, 'utf8')
+    )
+    const used = texts
+      .join()
+      .match(/rocketmq_\w+/g)!
+      .map(name => name.replace(/_bucket$/, ''))
     assert.deepEqual(
       used.filter(name => !exported.has(name)),
       []

@@ -241,6 +241,15 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     await page.getByText('No schedules.').waitFor()
   })
 
+  it('shows the use of a quota, and that it refuses', async () => {
+    await admin.topics.create('Capped')
+    await admin.quotas.set({ topic: 'Capped' }, { maxBytes: 10 })
+    await producer.send({ topic: 'Capped', body: 'x' })
+    await assert.rejects(producer.send({ topic: 'Capped', body: 'x' }), { quota: 'maxBytes' })
+    await page.goto(`${served.url}/#/quotas`)
+    await page.locator('tr', { hasText: /topic Capped.*max.?Bytes.*refusing.*\d+ B.*10 B/ }).waitFor()
+  })
+
   it('asks no other server, and breaks no rule of its policy', async () => {
     assert.deepEqual([...asked], [served.url])
     assert.deepEqual(complaints, [])

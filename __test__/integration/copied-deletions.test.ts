@@ -27,7 +27,7 @@ test('a late change discards only the messages that were there when it was made'
         onEvent: line => events.push(line)
       },
       undefined,
-      { placement: { groups: ['a', 'b'], isPreferred: false }, first: first?.native }
+      { placement: { groups: ['a', 'b'], isPreferred: false, founders: 0 }, first: first?.native }
     )
   }
   await using a = await start('a')

@@ -1,6 +1,8 @@
 /** The commands in docs/ run, page by page and in order. Of those that need other machines or never end, the flags are checked. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Admin, Producer, startServer } from '../../ts/index.js'
@@ -9,7 +11,7 @@ import { main } from './helpers/cli.js'
 import { pagesOfManual } from './helpers/documented-scene.js'
 
 const run = promisify(execFile)
-const NOT_RUN = /^(broker|namesrv|console|consume|ready|peers|replicas|lite tail)\b|--watch/
+const NOT_RUN = /^(broker|namesrv|console|consume|ready|drain|site|check-migration|peers|replicas|lite tail)\b|--watch/
 const credentials = { accessKey: 'admin', secretKey: 'a long password' }
 
 /** The arguments of each command in the shell blocks of a page. */
@@ -36,9 +38,12 @@ describe('the commands in the documentation', { concurrency: 2 }, () => {
       const env = {
         ...process.env,
         NAMESRV_ADDR: namesrvAddr,
+        SHOP_PASSWORD: 'a password of the shop',
         ROCKETMQ_ACCESS_KEY: credentials.accessKey,
         ROCKETMQ_SECRET_KEY: credentials.secretKey
       }
+      for (const [, content, name] of text.matchAll(/^```yaml\n(# (\S+)\n.*?)^```/gms))
+        writeFileSync(join(directory.path, name!), content!)
       const command = (words: string[]) => run(process.execPath, [main, ...words], { cwd: directory.path, env })
 
       for (const words of commands) {

@@ -7,6 +7,7 @@ import { RequestCode, ResponseCode } from '../../ts/remoting/request-code.js'
 import { until } from '../interop/helpers/until.js'
 import { TestConsumer } from './helpers/clients.js'
 import { StaleClient, sendFields } from './helpers/stale-client.js'
+import { PATIENT_CLUSTER } from '../interop/helpers/patient-cluster.js'
 
 const FORWARD_FOR_CLIENT = 21_020
 const onError = (): void => undefined
@@ -22,10 +23,7 @@ describe('a node of a cluster that is not the master', () => {
   }
 
   before(async () => {
-    // A loaded machine must not cause failovers of its own.
-    cluster = await startCluster({
-      config: { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
-    })
+    cluster = await startCluster({ config: PATIENT_CLUSTER })
     admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
     await admin.start()
   })

@@ -7,6 +7,7 @@ import { freePort } from '../interop/helpers/ports.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { until } from '../interop/helpers/until.js'
 import { type Decoded, GrpcClient, message } from './helpers/grpc.js'
+import { PATIENT_CLUSTER } from '../interop/helpers/patient-cluster.js'
 
 const handleOf = (received: Decoded): string => received.systemProperties.receiptHandle
 const at = (topic: string, name: string) => ({ messageQueue: { topic: { name: topic }, broker: { name } } })
@@ -161,9 +162,7 @@ describe('the gRPC port of one of two brokers', () => {
 })
 
 it('the gRPC port of a node fails no call while the role moves, and keeps a message in flight', async () => {
-  // A loaded machine must not cause failovers of its own.
-  const config = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
-  await using cluster = await startCluster({ grpcPort: 0, config })
+  await using cluster = await startCluster({ grpcPort: 0, config: PATIENT_CLUSTER })
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError: () => undefined })
   await admin.start()
   const first = await cluster.master()

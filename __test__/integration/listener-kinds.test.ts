@@ -30,6 +30,9 @@ async function start(api: typeof rmq, kind: Kind, topic: string, options: object
   return push
 }
 
+/** A short lease can run out on a busy machine, which counts as an attempt. */
+const LONG_LEASE = { invisibleTimeMs: 30_000 }
+
 let server: Server
 let admin: rmq.Admin
 let topics = 0
@@ -106,7 +109,10 @@ for (const kind of ['pull', 'orderly', 'pop', 'lite'] as const) {
     })
 
     it(`${isOrdered ? 'acknowledges' : 'cannot acknowledge'} by returning after its timeout`, async () => {
-      const { calls, errors, consume } = await setUp(isOrdered ? ['a', 'b'] : ['a'], { consumeTimeoutMs: 300 })
+      const { calls, errors, consume } = await setUp(isOrdered ? ['a', 'b'] : ['a'], {
+        consumeTimeoutMs: 300,
+        ...LONG_LEASE
+      })
       await using _ = await consume(async (_message, { timeoutSignal }) => {
         if (calls.length === 1) await once(timeoutSignal, 'abort')
       })
@@ -115,7 +121,7 @@ for (const kind of ['pull', 'orderly', 'pop', 'lite'] as const) {
     })
 
     it('does not get a message that the deserializer rejects', async () => {
-      const { calls, consume, letter } = await setUp(['{', '1'], { deserializer: rmq.jsonSerializer() })
+      const { calls, consume, letter } = await setUp(['{', '1'], { deserializer: rmq.jsonSerializer(), ...LONG_LEASE })
       await using _ = await consume(() => undefined)
       assert.match(await letter(), /^\{ \w+Error$/)
       await until('the other has come', () => calls.length === 1)

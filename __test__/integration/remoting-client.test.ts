@@ -185,8 +185,10 @@ test('requests of the server are answered by the handler, with its error when it
 
 test('a send is told of its storing in numbers and of everything else as a response', async () => {
   const codes = [0, 10, 1]
+  const series: unknown[] = []
   await using server = await FakeServer.start((request, socket) => {
     assert.equal(request.code, RequestCode.SEND_MESSAGE_V2)
+    series.push(request.extFields['series'])
     const code = codes.shift() ?? 0
     const extFields = { msgId: 'ID', queueId: '3', queueOffset: '4294967298', TRACE_ON: 'false', MSG_REGION: 'R' }
     socket.write(reply(request, code === 1 ? { code, remark: 'broken' } : { code, extFields }))
@@ -202,7 +204,7 @@ test('a send is told of its storing in numbers and of everything else as a respo
     unitMode: false,
     batch: false
   })
-  const send = (): Promise<unknown[]> =>
+  const send = (more = {}): Promise<unknown[]> =>
     new Promise(resolve => {
       const pending: SendWaiter = {
         onSent: (...told) => resolve(told),
@@ -210,11 +212,14 @@ test('a send is told of its storing in numbers and of everything else as a respo
         onFailed: error => resolve([error])
       }
       const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 1, properties: 'a\u0001b\u0002', body: Buffer.from('x') }
-      client.send(server.address, template, { ...fields, reconsumeTimes: 0 }, 20_000, pending)
+      client.send(server.address, template, { ...fields, reconsumeTimes: 0, ...more }, 20_000, pending)
     })
   assert.deepEqual(await send(), [0, 3, 2, 1, 'ID', false, 'R', undefined])
   assert.deepEqual(await send(), [10, 3, 2, 1, 'ID', false, 'R', undefined])
   assert.deepEqual(await send(), [1, 'broken'])
+  await send({ series: 7 })
+  await send({ series: 8, retryAgeMs: 1 })
+  assert.deepEqual(series, [undefined, undefined, undefined, '7', '8'])
 })
 
 test('closing fails what waits and refuses what comes later', async () => {

@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
+import { Admin } from '../../ts/index.js'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
+import { keyOf } from './helpers/secured-setup.js'
 
 const data = mkdtempSync(join(tmpdir(), 'rocketmq-log-'))
 after(() => rmSync(data, { recursive: true, force: true }))
@@ -28,6 +31,36 @@ describe("the broker's log", () => {
     const refused = records.find(record => record.event === 'connection_refused')
     assert.match(refused.peer, /^127\.0\.0\.1:\d+$/)
     assert.ok(Date.parse(refused.timestamp) > 0)
+  })
+
+  it('has user, action, resource and result in the lines of the audit log', async () => {
+    using directory = new TemporaryDirectory()
+    const [root, conf] = [keyOf('root'), join(directory.path, 'broker.conf')]
+    const first = JSON.stringify({ username: 'root', password: root.secretKey })
+    writeFileSync(conf, `authenticationEnabled=true\nauthorizationEnabled=true\ninitAuthenticationUser=${first}\n`)
+    const flags = ['--config', conf, '--data', join(directory.path, 'data'), '--log-format', 'json']
+    await using server = cli('broker', '--port', '0', '--name-server-port', '0', ...flags)
+    const { nameServer: namesrvAddr } = await server.untilServing()
+    await using admin = new Admin({ namesrvAddr, credentials: root })
+    await using shop = new Admin({ namesrvAddr, credentials: keyOf('shop') })
+    await Promise.all([admin.start(), shop.start()])
+    await admin.access.createUser('shop', { password: keyOf('shop').secretKey })
+    await admin.topics.create('Orders')
+    await admin.quotas.set({ user: 'shop' }, { maxTopics: 1 })
+    await assert.rejects(shop.topics.storage('Orders'))
+    await until('the refusal is logged', () => /access_refused.*\n/.test(server.stderr))
+    const records = server.stderr.split('\n').filter(line => line.includes('"result"'))
+    assert.deepEqual(
+      records
+        .map(line => JSON.parse(line))
+        .map(({ user, action, resource, result }) => [user, action, resource, result].join(' ')),
+      [
+        'root AUTH_CREATE_USER User:shop accepted',
+        'root UPDATE_AND_CREATE_TOPIC Topic:Orders accepted',
+        'root SET_QUOTA User:shop accepted',
+        'shop GET_TOPIC_STORAGE Topic:Orders refused'
+      ]
+    )
   })
 
   it('leaves out what is below the level', async () => {

@@ -10,6 +10,7 @@ import { Broker, type Server, startCluster, startServer } from '../../ts/index.j
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { TestConsumer, numbered, startProducer } from './helpers/clients.js'
+import { PATIENT_CLUSTER } from '../interop/helpers/patient-cluster.js'
 
 const MIB = 2 ** 20
 const FIRST_LOG_FILE = join('commitlog', '0'.repeat(20))
@@ -52,8 +53,9 @@ describe('a temporary directory', () => {
   })
 
   it('of a cluster takes the largest batch of small messages', async () => {
-    await using cluster = await startCluster()
-    await using producer = await startProducer(cluster)
+    await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+    // With assertions the batch takes seconds, and a heartbeat that timed out behind it would close its connection.
+    await using producer = await startProducer(cluster, { mqClientApiTimeout: 60_000 })
     const topic = 'T'.repeat(127)
     await producer.send({ topic, body: 'creates the topic' })
     const batch = Array.from({ length: 50_000 }, () => ({ topic, body: 'x' }))

@@ -1,5 +1,6 @@
 /** Our client on an Apache broker that demands signatures and permissions (ACL 2.0, which takes the signatures of ACL 1.0). */
 import assert from 'node:assert/strict'
+import { pipeline } from 'node:stream/promises'
 import { after, before, describe, it } from 'node:test'
 import {
   Admin,
@@ -15,6 +16,7 @@ import {
 } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { Cli } from '../integration/helpers/cli.js'
+import { bodiesIn } from '../integration/helpers/stored.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { TemporaryDirectory } from './helpers/owned.js'
 import { mqadmin, type User } from './helpers/secured-admin.js'
@@ -160,6 +162,39 @@ describe("our client on Apache's broker with ACL 2.0", () => {
     assert.equal((await admin.access.users({ filter: 'bob' }))[0]?.userStatus, 'disable')
     await admin.access.deleteUser('bob')
     assert.deepEqual(await admin.access.users({ filter: 'bob' }), [])
+  })
+
+  it("a stream with ordering keys is stored in order, though Apache's broker does not know its signed field `series`", async () => {
+    await using admin = new Admin({ namesrvAddr: nameServer.address, credentials: ADMIN, mqClientApiTimeout: 30_000 })
+    await admin.start()
+    await admin.topics.create('Streamed', { readQueueNums: 1, writeQueueNums: 1 })
+    await until('it has a route', () => admin.topics.route('Streamed'))
+    await using sender = producer(ADMIN)
+    await sender.start()
+    const bodies = ['a', 'b', 'c']
+    await pipeline(
+      bodies.map(body => ({ body, orderingKey: 'one' })),
+      sender.asWritable({ topic: 'Streamed' })
+    )
+    await until('all are readable', async () => (await bodiesIn(admin, 'Streamed')).length === bodies.length)
+    assert.deepEqual(await bodiesIn(admin, 'Streamed'), bodies)
+  })
+
+  it('a declaration makes a user with its policies, and deletes it', async () => {
+    await using admin = new Admin({ namesrvAddr: nameServer.address, credentials: ADMIN, mqClientApiTimeout: 30_000 })
+    await admin.start()
+    const carol: User = { accessKey: 'carol', secretKey: 'the-secret-of-carol' }
+    const policies = [{ resource: `Topic:${TOPIC}`, actions: ['Pub'] }] as const
+    const declaration = { users: { carol: { password: carol.secretKey, policies } } }
+    assert.equal((await admin.apply(declaration)).length, 2)
+    assert.deepEqual(await admin.apply(declaration), [])
+    assert.deepEqual((await admin.describe()).users!['carol'], { policies })
+    await using sender = producer(carol)
+    await sender.start()
+    await until('carol may send', () => sender.send({ topic: TOPIC, body: 'of carol' }))
+    assert.equal((await admin.apply({ users: { carol: { password: 'another-secret' } } })).length, 1)
+    await admin.apply({ users: { carol: { absent: true } } }, { allowDeletions: true })
+    assert.deepEqual(await admin.access.users({ filter: 'carol' }), [])
   })
 
   it('the command line signs for the user in its environment', async () => {

@@ -5,6 +5,7 @@ import { Admin, Producer } from '../../ts/index.js'
 import { describeAdministration, describeRareAdministration } from './helpers/administration.js'
 import { describeAdminCommands } from './helpers/admin-commands.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+import { describeDeclarations } from './helpers/declarations.js'
 import { JavaClient } from './helpers/java-client.js'
 import { untilDispatched } from './helpers/topics.js'
 
@@ -24,6 +25,7 @@ describe('an admin client', () => {
   describeAdministration("on Apache's name server and broker", () => ({ nameServer: nameServer.address }))
   describeRareAdministration("at Apache's, what fewer need", () => ({ nameServer: nameServer.address }))
   describeAdminCommands("the commands at Apache's servers", () => ({ nameServer: nameServer.address }))
+  describeDeclarations("a declaration on Apache's broker", () => nameServer.address)
 
   it('tells of a topic and a group what mqadmin tells', async () => {
     const namesrvAddr = nameServer.address

@@ -4,6 +4,7 @@ import { type TestContext, describe, it } from 'node:test'
 import { Admin, startCluster } from '../../ts/index.js'
 import { JavaClient, type SteadyReport } from './helpers/java-client.js'
 import { until } from './helpers/until.js'
+import { PATIENT_CLUSTER } from './helpers/patient-cluster.js'
 
 const topic = 'Orders'
 
@@ -27,9 +28,7 @@ async function during(report: () => Promise<SteadyReport>, count: number, t?: Te
 
 describe("Apache's Java client on a cluster", { concurrency: true }, () => {
   it('fails no send during hand-overs, not even an ordered one', async t => {
-    // A loaded machine must not cause failovers of its own.
-    const config = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
-    await using cluster = await startCluster({ config })
+    await using cluster = await startCluster({ config: PATIENT_CLUSTER })
     await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
     await admin.topics.create(topic)

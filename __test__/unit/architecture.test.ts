@@ -10,7 +10,7 @@ const LAYERS = [
   ['index'],
   ['cli', 'testing', 'telemetry', 'threads'],
   ['console', 'cluster'],
-  ['doctor'],
+  ['doctor', 'backup'],
   ['producer', 'consumer', 'admin', 'server', 'store'],
   ['client', 'trace'],
   ['route'],
@@ -28,7 +28,8 @@ const EVERYWHERE = new Set([
   'timers',
   'realm',
   'format',
-  'rename'
+  'rename',
+  'durable-files'
 ])
 
 /** Crates from the top down. */

@@ -26,7 +26,7 @@ export class GrpcProxy implements AsyncDisposable {
   }
 
   /** Starts it for the brokers of a name server, and resolves once it listens. */
-  static async start(nameServer: string): Promise<GrpcProxy> {
+  static async start(nameServer: string, settings: object = {}): Promise<GrpcProxy> {
     const home = new TemporaryDirectory()
     const config = join(home.path, 'rmq-proxy.json')
     writeFileSync(
@@ -35,7 +35,8 @@ export class GrpcProxy implements AsyncDisposable {
         rocketMQClusterName: 'DefaultCluster',
         proxyMode: 'CLUSTER',
         namesrvAddr: nameServer,
-        localServeAddr: '127.0.0.1'
+        localServeAddr: '127.0.0.1',
+        ...settings
       })
     )
     const flags = ['-Xms1g', '-Xmx1g', `-Duser.home=${home.path}`, `-Dcom.rocketmq.proxy.configPath=${config}`]

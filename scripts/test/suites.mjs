@@ -1,5 +1,7 @@
 /** Which test files a name on the command line stands for. A file is named as in `integration/kill-9`. */
 import { readdirSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { hasSpareCpu } from './load.mjs'
 
 export const DEFAULT_SUITES = ['rust', 'unit', 'integration', 'simulation']
 
@@ -22,9 +24,16 @@ const SLOW = [
  * elections, which need more. So only one of these files runs at a time, and it takes the place of two others.
  */
 const CLUSTERS = new Set(
-  ['retention-replicas', 'cluster-identity', 'deduplication', 'elections', 'lite-archive', 'peers'].map(
-    name => `integration/${name}`
-  )
+  [
+    'retention-replicas',
+    'cluster-identity',
+    'deduplication',
+    'elections',
+    'lite-archive',
+    'peers',
+    'second-site',
+    'further-set'
+  ].map(name => `integration/${name}`)
 )
 
 const allFiles = readdirSync('__test__', { recursive: true })
@@ -48,7 +57,7 @@ export function selectFiles(names) {
   return [...new Set([...SLOW.filter(file => files.has(file)), ...files])]
 }
 
-/** Calls `run` for each file, in their order as far as that keeps `jobs` places busy. */
+/** Calls `run` for each file, in their order as far as that keeps `jobs` places busy. Beyond one place a core, a file waits for spare CPU time. */
 export async function runFiles(files, jobs, run) {
   const [waiting, running] = [[...files], new Map()]
   const places = file => Math.min(CLUSTERS.has(file) ? 2 : 1, jobs)
@@ -58,7 +67,7 @@ export async function runFiles(files, jobs, run) {
     const hasClusters = started.some(file => CLUSTERS.has(file))
     const next = waiting.find(file => !(hasClusters && CLUSTERS.has(file)))
     if (next === undefined || places(next) > free) await Promise.race(running.values())
-    else {
+    else if (jobs - free < availableParallelism() || (await hasSpareCpu())) {
       waiting.splice(waiting.indexOf(next), 1)
       running.set(
         next,

@@ -5,7 +5,7 @@ import { ResponseBody } from './response-body.js'
 import { brokerProblems, isNativeBroker } from './runtime-info.js'
 import type { BrokerAdmin } from './brokers.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from './requests.js'
-import { hasResponseCode } from './requests.js'
+import { hasResponseCode, orIfUnsupported } from './requests.js'
 import type { NameServerAdmin } from './name-servers.js'
 import { type OutdatedBroker, UserCopies } from './user-copies.js'
 
@@ -96,6 +96,25 @@ export class AccessAdmin {
     }))
   }
 
+  /**
+   * Whether a user exists and has this password. It needs the rights that changing the password does.
+   *
+   * @returns undefined if the broker does not tell, as earlier releases of this package do not
+   */
+  async hasPassword(username: string, password: string, where: BrokerChoice = {}): Promise<boolean | undefined> {
+    const [broker] = await this.#requests.chosen(where, 'shared')
+    const ask = async (code: number, body?: object): Promise<ResponseBody | undefined> => {
+      const response = await this.#requests.invoke(broker!.address, code, { fields: { username }, body }, where)
+      return response.body.length === 0 ? undefined : ResponseBody.parse('the user', response.body)
+    }
+    const checked = ask(RequestCode.CHECK_PASSWORD, { password }).then(body => body?.flag('matches'))
+    return orIfUnsupported(checked, async () => {
+      // Apache's broker returns the password itself.
+      const stored = (await ask(RequestCode.AUTH_GET_USER))?.text('password')
+      return stored === '' ? undefined : stored === password
+    })
+  }
+
   /** Sets policies of a subject (`User:name`). They replace its existing policies for the same resources. */
   async allow(subject: string, policies: readonly Policy[], where: BrokerChoice = {}): Promise<AccessChange> {
     const entries = policies.map(policy => ({ sourceIps: [], ...policy }))
@@ -104,9 +123,18 @@ export class AccessAdmin {
     return this.#change(RequestCode.AUTH_CREATE_ACL, request, where)
   }
 
-  /** Removes policies of a subject. @param where `resource` limits this to one resource; by default all are removed */
-  async revoke(subject: string, where: BrokerChoice & { readonly resource?: string } = {}): Promise<AccessChange> {
-    const { resource } = where
+  /**
+   * Removes policies of a subject.
+   *
+   * @param where `resource` limits this to one resource; by default all are removed. With `onlyDefaults` it removes, of that resource,
+   *   only what an account of ACL 1.0 has brought as its default permission
+   */
+  async revoke(
+    subject: string,
+    where: BrokerChoice & { readonly resource?: string; readonly onlyDefaults?: boolean } = {}
+  ): Promise<AccessChange> {
+    const { resource, onlyDefaults } = where
+    if (onlyDefaults && resource === undefined) throw new InvalidArgumentError('onlyDefaults needs a resource')
     // A request removes a resource from one type of policy, and accounts imported from ACL 1.0 also have `Default` ones.
     const all =
       resource === undefined ? [] : await this.#list(RequestCode.AUTH_LIST_ACL, { subjectFilter: subject }, where)
@@ -117,6 +145,7 @@ export class AccessAdmin {
       .map(policy => policy.text('policyType'))
     const remove = (policyType: string | undefined): Promise<AccessChange> =>
       this.#change(RequestCode.AUTH_DELETE_ACL, { fields: { subject, resource, policyType } }, where)
+    if (onlyDefaults) return remove('Default')
     for (const policyType of types.slice(0, -1)) await remove(policyType)
     return remove(types.at(-1))
   }

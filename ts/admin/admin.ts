@@ -9,6 +9,9 @@ import { readOptions } from '../options.js'
 import { AccessAdmin } from './access.js'
 import { BrokerAdmin } from './brokers.js'
 import { ClientAdmin } from './clients.js'
+import { apply, describe } from './declaration/apply.js'
+import type { AdminParts } from './declaration/section.js'
+import type { AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './declaration/types.js'
 import { GroupAdmin } from './groups.js'
 import { LiteTopicAdmin } from './lite-topics.js'
 import { MessageAdmin } from './messages.js'
@@ -17,6 +20,7 @@ import { OffsetAdmin } from './offsets.js'
 import type { AdminOptions } from './options.js'
 import { ADMIN_OPTIONS } from './options.js'
 import { PeerAdmin } from './peers.js'
+import { QuotaAdmin } from './quotas.js'
 import { ReplicaAdmin } from './replicas.js'
 import { AdminRequests } from './requests.js'
 import { ScheduleAdmin } from './schedules.js'
@@ -59,7 +63,10 @@ export class Admin {
   readonly clients: ClientAdmin
   /** Users and policies (ACL 2.0). */
   readonly access: AccessAdmin
+  /** Limits for the rates and sizes of users and topics. */
+  readonly quotas: QuotaAdmin
   readonly #life: ClientLifecycle
+  readonly #parts: AdminParts
   #instance: ClientInstance | undefined
 
   /**
@@ -94,6 +101,7 @@ export class Admin {
     this.liteTopics = new LiteTopicAdmin(requests)
     this.groups = new GroupAdmin(requests, this.topics)
     this.schedules = new ScheduleAdmin(requests)
+    this.quotas = new QuotaAdmin(requests)
     this.brokers = new BrokerAdmin(requests)
     this.replicas = new ReplicaAdmin(requests)
     this.peers = new PeerAdmin(requests, this.replicas)
@@ -101,6 +109,37 @@ export class Admin {
     this.clients = new ClientAdmin(requests)
     this.messages = new MessageAdmin(requests, this.topics, this.offsets, this.clients)
     this.access = new AccessAdmin(requests, this.brokers, this.nameServers)
+    const { brokers, topics, groups, access, quotas, schedules } = this
+    const caller = (): string | undefined => config.credentials?.accessKey
+    this.#parts = { requests, brokers, topics, groups, access, quotas, schedules, caller }
+  }
+
+  /**
+   * Creates and changes topics, groups, users, policies, quotas and schedules until they are as declared. Any number of instances may
+   * call it at each start. It checks the whole declaration before the first change, and leaves alone what that does not name.
+   *
+   * ```ts
+   * await admin.apply({ topics: { Orders: { queues: 8 } }, groups: { billing: { retryMaxTimes: 5 } } })
+   * ```
+   *
+   * The message of an error starts with the entry that it belongs to. If a broker refuses a change, the earlier ones stay.
+   *
+   * @returns the changes that this call has made, or with `dryRun` those that it would make
+   * @throws InvalidArgumentError for a mistake, and for a deletion or a loss of messages without `allowDeletions`
+   * @throws NotSupportedError for quotas, schedules, group limits and a topic's retention on Apache's brokers
+   */
+  apply(declaration: Declaration, options: ApplyOptions = {}): Promise<AppliedChange[]> {
+    return apply(this.#parts, declaration, options)
+  }
+
+  /** What exists, in the form that {@link apply} takes. It leaves out passwords, static topics and settings that have their default. */
+  describe(options: DescribeOptions = {}): Promise<Declaration> {
+    return describe(this.#parts, options)
+  }
+
+  /** For the commands that have no method here. @internal */
+  get requests(): AdminRequests {
+    return this.#parts.requests
   }
 
   /** The lifecycle state. */

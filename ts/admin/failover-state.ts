@@ -16,6 +16,10 @@ export interface Replica {
   readonly impaired?: boolean
   /** True if it is alive and the master role belongs on its node, which is so only with several replica groups. */
   readonly preferred?: boolean
+  /** True if it is alive and its node is being drained. */
+  readonly draining?: boolean
+  /** True for a standby, which copies the log but never joins the in-sync set. Unknown for one that the controller has not heard from. */
+  readonly standby?: boolean
 }
 
 /** The replicas that share a broker name, as the controller sees them. */

@@ -1,21 +1,21 @@
-import { InvalidArgumentError, NotSupportedError, RouteError } from '../errors.js'
+import { InvalidArgumentError, RouteError } from '../errors.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
+import { checkHasLimits, checkSupported, createGroup, newGroup, putGroup } from './group-changes.js'
 import type { GroupLimitSettings } from './group-limit-settings.js'
 import { limitAttributeChanges, setsLimit } from './group-limit-settings.js'
 import type { GroupMembers, GroupSubscription } from './group-members.js'
 import { readMembers, subscriptionOf } from './group-members.js'
 import type { GroupConfig, GroupSettings } from './group-settings.js'
-import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings, groupConfig, isGroupOfUser } from './group-settings.js'
+import { checkedGroup, givenGroupSettings, groupConfig, isGroupOfUser } from './group-settings.js'
 import type { GroupLag, QueueTimeSpan } from './lag.js'
 import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
 import type { LiteGroupSettings } from './lite-group-settings.js'
 import { liteAttributeChanges } from './lite-group-settings.js'
-import { readParentInfo } from './lite-groups.js'
 import { readPages } from './pages.js'
 import { REPLAY_LOG_PREFIX } from './replay-log.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
+import type { AdminCallOptions, AdminRequests, BrokerChoice } from './requests.js'
 import { hasResponseCode, isChosen, orIfUnsupported } from './requests.js'
 import type { TopicAdmin } from './topics.js'
 import { deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
@@ -74,23 +74,17 @@ export class GroupAdmin {
     settings: GroupSettings & GroupLimitSettings & LiteGroupSettings = {},
     where: BrokerChoice = {}
   ): Promise<void> {
-    const { liteParent, liteMode: _mode, maxInFlight: _max, rateLimit: _rate, ...others } = settings
-    const attributes = { ...liteAttributeChanges(checkedGroup(group), settings), ...limitAttributeChanges(settings) }
-    // Apache's SDKs keep the order of a lite topic only in an orderly group.
-    const lite = liteParent !== undefined && { consumeMessageOrderly: true }
-    const wanted = { ...GROUP_DEFAULTS, ...lite, ...givenGroupSettings(others), attributes, groupName: group }
+    const wanted = newGroup(group, settings)
     const brokers = await this.#requests.chosen(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, where)))
     const taken = brokers.find((_broker, at) => present[at] !== undefined)
     if (taken !== undefined) {
       throw new InvalidArgumentError(
-        `broker ${taken.brokerName} already has a group ${group}; use update() to change it`
+        `broker ${taken.brokerName} already has a group ${group}; use update() to change it`,
+        { reason: 'exists' }
       )
     }
-    this.#checkSupported(brokers, settings)
-    if (setsLimit(settings)) await this.#checkHasLimits(group, brokers, where)
-    if (liteParent !== undefined) await this.#checkParent(liteParent, where)
-    await Promise.all(brokers.map(({ address }) => this.#put(address, wanted, where)))
+    await createGroup(this.#requests, wanted, brokers, where)
   }
 
   /**
@@ -111,14 +105,17 @@ export class GroupAdmin {
     const present = await Promise.all(brokers.map(({ address }) => this.#find(checkedGroup(group), address, where)))
     const missing = brokers.filter((_broker, at) => present[at] === undefined)
     if (missing.length === brokers.length || (isChosen(where) && missing.length > 0)) {
-      throw new RouteError(`broker ${missing.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`)
+      throw new RouteError(`broker ${missing.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`, {
+        reason: 'notFound'
+      })
     }
-    this.#checkSupported(brokers, changes)
+    checkSupported(this.#requests, brokers, changes)
     const attributes = present
       .map(config => config?.textEntries('attributes'))
       .map(own => own && { ...liteAttributeChanges(group, settings, own), ...limitAttributeChanges(settings, own) })
     if (setsLimit(settings))
-      await this.#checkHasLimits(
+      await checkHasLimits(
+        this.#requests,
         group,
         brokers.filter(broker => !missing.includes(broker)),
         where
@@ -127,7 +124,7 @@ export class GroupAdmin {
       brokers.map(async ({ address }, at) => {
         const config = present[at]
         if (config !== undefined)
-          await this.#put(address, { ...config.members, ...changes, attributes: attributes[at] }, where)
+          await putGroup(this.#requests, address, { ...config.members, ...changes, attributes: attributes[at] }, where)
       })
     )
   }
@@ -135,7 +132,8 @@ export class GroupAdmin {
   /**
    * Deletes a group. Unless `brokers` is given, its retry topic and dead letters are deleted too.
    *
-   * @param options `offsets` also deletes its committed offsets, and on this package's broker its POP retries
+   * @param options `offsets` also deletes its committed offsets, and on this package's broker its POP retries. Without it,
+   * Apache's 5.5 broker at once creates the group again with default settings, unless `autoCreateSubscriptionGroup` is off.
    * @throws RouteError if none of the brokers has the group
    */
   async delete(group: string, options: BrokerChoice & { readonly offsets?: boolean } = {}): Promise<void> {
@@ -143,7 +141,9 @@ export class GroupAdmin {
     const fields = { groupName: checkedGroup(group), cleanOffset: options.offsets ?? false }
     const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, options)))
     if (present.every(each => each === undefined)) {
-      throw new RouteError(`${brokers.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`)
+      throw new RouteError(`${brokers.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`, {
+        reason: 'notFound'
+      })
     }
     await Promise.all(
       brokers.map(({ address }) =>
@@ -190,7 +190,7 @@ export class GroupAdmin {
         : this.#requests.mastersOf(topic, options)
     const lag = await readLag(this.#requests, await brokers, group, options)
     if (lag.queues.length === 0 && !(await this.#isKnown(group, options))) {
-      throw new RouteError(`group ${group} does not exist on any broker`)
+      throw new RouteError(`group ${group} does not exist on any broker`, { reason: 'notFound' })
     }
     return lag
   }
@@ -282,38 +282,6 @@ export class GroupAdmin {
     )
   }
 
-  #checkSupported(brokers: readonly BrokerAt[], settings: GroupSettings): void {
-    for (const name of ['consumeMessageOrderly', 'consumeTimeoutMinute'] as const) {
-      if ((settings[name] ?? GROUP_DEFAULTS[name]) !== GROUP_DEFAULTS[name])
-        this.#requests.require5x(brokers, `group setting ${name}`)
-    }
-  }
-
-  /** Before any change, because Apache's 4.x would accept the attributes and ignore them. */
-  async #checkHasLimits(group: string, brokers: readonly BrokerAt[], options: AdminCallOptions): Promise<void> {
-    const fields = { consumerGroup: group }
-    for (const { brokerName, address } of brokers) {
-      try {
-        await this.#requests.invoke(address, RequestCode.GET_GROUP_LIMITS, { fields }, options)
-      } catch (error) {
-        // The change itself needs only Create.
-        if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) continue
-        if (!(error instanceof NotSupportedError)) throw error
-        throw new NotSupportedError(
-          `broker ${brokerName} cannot limit group ${group}: Apache's broker and earlier releases have no group limits; ` +
-            'set rateLimit and consumeThreadMax on each consumer instead',
-          { cause: error }
-        )
-      }
-    }
-  }
-
-  /** Brokers bind a group to any name, and it would never get a message. */
-  async #checkParent(parent: string, options: AdminCallOptions): Promise<void> {
-    const brokers = await this.#requests.mastersOf(parent, options, 'shared')
-    await Promise.all(brokers.map(({ address }) => readParentInfo(this.#requests, address, parent, options)))
-  }
-
   async #isKnown(group: string, options: AdminCallOptions): Promise<boolean> {
     if (this.#seen.has(group)) return true
     for (const { address } of await this.#requests.chosenForListing({ signal: options.signal })) {
@@ -340,9 +308,5 @@ export class GroupAdmin {
     for await (const response of this.#configBodies(broker, options))
       if (response.text('groupName') === group) return response
     return undefined
-  }
-
-  async #put(address: string, body: object, options: AdminCallOptions): Promise<void> {
-    await this.#requests.invoke(address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, { body }, options)
   }
 }

@@ -4,12 +4,12 @@ import { InvalidArgumentError, NotSupportedError, quoted } from '../errors.js'
 import { checkLiteTopic } from '../message/lite-topic.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue, compareText } from '../message/message-queue.js'
-import { RequestCode } from '../remoting/request-code.js'
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { checkedGroup } from './group-settings.js'
 import { readLiteGroupInfo, readParentInfo } from './lite-groups.js'
 import { readQueue } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
-import { orIfUnsupported } from './requests.js'
+import { hasResponseCode, orIfUnsupported } from './requests.js'
 import { ResponseBody } from './response-body.js'
 
 /** The messages of a lite topic on one broker. A name is on several brokers only if the parent's queues have changed. */
@@ -160,9 +160,15 @@ export class LiteTopicAdmin {
   ): Promise<LiteTopicStats['lag']> {
     const groups = (await readParentInfo(this.#requests, address, parent, options)).texts('groups')
     const infos = await Promise.all(
-      groups.map(group => readLiteGroupInfo(this.#requests, address, { group, liteTopic }, options))
+      groups.map(group =>
+        readLiteGroupInfo(this.#requests, address, { group, liteTopic }, options).catch((error: unknown) => {
+          // As in the broker's own statistics, a group that the user may not see is left out.
+          if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) return []
+          throw error
+        })
+      )
     )
-    const following = infos.filter(info => info.members['liteTopicOffsetWrapper'] !== undefined)
+    const following = infos.flat().filter(info => info.members['liteTopicOffsetWrapper'] !== undefined)
     return Object.fromEntries(following.map(info => [info.text('group'), info.number('totalLagCount')]))
   }
 

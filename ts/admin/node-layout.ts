@@ -31,8 +31,10 @@ export function groupGaps(controllers: readonly ControllerStatus[], groups: read
 /** Says so if one node has the masters of several groups and no other has one, although another could. */
 export function crowdedMasters(
   controllers: readonly ControllerStatus[],
-  groups: readonly ReplicaGroup[]
+  all: readonly ReplicaGroup[]
 ): { what: string; remedy: string } | undefined {
+  const own = new Set(controllers.flatMap(({ brokers = [] }) => brokers))
+  const groups = all.filter(({ replicas }) => replicas.some(({ address }) => own.has(address)))
   const node = controllers.find(({ brokers }) =>
     groups.every(({ master }) => master?.alive === true && brokers?.includes(master.address))
   )

@@ -1,8 +1,10 @@
+import { BrokerError } from '../errors.js'
 import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
 /** The page size of Java's client (`client/ClientConfig.java#maxPageSizeInGetMetadata`). */
 const PAGE = 2_000
+const MOST_TORN_PAGES = 10
 
 /** A table that brokers return in pages. */
 export interface PagedTable {
@@ -12,6 +14,10 @@ export interface PagedTable {
   /** The header fields for the first entry, the page size and the total. */
   readonly names: { readonly from: string; readonly most: string; readonly total: string }
 }
+
+/** Apache's broker counts the table and then copies it, and fails if an entry was deleted in between. */
+const isTornPage = (error: unknown): boolean =>
+  error instanceof BrokerError && error.remark.includes('IndexOutOfBoundsException')
 
 /**
  * Yields the values of a table, page by page (`client/impl/MQClientAPIImpl.java#getAllTopicConfig`). If the table changes
@@ -25,9 +31,14 @@ export async function* readPages(
 ): AsyncGenerator<ResponseBody, void, void> {
   const known = new Set<string>()
   let dataVersion = ''
+  let tornPages = 0
   for (let from = 0; ;) {
     const fields = { [names.from]: from, [names.most]: PAGE, dataVersion }
-    const { body, extFields } = await requests.invoke(address, code, { fields }, options)
+    const page = await requests.invoke(address, code, { fields }, options).catch((error: unknown) => {
+      if (!isTornPage(error) || ++tornPages > MOST_TORN_PAGES) throw error
+    })
+    if (page === undefined) continue
+    const { body, extFields } = page
     const response = ResponseBody.parse('the configuration', body)
     const entries = response.entries(table)
     for (const [name, value] of entries) {

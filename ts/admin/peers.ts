@@ -9,7 +9,7 @@ import {
   toError
 } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { timers } from '../timers.js'
+import { pause } from '../timers.js'
 import { controllerAt, problemUnder } from './controllers.js'
 import type { ControllerStatus } from './failover-state.js'
 import { type ClusterView, type PeerProgress, logOf, progressOf, waitingFor } from './peer-progress.js'
@@ -252,7 +252,7 @@ export class PeerAdmin {
       if (progress === undefined) return
       // A step that was cut short takes healthy nodes for silent ones.
       if (options.signal?.aborted !== true) options.onProgress?.(progress)
-      await abortable('changing the peers', new Promise(resolve => timers.setTimeout(resolve, pauseMs)), options.signal)
+      await abortable('changing the peers', pause(pauseMs), options.signal)
     }
   }
 }

@@ -1,6 +1,6 @@
 import Long from 'long'
 import { pullOnce } from '../client/pull-once.js'
-import { BrokerError } from '../errors.js'
+import { BrokerError, isOverRate } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { viewRecords } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
@@ -42,7 +42,9 @@ export async function* readQueue(
     }
     const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options))
     if (!PULL_RESULTS.has(batch.code)) {
-      throw new BrokerError(batch.code, batch.remark, address, RequestCode.PULL_MESSAGE)
+      const error = new BrokerError(batch.code, batch.remark, address, RequestCode.PULL_MESSAGE)
+      if (isOverRate(error)) continue
+      throw error
     }
     const { minOffset, maxOffset, nextBeginOffset, offsetDelta } = batch
     const received = {

@@ -10,8 +10,9 @@ import {
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
-import { timers } from '../timers.js'
+import { pause, timers } from '../timers.js'
 import { surveyControllers } from './controllers.js'
+import { type DrainOptions, type DrainResult, drain } from './drain.js'
 import type { ControllerStatus, Replica, ReplicaGroup } from './failover-state.js'
 import { NameServerAdmin } from './name-servers.js'
 import { ResponseBody } from './response-body.js'
@@ -99,6 +100,23 @@ export class ReplicaAdmin {
     return { ready: extFields['ready'] === 'true', reason: extFields['reason'] }
   }
 
+  /**
+   * Prepares a node for its stop, and resolves when no client would notice that. Its masters move to other nodes, and it goes on forwarding
+   * until Apache's clients have refreshed their routes, which takes them 32 s. It resolves at once if no replica can take over. The node
+   * takes masters again after its restart, or after ten minutes.
+   *
+   * @param address `host:port` of any broker of the node
+   * @throws TimeoutError, which says what it was waiting for; the node stays drained
+   */
+  drain(address: string, options: DrainOptions = {}): Promise<DrainResult> {
+    return drain(this.#requests, this, address, options)
+  }
+
+  /** Lets a drained node take masters again without a restart. @throws NotSupportedError for Apache's broker and earlier releases */
+  async cancelDrain(address: string, options: AdminCallOptions = {}): Promise<void> {
+    await this.#requests.invoke(address, RequestCode.DRAIN_NODE, { fields: { cancel: true } }, options)
+  }
+
   /** The groups that the controller manages, of the brokers that are registered. */
   async list(options: ControllerCallOptions = {}): Promise<ReplicaGroup[]> {
     const brokers = await this.#requests.allBrokers(options)
@@ -161,7 +179,7 @@ export class ReplicaAdmin {
         await this.#untilRouted(group, options)
         return group
       }
-      await pause()
+      await pause(POLL_MS)
     }
     throw new TimeoutError(
       `${target.address} is now the master of ${brokerName}, but its slaves are not in sync yet: see their logs before you stop a node`,
@@ -213,7 +231,7 @@ export class ReplicaAdmin {
         const isLeaderless = error instanceof RouteError || hasResponseCode(error, ResponseCode.CONTROLLER_NOT_LEADER)
         if (!isLeaderless || timers.now() > deadlineMs) throw error
       }
-      await pause()
+      await pause(POLL_MS)
     }
   }
 
@@ -233,7 +251,7 @@ export class ReplicaAdmin {
       brokerAddrs.get(MASTER_ID) === master?.address &&
       replicas.every(({ address, alive, inSync }) => !alive || !inSync || [...brokerAddrs.values()].includes(address))
     const limit = AbortSignal.timeout(ROUTE_TIMEOUT_MS)
-    for (; !limit.aborted && !options.signal?.aborted; await pause()) {
+    for (; !limit.aborted && !options.signal?.aborted; await pause(POLL_MS)) {
       const views = await this.#nameServers.brokers({ signal: limit })
       if ([...views.values()].every(view => !('length' in view) || view.some(isCurrent))) return
     }
@@ -264,10 +282,6 @@ export class ReplicaAdmin {
   }
 }
 
-function pause(): Promise<void> {
-  return new Promise(resolve => timers.setTimeout(resolve, POLL_MS))
-}
-
 function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
   const members = (name: string, inSync: boolean): Replica[] =>
     info.objects(name).map(each => ({
@@ -277,7 +291,9 @@ function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
       inSync,
       eligible: 'eligible' in each.members ? each.flag('eligible') : inSync,
       ...(each.flag('impaired') && { impaired: true }),
-      ...(each.flag('preferred') && { preferred: true })
+      ...(each.flag('preferred') && { preferred: true }),
+      ...(each.flag('draining') && { draining: true }),
+      ...(each.flag('standby') && { standby: true })
     }))
   const replicas = [...members('inSyncReplicas', true), ...members('notInSyncReplicas', false)].sort(
     (a, b) => a.id - b.id

@@ -161,13 +161,14 @@ export class AdminRequests {
     const led = brokers.filter(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID)).map(requireMaster)
     if (reach === 'each' || led.length === 0 || led.length === brokers.length) return brokers.map(requireMaster)
     // A broker that does not respond shares nothing, and the missing master is the error to report.
-    const sharing = await Promise.all(led.map(({ address }) => this.#replicaGroupsOf(address, options).catch(() => [])))
+    const sharing = await Promise.all(led.map(({ address }) => this.replicaGroupsOf(address, options).catch(() => [])))
     const isCovered = ({ brokerName, brokerAddrs }: BrokerData): boolean =>
       !brokerAddrs.has(MASTER_ID) && sharing.flat().includes(brokerName)
     return brokers.filter(broker => !isCovered(broker)).map(requireMaster)
   }
 
-  async #replicaGroupsOf(address: string, options: AdminCallOptions): Promise<string[]> {
+  /** The names of the brokers in a broker's process, which share their topics and groups. Empty for Apache's. */
+  async replicaGroupsOf(address: string, options: AdminCallOptions): Promise<string[]> {
     const { body } = await this.invoke(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
     return ResponseBody.parse('the runtime information', body).textEntries('table')['replicaGroups']?.split(';') ?? []
   }
@@ -244,7 +245,8 @@ export class AdminRequests {
     }
     if (route !== undefined) return route
     throw new RouteError(`topic ${topic} does not exist: the name servers have no route for it`, {
-      clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
+      clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
+      reason: 'notFound'
     })
   }
 

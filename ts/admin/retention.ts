@@ -81,7 +81,7 @@ export async function readStorage(
 async function storageOn(
   requests: AdminRequests,
   masters: readonly BrokerAt[],
-  fields: { readonly topic: string; readonly before: number | undefined },
+  fields: { readonly topic: string; readonly before: number | undefined; readonly expiry?: boolean },
   options: AdminCallOptions
 ): Promise<TopicStorage> {
   const brokers = await Promise.all(
@@ -137,7 +137,8 @@ export async function previewRetention(
   options: AdminCallOptions
 ): Promise<DroppedMessages> {
   const count = async (broker: BrokerAt): Promise<StoredMessages> => {
-    const read = (before?: number): Promise<TopicStorage> => storageOn(requests, [broker], { topic, before }, options)
+    const read = (before?: number): Promise<TopicStorage> =>
+      storageOn(requests, [broker], { topic, before, expiry: true }, options)
     if (retentionMs === null && (await read()).brokers[0]!.retentionSource !== 'topic') return sumOf([])
     const keptMs = retentionMs ?? (await defaultRetentionMs(requests, broker, topic, options))
     return read(Math.max(0, Date.now() - keptMs))
@@ -151,7 +152,7 @@ const HOUR_MS = 3_600_000
 const DEAD_LETTERS_MS = 14 * 24 * HOUR_MS
 
 /** The least time for which a topic without a retention of its own keeps messages (`broker-core/src/meta/retention.rs`). */
-async function defaultRetentionMs(
+export async function defaultRetentionMs(
   requests: AdminRequests,
   { address }: BrokerAt,
   topic: string,

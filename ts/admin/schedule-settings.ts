@@ -67,6 +67,8 @@ export interface ScheduleInfo {
   readonly missed: number
   /** Why it cannot fire, and what to do; undefined if it can. */
   readonly problem: string | undefined
+  /** Set for a cron expression that an earlier release has accepted, but that probably has another meaning than intended. */
+  readonly ambiguity?: string
 }
 
 /** A schedule with its message. */
@@ -133,6 +135,7 @@ export function decodeInfo(body: ResponseBody, brokerName: string): ScheduleInfo
     everyMs: optionalNumber(timing, 'everyMs'),
     catchUp: body.text('catchUp') as CatchUp,
     ...(body.text('waitFor') !== '' && { waitFor: body.text('waitFor') }),
+    ...(body.text('ambiguity') !== '' && { ambiguity: body.text('ambiguity') }),
     paused: body.flag('paused'),
     nextDueAt: optionalNumber(body, 'nextDueMs'),
     lastDueAt: optionalNumber(body, 'lastDueMs'),

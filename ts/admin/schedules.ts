@@ -63,7 +63,9 @@ export class ScheduleAdmin {
     }
     const { brokers, entries } = await this.#find(name, options)
     const route = await this.#requests.instance.nameServerApi.getTopicRoute(topic, this.#requests.limits(options))
-    const having = route?.brokerDatas.map(({ brokerName }) => brokerName)
+    // Every broker knows a static topic, also those without a queue of it.
+    const hosts = route?.logicalQueues?.flatMap(each => [...new Set(each.brokers.values())]) ?? []
+    const having = hosts.length > 0 ? hosts : route?.brokerDatas.map(({ brokerName }) => brokerName)
     let firesOn = (entries.find(isFiring) ?? entries[0])?.info.brokerName
     if (firesOn === undefined) {
       // The first broker keeps the first proposal, so callers that race agree.
@@ -139,7 +141,7 @@ export class ScheduleAdmin {
   async #setPaused(name: string, paused: boolean, options: ScheduleCallOptions): Promise<void> {
     const survey = await this.#find(name, options)
     const entry = decisive(survey)
-    if (entry === undefined) throw new RouteError(`schedule ${name} does not exist`)
+    if (entry === undefined) throw new RouteError(`schedule ${name} does not exist`, { reason: 'notFound' })
     if (!isFiring(entry)) throw new RouteError(`schedule ${name} cannot be changed: ${entry.info.problem}`)
     for (const { broker } of survey.entries)
       await this.#requests.invoke(broker.address, RequestCode.PAUSE_SCHEDULE, { fields: { name, paused } }, options)

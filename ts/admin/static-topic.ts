@@ -15,6 +15,7 @@ interface BrokerMapping {
   /** The current and past locations of each logical queue, by its id. */
   readonly hostedQueues: Record<string, unknown>
   readonly epoch: number
+  readonly perm: number
 }
 
 const MAX_QUEUES = 65_535
@@ -60,13 +61,13 @@ export async function putStaticTopic(
   const targets = [...mappings].filter(([, { address }]) => isChosen.has(address))
   for (let id = present; id < queues; id++) addQueue(id, targets)
   const epoch = Math.max(Date.now(), ...[...mappings.values()].map(mapping => mapping.epoch + EPOCH_STEP))
-  for (const [bname, { address, physicalQueues, hostedQueues }] of mappings) {
+  for (const [bname, { address, physicalQueues, hostedQueues, perm }] of mappings) {
     const fields = {
       topic,
       defaultTopic: DEFAULT_TOPIC,
       readQueueNums: physicalQueues,
       writeQueueNums: physicalQueues,
-      perm: 6,
+      perm,
       topicFilterType: 'SINGLE_TAG',
       topicSysFlag: 0,
       order: false,
@@ -92,7 +93,7 @@ async function mappingAt(
     config = ResponseBody.parse('the topic configuration', body)
   } catch (error) {
     if (!hasResponseCode(error, ResponseCode.TOPIC_NOT_EXIST)) throw error
-    return { address, physicalQueues: 0, hostedQueues: {}, epoch: 0 }
+    return { address, physicalQueues: 0, hostedQueues: {}, epoch: 0, perm: 6 }
   }
   if (!config.members['mappingDetail']) {
     throw new InvalidArgumentError(`broker ${brokerName} has a topic ${topic} that is not static`)
@@ -102,7 +103,8 @@ async function mappingAt(
     address,
     physicalQueues: config.number('writeQueueNums'),
     hostedQueues: { ...mapping.object('hostedQueues').members },
-    epoch: mapping.number('epoch')
+    epoch: mapping.number('epoch'),
+    perm: config.number('perm')
   }
 }
 

@@ -12,6 +12,22 @@ const LITE_EXPIRATION_ATTRIBUTE = 'lite.topic.expiration'
 const MINUTE_MS = 60_000
 const MAX_LITE_EXPIRATION_MS = 30 * 86_400_000
 
+/** The attributes that have a setting of their own, with its name. */
+export const SETTING_ATTRIBUTES: ReadonlyMap<string, string> = new Map([
+  [RETENTION_ATTRIBUTE, 'retentionMs'],
+  [LITE_EXPIRATION_ATTRIBUTE, 'liteExpirationMs']
+])
+
+/** The settings of a new topic. */
+export const TOPIC_DEFAULTS = {
+  readQueueNums: 8,
+  writeQueueNums: 8,
+  perm: 6,
+  order: false,
+  topicSysFlag: 0,
+  attributes: {}
+}
+
 /** The settings of a topic (`common/TopicConfig.java`). */
 export interface TopicSettings {
   /** Queues that consumers read, on each broker. @default 8 */

@@ -17,7 +17,14 @@ import type { DroppedMessages, PurgeOptions, TopicStorage } from './retention.js
 import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
-import { RETENTION_ATTRIBUTE, checkRetention, checkTopicSettings, topicConfig, wantedConfig } from './topic-settings.js'
+import {
+  RETENTION_ATTRIBUTE,
+  TOPIC_DEFAULTS,
+  checkRetention,
+  checkTopicSettings,
+  topicConfig,
+  wantedConfig
+} from './topic-settings.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../message/topics.js'
 
 /** The offset range of a queue (`remoting/protocol/admin/TopicOffset.java`). */
@@ -48,7 +55,8 @@ export interface QueueEntry {
   readonly msg: string
 }
 
-const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG'
+/** The namespace in which name servers keep the brokers of ordered topics. */
+export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG'
 const SYSTEM_PREFIXES = [RETRY_PREFIX, DEAD_LETTER_PREFIX, REPLAY_LOG_PREFIX, '%SYS%', '%LMQ%', 'rmq_sys_']
 
 /** The topics of a cluster; `admin.topics`. */
@@ -67,7 +75,7 @@ export class TopicAdmin {
    * @param options `all` includes retry, dead-letter and system topics; `cluster` limits the list to one cluster
    */
   async list(
-    options: AdminCallOptions & { readonly cluster?: string; readonly all?: boolean } = {}
+    options: AdminCallOptions & { readonly cluster?: string | undefined; readonly all?: boolean } = {}
   ): Promise<string[]> {
     const { cluster, all = false } = options
     const [topics, system] = await Promise.all([
@@ -142,17 +150,15 @@ export class TopicAdmin {
    * @throws InvalidArgumentError if the name or a setting is invalid, or the topic exists on one of them; nothing is changed
    */
   async create(topic: string, settings: TopicSettings = {}, where: BrokerChoice = {}): Promise<void> {
-    const config = wantedConfig(
-      { topic, readQueueNums: 8, writeQueueNums: 8, perm: 6, order: false, topicSysFlag: 0, attributes: {} },
-      settings
-    )
+    const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, settings)
     checkTopicSettings(config)
     const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
     const having = await Promise.all(brokers.map(broker => this.#has(topic, broker, where)))
     const taken = brokers.find((_broker, at) => having[at])
     if (taken !== undefined) {
       throw new InvalidArgumentError(
-        `broker ${taken.brokerName} already has a topic ${topic}; use update() to change it`
+        `broker ${taken.brokerName} already has a topic ${topic}; use update() to change it`,
+        { reason: 'exists' }
       )
     }
     await this.#put(
@@ -218,7 +224,10 @@ export class TopicAdmin {
    * @param options `cluster` limits it to one cluster
    * @throws RouteError if the topic does not exist, InvalidArgumentError for a system topic
    */
-  async delete(topic: string, options: AdminCallOptions & { readonly cluster?: string } = {}): Promise<void> {
+  async delete(
+    topic: string,
+    options: AdminCallOptions & { readonly cluster?: string | undefined } = {}
+  ): Promise<void> {
     checkTopic(topic)
     checkNotSystemTopic(topic)
     const { brokerDatas, logicalQueues } = await this.#requests.route(topic, options)

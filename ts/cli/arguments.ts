@@ -1,3 +1,4 @@
+import { normalize } from 'node:path'
 import { InvalidArgumentError } from 'commander'
 import { parseNameServerList } from '../client/name-server-source.js'
 
@@ -16,6 +17,12 @@ export function whole(min: number, max: number): (text: string) => number {
 
 /** A TCP port; 0 stands for any free one. */
 export const port = whole(0, 65_535)
+
+/** The path of a directory. An empty one comes from a variable that is not set, and must not mean the working directory. */
+export function directoryPath(text: string): string {
+  if (text === '') throw new InvalidArgumentError('It must be the path of a directory.')
+  return normalize(text)
+}
 
 /** The name of an encoding. */
 export function encoding(name: string): string {

@@ -103,7 +103,12 @@ export class SecureSetup {
 
 /** The directory appears with all of its files or not at all. */
 async function create(directory: string, advertise: string | undefined): Promise<void> {
-  const secrets: Secrets = { admin: randomCredentials('admin'), nameServer: randomCredentials('broker') }
+  // A user that exists keeps its password, such as one that was restored from a backup.
+  const usersFile = join(directory, '..', 'config', 'users.json')
+  const users = existsSync(usersFile) ? await readFile(usersFile, 'utf8') : ''
+  let name = 'admin'
+  for (let number = 2; users.includes(`"${name}"`); number++) name = `admin${number}`
+  const secrets: Secrets = { admin: randomCredentials(name), nameServer: randomCredentials('broker') }
   const { certificate, key } = createSelfSigned([
     ...new Set([SERVER_NAME, '127.0.0.1', '::1', advertise ?? SERVER_NAME])
   ])

@@ -5,7 +5,7 @@ import type { Console } from '../console/console.js'
 import type { ShutdownSummary } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { Server } from '../server/server.js'
-import { addresses, hosts, port, whole } from './arguments.js'
+import { addresses, hosts, nonBlank, port, whole } from './arguments.js'
 import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
@@ -34,6 +34,9 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly data?: string
   readonly nameServer?: readonly string[]
   readonly peers?: readonly string[]
+  readonly join?: readonly string[]
+  readonly standby?: true
+  readonly brokerName?: string
   readonly replicaGroups?: number
   readonly config?: string
   readonly secure?: true
@@ -82,6 +85,16 @@ export function brokerCommand(): Command {
         .argParser(hosts)
         .conflicts(['nameServer', 'secure'])
     )
+    .addOption(
+      new Option(
+        '--join <list>',
+        "use a running cluster's name servers (its --peers): as a further set with --peers, or with --standby"
+      )
+        .argParser(hosts)
+        .conflicts(['nameServer', 'nameServerPort', 'secure'])
+    )
+    .option('--standby', 'with --join: keep a copy at a second site; no send waits for it')
+    .option('--broker-name <name>', 'brokerName (default: the host name; in a cluster broker-a)', nonBlank)
     .option(
       '--replica-groups <n>',
       'with --peers: spread the writes over this many masters, up to 8 (default: 1)',
@@ -113,6 +126,9 @@ async function run(options: Options): Promise<void> {
     advertise: options.advertise,
     nameServers: options.nameServer,
     peers: options.peers,
+    join: options.join,
+    standby: options.standby,
+    config: { brokerName: options.brokerName },
     replicaGroups: options.replicaGroups,
     configText: DEFAULTS + (options.config === undefined ? '' : await readConf(options.config)),
     onRecovery: recovery.update
@@ -156,7 +172,9 @@ async function serveConsole(
   secure: SecureSetup | undefined
 ): Promise<Console | undefined> {
   if (!Object.keys(options).some(flag => flag.startsWith('console'))) return undefined
-  return startConsole([server.nameServerAddress], options, consoleConnection(server, options, secure))
+  // Its connections may take descriptors that are kept for the store. A browser opens up to six.
+  const maxConnections = 48
+  return startConsole([server.nameServerAddress], options, consoleConnection(server, options, secure), maxConnections)
 }
 
 /** The connection settings from the environment, or else those that reach this broker. */

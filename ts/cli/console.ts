@@ -54,7 +54,8 @@ export function addConsoleOptions(command: Command, portText: string): Command {
 export async function startConsole(
   nameServers: readonly string[],
   options: ConsoleCommandOptions,
-  connection: Connection = connectionOf({})
+  connection: Connection = connectionOf({}),
+  maxConnections?: number
 ): Promise<Console> {
   const { consolePort = DEFAULT_PORT, consoleHost: host = '127.0.0.1', consoleWrite: write = false } = options
   const [login, https] = [loginOf(options), await httpsOf(options)]
@@ -62,7 +63,7 @@ export async function startConsole(
   const { Console } = await import('../console/console.js')
   // The page shows what fails.
   const admin = new Admin({ namesrvAddr: nameServers, ...connection, onError: () => undefined })
-  const page = await Console.start(admin, { host, port: consolePort, write, login, https })
+  const page = await Console.start(admin, { host, port: consolePort, write, login, https, maxConnections })
   if (isLoopback(host)) return page
   const reachable = 'warning: the console is reachable from the network'
   if (login === undefined)

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { TextDecoder } from 'node:util'
 
 /** Byte-order marks, by encoding. */
@@ -13,6 +14,13 @@ const LOWEST_MARK = 0xef
 /** The encoding that a byte-order mark indicates. */
 export function markedEncoding(bytes: Buffer): string | undefined {
   return MARKS.find(([, mark]) => mark.equals(bytes.subarray(0, mark.length)))?.[0]
+}
+
+/** Decodes a whole file by its byte-order mark. Without one it is UTF-16 if the first character has a zero byte, and else UTF-8 if valid. */
+export function unicodeOf(bytes: Buffer): string | undefined {
+  const unmarked = bytes[1] === 0 ? 'utf-16le' : bytes[0] === 0 ? 'utf-16be' : undefined
+  const encoding = markedEncoding(bytes) ?? unmarked
+  return encoding !== undefined || isUtf8(bytes) ? new TextDecoder(encoding).decode(bytes) : undefined
 }
 
 /** Converts input to UTF-8 if its encoding is given or marked. Other input passes unchanged. */

@@ -1,21 +1,26 @@
 #!/usr/bin/env node
 import { Command, CommanderError } from 'commander'
 import { aclCommand } from './admin/acl.js'
+import { applyCommand, describeCommand } from './admin/apply.js'
 import { clusterCommand } from './admin/cluster.js'
 import { configCommand } from './admin/config.js'
 import { deadLettersCommand } from './admin/dead-letters.js'
+import { drainCommand } from './admin/drain.js'
 import { groupsCommand } from './admin/groups.js'
 import { lagCommand } from './admin/lag.js'
 import { liteCommand } from './admin/lite.js'
 import { messagesCommand } from './admin/messages.js'
 import { offsetsCommand } from './admin/offsets.js'
 import { peersCommand } from './admin/peers.js'
+import { quotasCommand } from './admin/quotas.js'
 import { readyCommand } from './admin/ready.js'
 import { replicasCommand } from './admin/replicas.js'
 import { schedulesCommand } from './admin/schedules.js'
 import { topicsCommand } from './admin/topics.js'
 import { usersCommand } from './admin/users.js'
+import { backupCommand, restoreCommand } from './backup.js'
 import { brokerCommand } from './broker.js'
+import { checkMigrationCommand } from './check-migration.js'
 import { consumeCommand } from './consume.js'
 import { consoleCommand } from './console.js'
 import { demoCommand } from './demo.js'
@@ -23,6 +28,7 @@ import { doctorCommand } from './doctor.js'
 import { addHelpCommand } from './help.js'
 import { namesrvCommand } from './namesrv.js'
 import { sendCommand } from './send.js'
+import { siteCommand } from './site.js'
 import { storeCommand } from './store.js'
 import { fail, exitOnOutputError } from './terminal.js'
 import { VERSION } from './version.js'
@@ -53,6 +59,12 @@ const administration = [
   replicasCommand(),
   peersCommand(),
   readyCommand(),
+  drainCommand(),
+  backupCommand(),
+  restoreCommand(),
+  siteCommand(),
+  applyCommand(),
+  describeCommand(),
   topicsCommand(),
   groupsCommand(),
   lagCommand(),
@@ -64,7 +76,9 @@ const administration = [
   configCommand(),
   usersCommand(),
   aclCommand(),
+  quotasCommand(),
   doctorCommand(),
+  checkMigrationCommand(),
   consoleCommand()
 ]
 for (const command of servers) program.addCommand(command)

@@ -21,6 +21,11 @@ export function quotedAddress(address: string): string {
   return process.platform === 'win32' ? `"${address}"` : forSh(address)
 }
 
+/** A path as one argument, in quotes if it needs them. */
+export function quotedPath(path: string): string {
+  return /^[\w./:-]+$/.test(path) ? path : quotedAddress(path)
+}
+
 /** The scripts `client.*` in `directory`, one for each shell of this system. */
 export function variablesScripts(directory: string, variables: Variables): VariablesScript[] {
   const lines = (line: (name: string, value: string) => string): string =>

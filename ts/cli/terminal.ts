@@ -88,6 +88,7 @@ export function inFlagTerms(text: string): string {
     .replaceAll('option tls.servername', 'option --tls-server-name')
     .replaceAll(/(?<=(?:options?|and|of) )tls\.(ca|cert|key)\b/g, '--tls-$1')
     .replaceAll(/option tls\b(?!\.\w)/g, 'option --tls')
+    .replaceAll('needs allowDeletions', 'needs --allow-deletions')
     .replaceAll('without onlyGroup', 'without --only-group')
 }
 

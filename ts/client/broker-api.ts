@@ -8,7 +8,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { isBefore5 } from '../remoting/version.js'
 import { PermName } from '../route/topic-route-data.js'
 import { parseFastJson } from '../route/fast-json.js'
-import { timers } from '../timers.js'
+import { pause } from '../timers.js'
 import type { SubscriptionData } from './heartbeat.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { Remoting } from './remoting.js'
@@ -361,7 +361,7 @@ export class BrokerApi {
         const isUnavailable = error instanceof BrokerError && error.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE
         if (!isUnavailable || retries === UNAVAILABLE_RETRIES) throw error
       }
-      await new Promise(resolve => timers.setTimeout(resolve, UNAVAILABLE_PAUSE_MS))
+      await pause(UNAVAILABLE_PAUSE_MS)
     }
   }
 

@@ -1,6 +1,6 @@
 import { checkedSignal } from '../abort-listeners.js'
 import type { ClientEvent, ErrorReporter } from '../diagnostics.js'
-import { ClientErrorCode, RouteError, doctorHint, toError } from '../errors.js'
+import { ClientErrorCode, RouteError, TimeoutError, doctorHint, toError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
@@ -213,9 +213,9 @@ export class ClientInstance {
   /**
    * Removes a producer, and unregisters it from the brokers unless the signal fires. Shuts down after the last member.
    */
-  async unregisterProducer(group: string, signal?: AbortSignal): Promise<void> {
+  async unregisterProducer(group: string, signal?: AbortSignal): Promise<TimeoutError[]> {
     this.#producers.delete(group)
-    await this.#leave({ producerGroup: group }, this.routes.addresses(false), signal)
+    return this.#leave({ producerGroup: group }, this.routes.addresses(false), signal)
   }
 
   /** Removes a consumer, and unregisters it from the brokers. Shuts down after the last member. */
@@ -315,17 +315,20 @@ export class ClientInstance {
     this.#rebalanceService.wakeup()
   }
 
-  /** Unregisters a group from the brokers, and with the last one also the inner producer's group. */
-  async #leave(group: ClientGroup, addresses: readonly string[], signal?: AbortSignal): Promise<void> {
+  /** Unregisters a group from the brokers, and with the last one also the inner producer's group. Returns the timeouts of that. */
+  async #leave(group: ClientGroup, addresses: readonly string[], signal?: AbortSignal): Promise<TimeoutError[]> {
     const last = this.#unused && this.#state === ServiceState.RUNNING
     const groups = last ? [group, { producerGroup: CLIENT_INNER_PRODUCER_GROUP }] : [group]
     const requests = groups.flatMap(each =>
       addresses.map(address => this.brokerApi.unregisterClient(address, this.clientId, each, this.waitOptions(signal)))
     )
     // An unreachable broker notices when the connection closes.
-    await Promise.allSettled(requests)
+    const results = await Promise.allSettled(requests)
     // Another client may have joined meanwhile.
     await this.#memberLeft()
+    return results.flatMap(each =>
+      each.status === 'rejected' && each.reason instanceof TimeoutError ? [each.reason] : []
+    )
   }
 
   #memberLeft(): Promise<void> {

@@ -1,4 +1,4 @@
-import { BrokerError, RouteError } from '../errors.js'
+import { BrokerError, InvalidArgumentError, RouteError, quoted } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { decodeOffsetMessageId } from '../message/message-id.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
@@ -27,7 +27,7 @@ export interface KeyQuery {
 /**
  * The message with this id, an offset id or a unique one; undefined when there is none
  * (`client/consumer/DefaultMQPushConsumer.java#viewMessage`). The address in an offset id is contacted only if it
- * belongs to a broker of the topic.
+ * belongs to a broker of the topic. Otherwise all of those are asked, because one may advertise a host name or have moved.
  *
  * @param topic its name on the wire
  * @throws RouteError when the topic is not known, BrokerError, ConnectionError, TimeoutError, AbortedError
@@ -39,17 +39,25 @@ export async function findMessage(
   signal: AbortSignal | undefined
 ): Promise<MessageExt | undefined> {
   const brokers = await brokersOf(instance, topic)
-  if (/^(?:[0-9A-Fa-f]{32}|[0-9A-Fa-f]{56})$/.test(msgId)) {
-    const { host, port, commitLogOffset } = decodeOffsetMessageId(msgId)
-    const named = `${host.includes(':') ? `[${host}]` : host}:${port}`
+  const place = /^(?:[0-9A-Fa-f]{32}|[0-9A-Fa-f]{56})$/.test(msgId) ? decodeOffsetMessageId(msgId) : undefined
+  const view = async (brokerName: string, address: string): Promise<MessageExt | undefined> => {
+    const request = { code: RequestCode.VIEW_MESSAGE_BY_ID, extFields: { topic, offset: place!.commitLogOffset } }
+    const response = await instance.remoting.invoke(address, request, instance.waitOptions(signal))
+    if (response.code !== ResponseCode.SUCCESS)
+      throw new BrokerError(response.code, response.remark, address, request.code)
+    return messagesIn(response.body, brokerName)[0]
+  }
+  if (place !== undefined) {
+    const named = `${place.host.includes(':') ? `[${place.host}]` : place.host}:${place.port}`
     const owner = brokers.find(({ addresses }) => addresses.includes(named))
-    if (owner !== undefined) {
-      const request = { code: RequestCode.VIEW_MESSAGE_BY_ID, extFields: { topic, offset: commitLogOffset } }
-      const response = await instance.remoting.invoke(named, request, instance.waitOptions(signal))
-      if (response.code !== ResponseCode.SUCCESS)
-        throw new BrokerError(response.code, response.remark, named, request.code)
-      return messagesIn(response.body, owner.brokerName)[0]
-    }
+    if (owner !== undefined) return view(owner.brokerName, named)
+  }
+  const viewEverywhere = async (): Promise<MessageExt | undefined> => {
+    if (place === undefined || place.commitLogOffset.isNegative()) return undefined
+    // At that offset the other brokers have no message, or another one. The last search reports brokers that are down.
+    const results = await Promise.allSettled(brokers.map(each => view(each.brokerName, each.addresses[0]!)))
+    const found = results.flatMap(result => (result.status === 'fulfilled' && result.value ? [result.value] : []))
+    return found.find(message => message.offsetMsgId === msgId.toUpperCase())
   }
   const search = async (beginTimestamp: number, endTimestamp: number): Promise<MessageExt | undefined> => {
     const query = { key: msgId, maxNum: UNIQUE_ID_MATCHES, beginTimestamp, endTimestamp }
@@ -57,14 +65,14 @@ export async function findMessage(
   }
   // A search of all time reads every long-term file of the topic, and most lookups are for recent messages.
   const recently = Date.now() - UNIQUE_ID_DAYS * MS_PER_DAY
-  return (await search(recently, FOREVER_MS)) ?? search(0, recently)
+  return (await search(recently, FOREVER_MS)) ?? (await viewEverywhere()) ?? search(0, recently)
 }
 
 /**
  * Messages that have this key, from all brokers of the topic, in store order; possibly none
  * (`impl/MQAdminImpl.java#queryMessage`).
  *
- * @throws as {@link findMessage}
+ * @throws as {@link findMessage}, and InvalidArgumentError for a key with a space
  */
 export async function findMessagesByKey(
   instance: ClientInstance,
@@ -72,6 +80,11 @@ export async function findMessagesByKey(
   query: KeyQuery,
   signal: AbortSignal | undefined
 ): Promise<MessageExt[]> {
+  if (typeof query.key === 'string' && query.key.includes(KEY_SEPARATOR)) {
+    throw new InvalidArgumentError(
+      `the key ${quoted(query.key)} cannot be found, because a space separates the keys of a message: look up one of its words, and send keys without spaces`
+    )
+  }
   const found = await queryBrokers(instance, topic, query, false, signal)
   // Brokers match hashes, which may collide.
   const matching = found.filter(message => message.keys?.split(KEY_SEPARATOR).includes(query.key) === true)

@@ -12,6 +12,8 @@ import { DEFAULT_TOPIC, SCHEDULE_TOPIC } from '../message/topics.js'
 const TOPIC_MAX_LENGTH = 127
 const GROUP_MAX_LENGTH = 120
 const ILLEGAL_CHARACTER = /[^%|a-zA-Z0-9_-]/u
+/** With `enableRetryTopicV2` brokers name a retry topic so, which no other topic may be. */
+const POP_RETRY_TOPIC = /^%RETRY%[\w%|-]{1,120}\+[\w%|-]{1,127}$/
 
 const NOT_ALLOWED_SEND_TOPICS: ReadonlySet<string> = new Set([
   SCHEDULE_TOPIC,
@@ -66,6 +68,7 @@ export function checkGroup(what: string, group: string, reserved: string): void 
  */
 export function checkTopic(topic: string): void {
   if (typeof topic !== 'string' || topic.trim() === '') throw new InvalidArgumentError('the topic is blank')
+  if (POP_RETRY_TOPIC.test(topic)) return
   if (topic.length > TOPIC_MAX_LENGTH) {
     throw new InvalidArgumentError(`the topic ${quoted(topic)} is longer than ${TOPIC_MAX_LENGTH} characters`)
   }

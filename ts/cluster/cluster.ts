@@ -10,7 +10,7 @@ import { SERVER_OPTIONS } from '../server/options.js'
 import { FIRST_GROUP, MIN_NODES } from '../server/peers.js'
 import { MAX_REPLICA_GROUPS, groupName } from '../server/replica-groups.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory } from '../server/temporary-directory.js'
-import { timers } from '../timers.js'
+import { pause, timers } from '../timers.js'
 import { Network } from './network.js'
 import { ClusterNode } from './node.js'
 
@@ -150,7 +150,7 @@ export class Cluster {
       }
       // On a busy machine, asking at once again would take the CPU time that the nodes need to get ready.
       const pauseMs = Math.min(POLL_MS + 4 * (timers.now() - beganMs), MAX_POLL_MS)
-      await new Promise(resolve => timers.setTimeout(resolve, pauseMs))
+      await pause(pauseMs)
     }
   }
 

@@ -11,6 +11,7 @@ import { previewReset, reset } from './offsets.js'
 import { showOverview } from './overview.js'
 import { publish } from './publish.js'
 import type { Query } from './query.js'
+import { listQuotas } from './quotas.js'
 import { changeSchedule, listSchedules, setSchedule, showSchedule } from './schedules.js'
 import { search } from './search.js'
 import { tail } from './tail.js'
@@ -55,6 +56,7 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
       ['/api/offsets/preview', (query, options) => previewReset(admin, query, options)],
       ['/api/schedules', (query, options) => listSchedules(admin, query, options)],
       ['/api/schedule', (query, options) => showSchedule(admin, query, options)],
+      ['/api/quotas', (query, options) => listQuotas(admin, query, options)],
       ['/api/delayed', (query, options) => listDelayed(admin, query, options)]
     ]),
     writes: new Map<string, Write>([

@@ -28,6 +28,8 @@ export interface ConsoleOptions {
   readonly write: boolean
   /** Required of every request, by HTTP Basic authentication. @default none */
   readonly login?: { readonly username: string; readonly password: string } | undefined
+  /** Further connections are closed at once. @default no limit */
+  readonly maxConnections?: number | undefined
   /** Certificate and private key in PEM. @default plain HTTP */
   readonly https?: { readonly cert: Buffer; readonly key: Buffer; readonly passphrase?: string | undefined } | undefined
 }
@@ -45,7 +47,7 @@ export class Console {
   /** The CSRF token, embedded in the page; undefined for a read-only console. */
   readonly #token: string | undefined
 
-  private constructor(admin: Admin, { host, write, login, https }: ConsoleOptions) {
+  private constructor(admin: Admin, { host, write, login, https, maxConnections }: ConsoleOptions) {
     this.#admin = admin
     this.#monitor = new Monitor(admin)
     this.#api = apiOf(admin, this.#monitor)
@@ -58,6 +60,7 @@ export class Console {
     // The cursor of a topic with many queues makes a long URL.
     const limits = { maxHeaderSize: 64 * 1024 }
     this.#server = https === undefined ? createServer(limits) : createHttpsServer({ ...limits, ...https })
+    if (maxConnections !== undefined) this.#server.maxConnections = maxConnections
     this.#server.on('request', (request, response) => {
       this.#handle(request, response).catch((error: unknown) => fail(response, toError(error)))
     })

@@ -414,3 +414,18 @@ export interface ScheduleForm extends Omit<ScheduleRow, 'cluster'> {
   /** Whether a form would keep the message as it is. */
   readonly isEditable: boolean
 }
+
+/** The use of one limit on one broker. */
+export interface QuotaRow {
+  /** Such as `user shop`. */
+  readonly subject: string
+  readonly quota: string
+  readonly brokerName: string
+  readonly limit: number
+  readonly used: number
+  readonly slowed: number
+  readonly refused: number
+  readonly dropped: number
+  /** `ok`, `slowing`, `refusing` or `dropping`. */
+  readonly state: string
+}

@@ -3,12 +3,13 @@ import type { ControllerStatus, Replica, ReplicaGroup } from '../admin/failover-
 import { RouteError } from '../errors.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
-import { size } from '../format.js'
+import { size, span } from '../format.js'
 import { judgeControllers, judgeLayout } from './controllers.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 
 const LAG_WARNING_BYTES = 16 * 1024 * 1024
+const LAG_WARNING_SECONDS = 60
 const CHECK_LINK =
   "check the slave's log, and that it can reach the master's replication port (by default the broker's port + 1)"
 
@@ -64,7 +65,9 @@ async function examineGroups(
   try {
     const groups = await admin.replicas.list()
     return [
-      ...groups.flatMap(group => [...judge(group), ...judgePlacement(group)]),
+      ...groups.flatMap(group => [...judge(group), ...judgePlacement(group), ...judgeDrains(group)]),
+      ...(await Promise.all(groups.flatMap(group => examineStandbys(admin, group)))),
+      ...judgeStandbyCoverage(groups),
       ...judgeLayout(await controllers, groups)
     ]
   } catch (error) {
@@ -77,6 +80,36 @@ async function examineGroups(
   }
 }
 
+function examineStandbys(admin: Admin, { brokerName, replicas }: ReplicaGroup): Promise<Finding>[] {
+  const standbys = replicas.filter(({ alive, inSync, standby }) => alive && standby && !inSync)
+  return standbys.map(async ({ address }) => {
+    const seconds = Number((await admin.brokers.runtime(address).catch(() => undefined))?.['replicationLagSeconds'])
+    const what = `standby ${address} of broker ${brokerName}`
+    if (Number.isNaN(seconds))
+      return warning(`${what} does not report its lag`, 'check that it can be reached from here')
+    const behind = `${what} is ${span(seconds * 1_000)} behind`
+    return seconds < LAG_WARNING_SECONDS ? ok(behind) : warning(behind, `unless it is catching up, ${CHECK_LINK}`)
+  })
+}
+
+function judgeStandbyCoverage(groups: readonly ReplicaGroup[]): Finding[] {
+  const without = groups.filter(({ replicas }) => !replicas.some(({ standby, alive }) => standby === true || !alive))
+  if (without.length === 0 || !groups.some(({ replicas }) => replicas.some(({ standby }) => standby))) return []
+  const what = `the second site has no copy of broker ${without.map(({ brokerName }) => brokerName).join(', ')}`
+  return [warning(what, 'give each set of nodes a standby with its --broker-name and --replica-groups')]
+}
+
+function judgeDrains({ brokerName, replicas }: ReplicaGroup): Finding[] {
+  return replicas
+    .filter(({ draining }) => draining)
+    .map(({ address }) =>
+      warning(
+        `${address} of broker ${brokerName} is being drained`,
+        `restart it, or run rocketmq-native drain --cancel ${address}`
+      )
+    )
+}
+
 function judgePlacement({ brokerName, master, held }: ReplicaGroup): Finding[] {
   if (held !== true) return []
   const what = `the master of broker ${brokerName} stays at ${master?.address} after a hand-over, so the load is uneven`
@@ -84,7 +117,7 @@ function judgePlacement({ brokerName, master, held }: ReplicaGroup): Finding[] {
 }
 
 function judge({ brokerName, master, replicas, noMasterCause, awaitsFirstCopy }: ReplicaGroup): Finding[] {
-  const missing = replicas.filter(({ alive, inSync }) => !alive || !inSync)
+  const missing = replicas.filter(({ alive, inSync, standby }) => !alive || (!inSync && !standby))
   const describe = ({ id, address, alive }: Replica): Finding =>
     warning(
       `replica ${id} of broker ${brokerName} (${address}) is ${alive ? 'not in sync' : 'down'}`,
@@ -104,6 +137,7 @@ function judge({ brokerName, master, replicas, noMasterCause, awaitsFirstCopy }:
     const what = `only the master of broker ${brokerName} has its messages, until a slave has copied its log`
     return [warning(what, 'keep it running; rocketmq-native peers wait shows the progress'), ...missing.map(describe)]
   }
-  if (missing.length === 0) return [ok(`all ${replicas.length} replicas of broker ${brokerName} are in sync`)]
+  const members = replicas.filter(({ inSync }) => inSync)
+  if (missing.length === 0) return [ok(`all ${members.length} replicas of broker ${brokerName} are in sync`)]
   return missing.map(describe)
 }

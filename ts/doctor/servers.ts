@@ -9,6 +9,7 @@ import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { isLoopback } from './loopback.js'
+import { certificateOf, mixedVersions, versionOf } from './upkeep.js'
 
 /** Delayed messages follow the broker's clock, which is known only to the second. */
 const CLOCK_SKEW_MS = 3_000
@@ -106,7 +107,8 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
           : 'start its master'
       )
     )
-  return [...findings, ...examined.flatMap(judge)]
+  const responding = examined.flatMap(({ address, runtime }) => (isError(runtime) ? [] : [{ address, runtime }]))
+  return [...findings, ...examined.flatMap(judge), ...mixedVersions(responding)]
 }
 
 async function examine(admin: Admin, machine: { brokerName: string; address: string }): Promise<Examined> {
@@ -132,7 +134,8 @@ function judge({ brokerName, address, runtime, config, period }: Examined): Find
   const settings = isError(config) ? {} : config
   const { stalled, dropped, removed, ignored, blocked, damaged, repaired } = brokerProblems(runtime)
   return [
-    ok(`${who} responds, version ${runtime['brokerVersionDesc']}`),
+    ok(`${who} responds, version ${versionOf(runtime)}`),
+    ...certificateOf(who, runtime),
     ...clockOf(who, runtime, period),
     ...(isError(config) ? [warning(`the settings of ${who} are unknown: ${config.message}`, CHECK_CREDENTIALS)] : []),
     ...(stalled === undefined

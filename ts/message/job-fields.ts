@@ -1,11 +1,17 @@
 /** The fields of other job queues that a message does not have, and what to use instead. */
-export const UNSUPPORTED_FIELDS: ReadonlyMap<string, string> = new Map([
+const UNSUPPORTED_FIELDS: ReadonlyMap<string, string> = new Map([
   ['jobId', 'use deduplicationId to store a job only once, and keys to look it up'],
   ['repeat', 'create a schedule with admin.schedules'],
   ['attempts', "set the consumer's option retry.attempts or maxReconsumeTimes"],
   ['backoff', "set the consumer's option retry.backoff"],
   ['ttl', "set the topic's retention, or compare message.bornTimestamp with the current time in the handler"]
 ])
+
+/** What to use instead of a field that a message ignores; `undefined` unless its name suggests that it should have an effect. */
+export function adviceFor(field: string): string | undefined {
+  if (/^de.?dup/i.test(field)) return 'to store a message only once, give it a string in deduplicationId'
+  return /^lite.?topic$/i.test(field) ? 'to send to a lite topic, name it in liteTopic' : UNSUPPORTED_FIELDS.get(field)
+}
 
 /** Brokers parse a priority as a signed 32-bit integer. */
 export const MAX_PRIORITY = 0x7fff_ffff

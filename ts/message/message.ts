@@ -1,7 +1,7 @@
 import { InvalidArgumentError, quoted } from '../errors.js'
 import { isMap, isPlainObject } from '../realm.js'
 import { Fields } from './fields.js'
-import { UNSUPPORTED_FIELDS, isPriority } from './job-fields.js'
+import { adviceFor, isPriority } from './job-fields.js'
 import { checkLiteTopic } from './lite-topic.js'
 import type { MessageBody } from './serializer.js'
 import { bodyBytes } from './serializer.js'
@@ -46,7 +46,7 @@ export interface MessageInit<Body = MessageBody> {
   liteTopic?: string | undefined
   /**
    * The broker stores one message with this id within the topic's window, 2 minutes by default, and acknowledges the others with
-   * `duplicate: true`. At most 256 bytes. Apache's broker refuses such a send.
+   * `duplicate: true`. At most 256 bytes. Apache's broker refuses such a send. A value that is no string is reported once, and ignored.
    */
   deduplicationId?: string | undefined
   /**
@@ -84,14 +84,13 @@ export interface MessageInit<Body = MessageBody> {
   deliverAt?: Date | number | undefined
 }
 
-/** Without `liteTopic` and `priority`: a caller's own `siteTopic` or `priorityId` would count as a misspelling. */
+/** Without `deduplicationId`, `liteTopic` and `priority`: a caller's own `siteTopic` or `priorityId` would count as a misspelling. */
 const FIELDS = new Fields('a message', [
   'topic',
   'body',
   'tags',
   'keys',
   'orderingKey',
-  'deduplicationId',
   'properties',
   'flag',
   'waitStoreMsgOK',
@@ -129,7 +128,7 @@ let copyWith: (message: Message, properties: Readonly<Record<string, string | un
 export let entriesOf: (message: Message) => readonly string[]
 /** A property that {@link MessageConst} names, other than tags, keys and `WAIT`; faster than `getProperty`. */
 export let specialOf: (message: Message, name: SpecialName) => string | undefined
-/** The fields of a message's init object that may be the application's own: `priority`, and {@link UNSUPPORTED_FIELDS}. */
+/** The fields of a message's init object that may be the application's own: `priority`, and those with {@link adviceFor}. */
 export let jobFieldsOf: (message: Message) => readonly string[] | undefined
 /** A copy without the priority of its init object. A priority that was assigned to the message is deliberate, and stays. */
 export let withoutPriorityField: (message: Message) => Message
@@ -193,7 +192,7 @@ export class Message {
         else if (name === 'liteTopic') liteTopic = init[name]
         else if (name === 'priority') priority = init[name]
         else if (FIELDS.checkName(init, name)) mayBeDelayed = true
-        else if (UNSUPPORTED_FIELDS.has(name)) this.#noteJobField(name, Reflect.get(init, name))
+        else if (adviceFor(name) !== undefined) this.#noteJobField(name, Reflect.get(init, name))
       }
     }
     // The loop misses fields that are not enumerable, such as the getters of a class.
@@ -210,7 +209,8 @@ export class Message {
     if (orderingKey !== undefined) this.orderingKey = orderingKey
     if (mayBeDelayed) this.#putDelays(init)
     if (properties !== undefined) this.#putUserProperties(properties)
-    if (deduplicationId !== undefined) this.deduplicationId = deduplicationId
+    if (typeof deduplicationId === 'string') this.deduplicationId = deduplicationId
+    else if (deduplicationId !== undefined) this.#noteJobField('deduplicationId', true)
     if (liteTopic !== undefined) this.liteTopic = liteTopic
     // A `Message` without a priority has −1.
     if (priority !== undefined && priority !== -1) this.#putPriorityField(priority)

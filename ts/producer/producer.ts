@@ -1,6 +1,6 @@
 import type Long from 'long'
 import type { RocketMQError } from '../errors.js'
-import { AbortedError, InvalidArgumentError, asRocketMQError, quoted, toError } from '../errors.js'
+import { AbortedError, InvalidArgumentError, TimeoutError, asRocketMQError, quoted, toError } from '../errors.js'
 import type { ClientEvent } from '../diagnostics.js'
 import { readOptions } from '../options.js'
 import { abortable } from '../client/abortable.js'
@@ -367,7 +367,7 @@ export class Producer<Body = MessageBody> {
    * @throws ConfigError if an option is unknown or invalid
    */
   asWritable(options: WritableOptions = {}): MessageWritable<Body> {
-    return new MessageWritable<Body>(message => this.send(message), this.#config.serializer, options)
+    return new MessageWritable<Body>((message, limits) => this.send(message, limits), this.#config.serializer, options)
   }
 
   /**
@@ -442,6 +442,7 @@ export class Producer<Body = MessageBody> {
       turns: new LiteTurns(instance.remoting),
       tracer: undefined,
       waiting: new WaitingSends(),
+      onewayAddresses: new Set(),
       hooks: this.#hooks,
       hookOwner: hookOwner(this.#config, instance),
       sendEnded: send => this.#sending!.ended(send)
@@ -520,7 +521,15 @@ export class Producer<Body = MessageBody> {
     await abortable('waiting for sends', this.#sending!.drained(), signal).catch(() => undefined)
     context.faults?.shutdown()
     await this.onEnd(context, signal)
-    await context.instance.unregisterProducer(this.#config.producerGroup, signal)
+    // A broker reads a connection in order, so its response shows that it has the one-way sends.
+    const { instance, onewayAddresses } = context
+    const timeouts = await instance.unregisterProducer(this.#config.producerGroup, signal)
+    for (const { address, timeoutMs, outage } of timeouts) {
+      if (address === undefined || outage || !onewayAddresses.delete(address)) continue
+      const text = `the last one-way sends to ${address} may be lost, because it has not read them within ${timeoutMs} ms`
+      const advice = 'if a quota slows them, use send(), or raise mqClientApiTimeout'
+      instance.report(new TimeoutError(`${text}; ${advice}`, timeoutMs, { address }), 'shutting down the producer')
+    }
     const trace = await this.#trace
     await trace?.shutdown(signal)
   }

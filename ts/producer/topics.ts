@@ -20,7 +20,8 @@ export async function fetchPublishQueues(
   if (queues.length === 0) {
     const reason = route === undefined ? 'the name servers have no route for it' : 'none of its queues is writable'
     throw new RouteError(`topic ${topic} has no queues: ${reason}`, {
-      clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
+      clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
+      reason: route === undefined ? 'notFound' : undefined
     })
   }
   return queues

@@ -1,12 +1,14 @@
 import { Writable } from 'node:stream'
-import { InvalidArgumentError, WriteError, asRocketMQError } from '../errors.js'
+import { InvalidArgumentError, WriteError, asRocketMQError, isOverRate } from '../errors.js'
 import { Message } from '../message/message.js'
 import type { MessageInit } from '../message/message.js'
 import type { MessageBody, Serializer } from '../message/serializer.js'
 import { int, optionalStr, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
+import { SERIES } from './send/arguments.js'
 import { toMessage } from './send/content.js'
-import type { SendResult } from './types.js'
+import { StreamPacer, orderOf } from './stream-pacer.js'
+import type { SendOptions, SendResult } from './types.js'
 
 /** Options of `Producer.asWritable()`. */
 export const WRITABLE_OPTIONS = {
@@ -28,17 +30,25 @@ export type WritableOptions = OptionsInput<typeof WRITABLE_OPTIONS> & {
 export type WritableChunk<Body = MessageBody> =
   Message | (Omit<MessageInit<Body>, 'topic'> & { topic?: string | undefined }) | Body
 
+interface Write<Body> {
+  readonly chunk: WritableChunk<Body>
+  readonly message: Message
+  readonly position: number
+  readonly bytes: number
+}
+
 /**
  * An object-mode `Writable` that sends each chunk.
  *
  * Writes complete immediately while the messages in flight are within the limits. `finish` is emitted once every
  * message is acknowledged. The first failure destroys the stream with a `WriteError` that contains the message; other
- * messages may still be in flight. Resume from {@link acknowledgedUpTo}.
+ * messages may still be in flight. Resume from {@link acknowledgedUpTo}. The rate of a quota only slows the stream down.
  */
 export class MessageWritable<Body = MessageBody> extends Writable {
-  readonly #send: (message: Message) => Promise<SendResult>
+  readonly #send: (message: Message, options?: SendOptions) => Promise<SendResult>
   readonly #serializer: Serializer<unknown> | undefined
   readonly #options: OptionsOf<typeof WRITABLE_OPTIONS>
+  readonly #pacer = new StreamPacer<Write<Body>>()
   #written = 0
   /** The stream positions of messages that are in flight or have failed, ascending. */
   readonly #unacknowledged = new Set<number>()
@@ -53,7 +63,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
    * @throws ConfigError if an option is unknown or invalid
    */
   constructor(
-    send: (message: Message) => Promise<SendResult>,
+    send: (message: Message, options?: SendOptions) => Promise<SendResult>,
     serializer: Serializer<unknown> | undefined,
     given: WritableOptions
   ) {
@@ -87,14 +97,11 @@ export class MessageWritable<Body = MessageBody> extends Writable {
       callback(this.#failure(chunk, '', error))
       return
     }
-    const bytes = message.body.length
     const position = this.#written++
     this.#unacknowledged.add(position)
-    this.#bytes += bytes
-    this.#send(message).then(
-      () => this.#onAcknowledged(position, bytes),
-      (error: unknown) => this.destroy(this.#failure(chunk, message.topic, error))
-    )
+    this.#bytes += message.body.length
+    const write = { chunk, message, position, bytes: message.body.length }
+    if (this.#pacer.admit(write)) this.#start(write)
     if (this.#hasRoom) callback()
     else this.#resume = callback
   }
@@ -105,17 +112,39 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   }
 
   get #hasRoom(): boolean {
-    return this.#unacknowledged.size < this.#options.maxInFlightMessages && this.#bytes < this.#options.maxInFlightBytes
+    const { maxInFlightMessages, maxInFlightBytes } = this.#options
+    return this.#unacknowledged.size < maxInFlightMessages && this.#bytes < maxInFlightBytes && this.#pacer.hasRoom
   }
 
   #failure(chunk: WritableChunk<Body>, topic: string, error: unknown): WriteError {
     return new WriteError(chunk, topic, asRocketMQError(error), this.acknowledgedUpTo)
   }
 
-  #onAcknowledged(position: number, bytes: number): void {
-    this.#unacknowledged.delete(position)
-    this.#bytes -= bytes
+  #start(write: Write<Body>): void {
+    const { message } = write
+    const options = orderOf(message) !== undefined ? ({ [SERIES]: this.#pacer.series } as SendOptions) : undefined
+    this.#send(message, options).then(
+      () => this.#onAcknowledged(write),
+      (error: unknown) => {
+        if (!isOverRate(error)) return void this.destroy(this.#failure(write.chunk, message.topic, error))
+        this.#pacer.refused(write, error)
+        this.#continue()
+      }
+    )
+  }
+
+  #onAcknowledged(write: Write<Body>): void {
+    this.#unacknowledged.delete(write.position)
+    this.#bytes -= write.bytes
+    const overtaken = this.#pacer.acknowledged(write)
+    if (overtaken !== undefined)
+      this.destroy(this.#failure(overtaken.write.chunk, write.message.topic, overtaken.error))
+    this.#continue()
+  }
+
+  #continue(): void {
     if (this.destroyed) return
+    for (let write; (write = this.#pacer.next()) !== undefined;) this.#start(write)
     const resume = this.#resume
     if (resume !== undefined && this.#hasRoom) {
       this.#resume = undefined

@@ -74,6 +74,7 @@ export function permissionAdvice(
     return `${signedAs}, which the broker does not know: create the user with rocketmq-native users create or mqadmin createUser`
   }
   if (/^User:.* is disabled\./.test(remark)) return `${signedAs}: enable the user with mqadmin updateUser -s enable`
+  if (requestCode === RequestCode.READ_BACKUP) return `${signedAs}: a backup needs a super user`
   const denied = /has no permission to access (Topic|Group|Cluster)?(\S*) from/.exec(remark)
   if (denied !== null) {
     const [, kind, name] = denied

@@ -21,6 +21,7 @@ export function sendMessageV2Fields(template: SendTemplateFields, fields: SendFi
     m: template.batch,
     n: template.brokerName,
     retryAge: fields.retryAgeMs,
-    copyId: fields.copyId
+    copyId: fields.copyId,
+    series: fields.series
   }
 }

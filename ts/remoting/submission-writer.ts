@@ -56,7 +56,7 @@ export class SubmissionWriter {
     const { properties, body } = fields
     const bodyBytes = body.length
     const units = typeof properties === 'string' ? properties.length : properties.unitsAtMost
-    this.#reserve(HEAD_BYTES + 32 + units * 3 + bodyBytes)
+    this.#reserve(HEAD_BYTES + 36 + units * 3 + bodyBytes)
     const view = this.#view
     const start = this.#used
     view.setUint32(start, Kind.Send, true)
@@ -67,13 +67,14 @@ export class SubmissionWriter {
     view.setInt32(start + 24, fields.flag, true)
     view.setInt32(start + 28, fields.reconsumeTimes, true)
     view.setFloat64(start + 32, fields.bornTimestampMs, true)
-    const propertiesStart = start + HEAD_BYTES + 32
+    const propertiesStart = start + HEAD_BYTES + 36
     const propertiesBytes =
       typeof properties === 'string'
         ? this.#buffer.write(properties, propertiesStart, 'utf8')
         : properties.writeTo(this.#buffer, propertiesStart)
-    view.setUint32(start + 40, propertiesBytes, true)
-    view.setUint32(start + 44, bodyBytes, true)
+    view.setInt32(start + 40, fields.series ?? 0, true)
+    view.setUint32(start + 44, propertiesBytes, true)
+    view.setUint32(start + 48, bodyBytes, true)
     this.#buffer.set(body, propertiesStart + propertiesBytes)
     this.#used = propertiesStart + propertiesBytes + bodyBytes
     this.#end(start)

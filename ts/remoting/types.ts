@@ -96,6 +96,8 @@ export interface SendFields {
   readonly retryAgeMs?: number | undefined
   /** What all requests for one retry or dead letter have in common, so that the broker stores it once. */
   readonly copyId?: string | undefined
+  /** Above 0. After a quota has refused a send, the broker refuses those on the connection that have the same number. */
+  readonly series?: number | undefined
 }
 
 /** Called exactly once, by one of its three methods, when a send has ended. Implemented by the producer, once per send. */

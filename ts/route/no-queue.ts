@@ -20,6 +20,7 @@ export function noQueueToWriteTo(
     : whyNoQueue(topic, route, createTopicKey)
   return new RouteError(`no route info of topic ${topic}: ${why}${doctorHint(topic)}`, {
     clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
+    reason: route === undefined && !noBroker ? 'notFound' : undefined,
     // Queues that could be written to, if their brokers had masters.
     outage: noBroker || (route?.queueDatas ?? []).some(isWritable)
   })

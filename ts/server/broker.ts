@@ -10,7 +10,9 @@ import {
 import { readOptions } from '../options.js'
 import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
+import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
+import { sizeByContainer } from './container.js'
 import { directoryDefaults } from './small-files.js'
 import { stopOnPanic } from './stop-on-panic.js'
 
@@ -66,9 +68,11 @@ export class Broker {
         brokerConf({ ...tls, ...auth, namesrvCredentials: nameServerCredentials, grpcPort }) +
         brokerConf(config)
       checkSecrets(conf)
+      sizeByContainer()
+      const given = readBrokerConf(conf)
       return new Broker(
         await startBroker(
-          (await directoryDefaults(readBrokerConf(conf))) + conf,
+          restoredDefaults(given.storePathRootDir) + (await directoryDefaults(given)) + conf,
           line => onEvent?.(line),
           progress => onRecovery?.(progress),
           clock?.native,

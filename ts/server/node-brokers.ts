@@ -20,6 +20,8 @@ export interface ServerBroker {
 export interface Position {
   readonly index: number
   readonly of: number
+  /** It belongs to a set of nodes that has no controllers of its own, which would wait for each other. */
+  readonly isFurtherSet?: boolean
 }
 
 /** The brokers of one process: a replica of each group. */
@@ -39,10 +41,11 @@ export class NodeBrokers {
     try {
       for (const [index, { brokerName, dataDir, config }] of plans.entries()) {
         const first = node.#brokers[0]?.native
-        const placement = { groups, isPreferred: index % position.of === position.index }
+        const founders = position.isFurtherSet ? position.of : 0
+        const placement = { groups, isPreferred: index % position.of === position.index, founders }
         const onEvent = (line: string): void => options.onEvent?.(`${brokerName}: ${line}`)
         const broker = await (plans.length === 1
-          ? Broker.startWith(options, nameServer)
+          ? Broker.startWith(options, nameServer, { placement: { groups: [], isPreferred: false, founders }, first })
           : Broker.startWith({ ...options, config: { ...options.config, ...config }, onEvent }, nameServer, {
               placement,
               first

@@ -2,7 +2,7 @@ import { isIP } from 'node:net'
 import { parseNameServerList } from '../client/name-server-source.js'
 import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
-import { type OptionsInput, custom, int, optionalFunction, optionalInt } from '../options.js'
+import { type OptionsInput, bool, custom, int, optionalFunction, optionalInt } from '../options.js'
 import { peers } from './peers.js'
 import { MAX_REPLICA_GROUPS } from './replica-groups.js'
 import { auth, credentials, tls } from './security-options.js'
@@ -160,12 +160,20 @@ export const SERVER_OPTIONS = {
    */
   peers,
   /**
-   * With `peers`: the number of replica groups, from 1 to 8 and the same on each node. Every node runs a replica of each group, and
+   * With `peers` or `join`: the number of replica groups, from 1 to 8 and the same on each node. Every node runs a replica of each group, and
    * their masters are on different nodes. A further group has its ports 10 above those of the one before, and a subdirectory of
    * `dataDir`. The number can be raised, but not lowered.
    * @default 1
    */
   replicaGroups: int(1, 1, MAX_REPLICA_GROUPS),
+  /**
+   * The `peers` of a running cluster, whose name servers and controllers this node uses instead of starting its own. With `peers` it is
+   * one of a further set of nodes, which needs its own `brokerName`. With `standby` it is a copy at a second site.
+   * @default none
+   */
+  join: peers,
+  /** With `join`: it copies every replica group of its `brokerName`, but no send waits for it. @default false */
+  standby: bool(false),
   /** External name servers to register with, as `host:port`, instead of starting one. @default none: starts its own */
   nameServers: custom<readonly string[]>([], (key, given) => {
     if (!Array.isArray(given) || !given.every(each => typeof each === 'string')) {

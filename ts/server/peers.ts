@@ -46,7 +46,8 @@ export interface Peer {
   readonly port: number
 }
 
-function parsePeer(address: string, index: number): Peer {
+/** Splits the entry at `index`. */
+export function parsePeer(address: string, index: number): Peer {
   const colon = address.lastIndexOf(':')
   return { index, host: address.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(address.slice(colon + 1)) }
 }
@@ -75,7 +76,7 @@ export async function findSelf(
   if (found.length > 1) found = found.filter(peer => peer.port === port)
   if (found.length === 1) return found[0]!
   throw new ConfigError(
-    `several of the peers ${addresses.join(', ')} are on this machine: set the name server's port to that of this node`
+    `several of the peers ${addresses.join(', ')} are on this machine: set the name server's port (with join, the broker's) to that of this node`
   )
 }
 

@@ -2,6 +2,8 @@ import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { ConfigError } from '../errors.js'
 import type { NativeBrokerConf } from '../native.js'
+import { RESTORED_SETTINGS } from './restored.js'
+import { STANDBY_OF, TAKE_OVER } from './standby.js'
 
 /** Each group has its own threads, files and buffers on every node. */
 export const MAX_REPLICA_GROUPS = 8
@@ -31,10 +33,11 @@ export function groupDirectory(dataDir: string, index: number): string {
   return index === 0 ? dataDir : join(dataDir, `group-${letterOf(index)}`)
 }
 
-/** The further groups that have data in `dataDir`, by index. A replica stores nothing before it has an identity. */
+/** The further groups that have data in `dataDir`, by index. A replica stores nothing before it has an identity, unless it was restored or has changed sites. */
 export function storedGroups(dataDir: string): number[] {
   const further = Array.from({ length: MAX_REPLICA_GROUPS - 1 }, (_, index) => index + 1)
-  return further.filter(index => existsSync(join(groupDirectory(dataDir, index), 'brokerIdentity')))
+  const marks = ['brokerIdentity', RESTORED_SETTINGS, TAKE_OVER, STANDBY_OF]
+  return further.filter(index => marks.some(mark => existsSync(join(groupDirectory(dataDir, index), mark))))
 }
 
 /**

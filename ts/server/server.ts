@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { ClientStateError } from '../errors.js'
+import { ClientStateError, toError } from '../errors.js'
 import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
 import { type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
@@ -10,7 +10,9 @@ import { NameServer } from './name-server.js'
 import { NodeBrokers, type ServerBroker } from './node-brokers.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
 import { planGroups } from './replica-groups.js'
+import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
+import { checkStandby } from './standby.js'
 import type { VirtualClock } from './virtual-clock.js'
 import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } from './temporary-directory.js'
 
@@ -70,9 +72,12 @@ export class Server {
 
   /** See {@link startServer}. */
   static async start(given: ServerOptions): Promise<Server> {
-    const options = await asClusterNode(readOptions('startServer', SERVER_OPTIONS, given))
-    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
+    const own = readOptions('startServer', SERVER_OPTIONS, given)
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
+    // A restored directory brings its name, which the default of a cluster must not replace.
+    const restored = restoredDefaults(read(mergedConf(own, temporaryDir)).storePathRootDir)
+    const options = await asClusterNode({ ...own, configText: restored + own.configText })
+    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     const configText = mergedConf(options, temporaryDir)
     const conf = read(configText)
     const { bindAddress, storePathRootDir, namesrvAddrs } = conf
@@ -81,6 +86,7 @@ export class Server {
     let nameServer: NameServer | undefined
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
+      await checkStandby(storePathRootDir, options.standby, namesrvAddrs)
       if (namesrvAddrs.length === 0 || peers.length > 0) {
         nameServer = await NameServer.startWith(
           {
@@ -106,10 +112,10 @@ export class Server {
       )
       return new Server(brokers, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
     } catch (error) {
-      // It rejects only after a panic, which is printed, and usually is `error` too.
-      await nameServer?.shutdown().catch(() => undefined)
+      // It rejects only if a failure has stopped the node, which then is why the brokers could not start.
+      const failure = await nameServer?.shutdown().then(() => undefined, toError)
       if (temporary) await removeTemporaryDirectory(temporaryDir)
-      throw error
+      throw failure ?? error
     }
   }
 

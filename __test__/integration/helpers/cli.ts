@@ -7,6 +7,7 @@ import type { Readable, Writable } from 'node:stream'
 import { ownedUntilExit } from '../../interop/helpers/owned.js'
 import { repositoryRoot } from '../../interop/helpers/repository.js'
 import { until } from '../../interop/helpers/until.js'
+import { USER_ENV } from './package-copy.js'
 
 /** The file that is run. */
 export const main = join(repositoryRoot, 'dist', 'cli', 'main.js')
@@ -25,16 +26,32 @@ export class Cli {
   /**
    * @param env what its environment has beside that of this process
    * @param output file descriptor that its standard output goes to; by default it is read here
+   * @param program the command line of another build, which has its own addon
    */
-  constructor(commandArguments: readonly string[], env: NodeJS.ProcessEnv = {}, output: number | 'pipe' = 'pipe') {
+  constructor(
+    commandArguments: readonly string[],
+    env: NodeJS.ProcessEnv = {},
+    output: number | 'pipe' = 'pipe',
+    program = main
+  ) {
     const preload = RELAYS_SIGNALS ? ['--import', SIGNAL_RELAY] : []
-    this.#child = spawn(process.execPath, [...preload, main, ...commandArguments], {
+    this.#child = spawn(process.execPath, [...preload, program, ...commandArguments], {
       stdio: ['pipe', output, 'pipe', RELAYS_SIGNALS ? 'ipc' : 'ignore'],
-      env: { ...process.env, ...env }
+      env: { ...(program === main ? process.env : USER_ENV), ...env }
     }) as ChildProcessByStdio<Writable, Readable | null, Readable>
     this.#closed = once(this.#child, 'close').finally(ownedUntilExit(() => this.#child.kill('SIGKILL')))
     this.#child.stdout?.setEncoding('utf8').on('data', (text: string) => (this.stdout += text))
     this.#child.stderr.setEncoding('utf8').on('data', (text: string) => (this.stderr += text))
+  }
+
+  /** Its process id. */
+  get pid(): number | undefined {
+    return this.#child.pid
+  }
+
+  /** Whether it has not ended yet. */
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null
   }
 
   /** Its standard input. */

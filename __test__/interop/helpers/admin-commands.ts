@@ -14,7 +14,7 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
   /** What a command prints; it must succeed. */
   async function run(...words: string[]): Promise<string> {
     await using command = cli(...words, '-n', ask().nameServer)
-    assert.equal(await command.exited(), 0, command.stderr)
+    assert.equal(await command.exited(), 0, command.stderr + command.stdout)
     return command.stdout
   }
 

@@ -100,10 +100,10 @@ export async function peerClassPath(sources = join(interop, 'java')): Promise<st
   return [join(lib, '*'), await compile(sources, lib)].join(delimiter)
 }
 
-/** The class path of the Java programs in a directory that has a pom.xml for the jars they need. */
-export async function ownClassPath(directory: string): Promise<string> {
+/** The class path of the Java programs in `sources`, with the jars that the pom.xml in `directory` names. */
+export async function ownClassPath(directory: string, sources = directory): Promise<string> {
   const lib = await jarsOf(join(directory, 'pom.xml'), `lib-${basename(directory)}`)
-  return [await compile(directory, lib), join(lib, '*')].join(delimiter)
+  return [await compile(sources, lib), join(lib, '*')].join(delimiter)
 }
 
 /** The class path for the servers of Apache RocketMQ 4.9. */

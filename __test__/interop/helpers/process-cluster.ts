@@ -4,9 +4,7 @@ import { NodeProcess } from '../../long/failover/processes.js'
 import { TemporaryDirectory } from './owned.js'
 import type { BrokerProperties } from './server-process.js'
 import { until } from './until.js'
-
-/** A loaded machine must not cause failovers of its own. */
-const PATIENT = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
+import { PATIENT_CLUSTER } from './patient-cluster.js'
 
 /** Three nodes with gRPC ports, in processes that can be killed. */
 export class ProcessCluster implements AsyncDisposable {
@@ -23,7 +21,10 @@ export class ProcessCluster implements AsyncDisposable {
     this.nodes = network.nodes.map((plan, index) => {
       // The relays are not needed, and that of a node's process serves only its first group.
       const own = { grpcPort: plan.grpcPort, haAdvertisedPort: plan.port + 1 }
-      return new NodeProcess(index, plan, { ...PATIENT, ...own, ...settings }, ['--replica-groups', String(groups)])
+      return new NodeProcess(index, plan, { ...PATIENT_CLUSTER, ...own, ...settings }, [
+        '--replica-groups',
+        String(groups)
+      ])
     })
   }
 

@@ -28,7 +28,11 @@ export class Load {
   #lastAckMs = performance.now()
   #longestGapMs = 0
 
-  constructor(namesrvAddr: string) {
+  /** @param name tells its messages from those of another load */
+  constructor(
+    namesrvAddr: string,
+    private readonly name = ''
+  ) {
     const common = { namesrvAddr, onError: () => undefined }
     this.#producer = new TransactionProducer({
       ...common,
@@ -81,7 +85,7 @@ export class Load {
   async #keepSending(kind: Kind): Promise<void> {
     const isImmediate = kind === 'plain' || kind === 'keyed'
     while (this.#isSending) {
-      const name = `${kind}-${this.#serial++}`
+      const name = `${kind}-${this.name}${this.#serial++}`
       try {
         const { sendStatus, messageQueue, queueOffset } = await this.#send(kind, name)
         if (sendStatus !== 'SEND_OK') throw new Error(sendStatus)

@@ -202,6 +202,15 @@ export async function settle(): Promise<void> {
   for (let turn = 0; turn < 5; turn++) await new Promise<void>(resolve => setImmediate(resolve))
 }
 
-function asText({ sysFlag, flag, bornTimestampMs, properties, body, reconsumeTimes }: SendFields): FakeSend['fields'] {
-  return { sysFlag, flag, bornTimestampMs, properties: String(properties), body, reconsumeTimes }
+function asText(fields: SendFields): FakeSend['fields'] {
+  const { sysFlag, flag, bornTimestampMs, properties, body, reconsumeTimes, series } = fields
+  return {
+    sysFlag,
+    flag,
+    bornTimestampMs,
+    properties: String(properties),
+    body,
+    reconsumeTimes,
+    ...(series && { series })
+  }
 }

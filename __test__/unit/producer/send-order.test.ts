@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { createRequire } from 'node:module'
+import { finished } from 'node:stream/promises'
 import { describe, it } from 'node:test'
 import { InvalidArgumentError, SendError, TimeoutError } from '../../../ts/errors.js'
 import { decompressBody } from '../../../ts/message/compression.js'
@@ -210,4 +211,24 @@ describe('a oneway message', () => {
     await assert.rejects(anything([{ topic: 'T', body: 'b' }]), InvalidArgumentError)
     await producer.shutdown()
   })
+})
+
+describe('a stream with ordering keys', () => {
+  for (const autoBatch of [false, true]) {
+    it(`repeats its refused ${autoBatch ? 'batches' : 'sends'} in a series of their own`, async () => {
+      const { remoting, producer } = await setUp({ autoBatch })
+      const store = remoting.onSend
+      remoting.onSend = () => undefined
+      const streams = [producer.asWritable({ topic: 'T' }), producer.asWritable({ topic: 'T' })]
+      for (const stream of streams) stream.end({ body: 'keyed', orderingKey: 'k' })
+      await until('both are sent', () => remoting.sends.length === 2)
+      remoting.onSend = store
+      const refusal = { code: 2, remark: '[QUOTA sendBytesPerSecond]', extFields: {}, body: Buffer.alloc(0) }
+      for (const { pending } of remoting.sends.slice()) pending.onResponse(refusal as never)
+      await Promise.all(streams.map(stream => finished(stream)))
+      const series = remoting.sends.map(({ fields }) => fields.series)
+      assert.equal(new Set(series.filter(each => each! > 0)).size, 4, `${series}`)
+      await producer.shutdown()
+    })
+  }
 })

@@ -18,6 +18,7 @@ use crate::config::AclConfig;
 use crate::error::SecurityError;
 use crate::node_users::NodeUsers;
 use crate::plain_acl;
+use crate::sealed::seal;
 use crate::selection::{ExportedUsers, Part, Scope, Selection};
 use crate::user::{User, Users};
 use crate::user_file::{UserFile, encode, parse};
@@ -69,6 +70,20 @@ impl AccessControl {
             hash: Mutex::default(),
             file: Mutex::new(file),
         })
+    }
+
+    /// Fails and warns as [`open`](Self::open) would, but changes nothing.
+    pub fn examine(
+        config: &AclConfig,
+        fs: &Arc<dyn Fs>,
+        directory: &Path,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), SecurityError> {
+        let (mut file, nodes) = (UserFile::new(Arc::clone(fs), directory.to_owned()), NodeUsers::new(config)?);
+        if config.manages_users() {
+            completed(file.load()?, config, &nodes, &**fs, &mut file, warnings)?;
+        }
+        Ok(())
     }
 
     /// The settings that it was opened with.
@@ -150,6 +165,12 @@ impl AccessControl {
         self.adopt(&mut self.file.lock(), part)
     }
 
+    /// `users.json` for a backup, encrypted with the password of `requester`; [`unseal`](crate::unseal) reads it. Blocks.
+    pub fn export_file(&self, requester: &User) -> Result<Vec<u8>, SecurityError> {
+        let file = self.file.lock();
+        seal(requester.password.expose(), encode(self.users.load().stored(), &file.imported))
+    }
+
     /// How many changes and copies there were since the start, including those that changed nothing.
     pub fn updates(&self) -> u64 {
         self.updates.load(Ordering::Acquire)
@@ -227,8 +248,25 @@ fn initial_users(
     file: &mut UserFile,
     warnings: &mut Vec<String>,
 ) -> Result<Users, SecurityError> {
-    let mut users = file.load()?;
-    let loaded = users.clone();
+    let loaded = file.load()?;
+    let users = completed(loaded.clone(), config, nodes, fs, file, warnings)?;
+    // Also when nothing changed: a file restored from a backup may be readable by others. A full disk must not prevent that start.
+    match file.save(&users) {
+        Err(error) if users.stored().all(|user| loaded.get(&user.name).is_some()) => warnings.push(error.to_string()),
+        saved => saved?,
+    }
+    Ok(users)
+}
+
+/// The stored users with those of the settings and of the ACL file. It writes nothing.
+fn completed(
+    mut users: Users,
+    config: &AclConfig,
+    nodes: &NodeUsers,
+    fs: &dyn Fs,
+    file: &mut UserFile,
+    warnings: &mut Vec<String>,
+) -> Result<Users, SecurityError> {
     for configured in Users::administrators(&config.init_user).map_err(SecurityError::Settings)?.iter() {
         match users.get(&configured.name) {
             None => users.insert(User::clone(configured)),
@@ -249,21 +287,20 @@ fn initial_users(
             r#"authentication is enabled, but there is no user: set initAuthenticationUser={"username":"...","password":"..."}"#.to_owned(),
         ));
     }
-    // Also when nothing changed: a file restored from a backup may be readable by others. A full disk must not prevent that start.
-    match file.save(&users) {
-        Err(error) if users.stored().all(|user| loaded.get(&user.name).is_some()) => warnings.push(error.to_string()),
-        saved => saved?,
-    }
     Ok(users)
 }
 
 /// Each account is imported once. Later edits of its file have no effect, which the operator has to know.
 fn import(accounts: &Users, users: &mut Users, file: &mut UserFile, warnings: &mut Vec<String>) {
+    if accounts.iter().any(|account| !account.is_super && !file.imported.contains(&account.name)) {
+        warnings.push(plain_acl::NOT_GRANTED.to_owned());
+    }
     for account in accounts.iter() {
+        let has_its_rules = |user: &User| user.rules == account.rules || user.rules == account.rules.without_get();
         let is_new = file.imported.insert(account.name.clone());
         match users.get(&account.name) {
             None if is_new => users.insert(User::clone(account)),
-            Some(user) if user.password == account.password && user.is_super == account.is_super && user.rules == account.rules => {}
+            Some(user) if user.password == account.password && user.is_super == account.is_super && has_its_rules(user) => {}
             _ => warnings.push(format!(
                 "User:{} differs from its account in the ACL file, which is imported only once: use the users and acl commands",
                 account.name

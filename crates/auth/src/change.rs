@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use rocketmq_codec::body::{AclInfo, UserInfo};
+use rocketmq_codec::body::{AclInfo, Secret, UserInfo};
 use rocketmq_codec::json;
 
 use crate::error::SecurityError;
@@ -51,6 +51,17 @@ pub enum ChangeError {
 }
 
 impl User {
+    /// Whether this is its password.
+    ///
+    /// # Errors
+    /// It is a super user, and the caller is not.
+    pub fn has_password(&self, password: &Secret, by_super_user: bool) -> Result<bool, ChangeError> {
+        if self.is_super && !by_super_user {
+            return Err(ChangeError::NeedsSuperUser(self.name.clone()));
+        }
+        Ok(self.password == *password)
+    }
+
     /// Whether creating a user from `info` would give one with this password, type and status.
     pub fn is_as_created(&self, info: &UserInfo, by_super_user: bool) -> bool {
         let is_same = |new: User| {

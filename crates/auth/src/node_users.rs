@@ -80,9 +80,7 @@ impl NodeUsers {
     }
 
     pub(crate) fn seal(&self, bytes: Vec<u8>, requester: &User) -> Result<Vec<u8>, SecurityError> {
-        seal(self.pair_for(requester)?.password.expose(), bytes).ok_or_else(|| {
-            SecurityError::Settings("users cannot be copied: the system has no random numbers".to_owned())
-        })
+        seal(self.pair_for(requester)?.password.expose(), bytes)
     }
 
     /// Tries both pairs, because a master of an earlier release seals for its own.

@@ -114,6 +114,14 @@ impl Rules {
         self.0.sort_by(|left, right| (&left.pattern, left.policy_type).cmp(&(&right.pattern, right.policy_type)));
     }
 
+    /// These imported rules as earlier releases made them.
+    pub(crate) fn without_get(&self) -> Self {
+        let actions = |rule: &Rule| {
+            Some(rule.actions).filter(|all| *all == Actions::ALL).unwrap_or(rule.actions.without(Actions::GET))
+        };
+        Self(self.0.iter().map(|rule| Rule { actions: actions(rule), ..rule.clone() }).collect())
+    }
+
     /// Removes the rules that `matches` selects. Returns whether there were any.
     pub(crate) fn remove(&mut self, matches: impl Fn(&Rule) -> bool) -> bool {
         self.0.extract_if(.., |rule| matches(rule)).count() > 0

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rocketmq_codec::body::{AclInfo, Secret, UserInfo};
 use rocketmq_codec::{Refusal, Signer, response_code};
 
-use crate::config::Credentials;
+use crate::config::{AclConfig, Credentials};
 use crate::policy::{Decision, Rules};
 use crate::resource::{Actions, Resource};
 use crate::text_file::by_name;
@@ -174,6 +174,12 @@ impl User {
             user_type: Some(if self.is_super { "Super" } else { "Normal" }.to_owned()),
             username: self.name.clone(),
         }
+    }
+
+    /// The user with its password, if `caller` may read that. The nodes' own user may, because it copies all passwords anyway.
+    pub fn info_for(&self, caller: &Self, config: &AclConfig) -> UserInfo {
+        let may_read = !self.is_node && (caller.is_node || caller.is_super && config.super_users_read_passwords);
+        UserInfo { password: may_read.then(|| self.password.clone()), ..self.info() }
     }
 
     /// Its rules whose resource contains `resource_filter`; `None` if there are none.

@@ -18,6 +18,7 @@ use crate::meta::advertised::Advertised;
 use crate::pipeline::backlog_readers::BacklogReaders;
 use crate::pipeline::cluster_clock::ClusterClock;
 use crate::pipeline::parsed_properties::BrokerProperties;
+use crate::pipeline::throttle::Throttle;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
 use crate::services::scheduler::Scheduler;
@@ -49,6 +50,8 @@ pub struct Core {
     pub(crate) writer: Arc<Writer>,
     /// Requests that wait for messages.
     pub(crate) waiters: Arc<QueueWaiters>,
+    /// What waits because its client is over a rate.
+    pub(crate) throttle: Arc<Throttle>,
     /// Set when the shutdown begins.
     pub(crate) stopping: AtomicBool,
     /// `None` if they are switched off.

@@ -8,7 +8,7 @@ use rocketmq_auth::SecurityError;
 use rocketmq_store::StoreError;
 
 /// The result of work that is retried if it fails.
-pub(crate) type Attempt<T = ()> = Result<T, Box<dyn std::error::Error>>;
+pub type Attempt<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// Why a broker failed to start or to shut down cleanly.
 #[derive(Debug, thiserror::Error)]

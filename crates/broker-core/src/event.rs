@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rocketmq_auth::AuditKind;
+use rocketmq_auth::{AuditKind, AuditLine};
 
 /// Maximum number of files listed in an event.
 const SHOWN_FILES: usize = 10;
@@ -19,7 +19,7 @@ pub enum BrokerEvent {
         /// What it reports.
         kind: AuditKind,
         /// Who, from where, and what.
-        text: String,
+        line: AuditLine,
     },
     /// A name server accepted the first registration, or one after a failure.
     Registered {
@@ -146,7 +146,7 @@ pub enum BrokerEvent {
         /// How many messages.
         count: i64,
     },
-    /// Messages were removed before their topic's own retention had ended.
+    /// Messages were removed before their retention had ended.
     MessagesRemoved {
         /// Which topic.
         topic: String,
@@ -208,7 +208,7 @@ pub enum BrokerEvent {
 impl fmt::Display for BrokerEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Audit { text, .. } => f.write_str(text),
+            Self::Audit { line, .. } => f.write_str(&line.text),
             Self::Registered { namesrv_addr } => write!(f, "registered at name server {namesrv_addr}"),
             Self::RegistrationFailed { namesrv_addr, cause } => {
                 write!(f, "not registered at name server {namesrv_addr}: {cause}")
@@ -304,9 +304,14 @@ impl BrokerEvent {
     fn log(&self) {
         use tracing::{error, info, warn};
         match self {
-            Self::Audit { kind: AuditKind::Change, .. } => info!(event = "admin_change", "{self}"),
-            Self::Audit { kind: AuditKind::Refusal, .. } => warn!(event = "access_refused", "{self}"),
-            Self::Audit { kind: AuditKind::Failure, .. } => error!(event = "tls_reload_failed", "{self}"),
+            Self::Audit { kind, line: AuditLine { user, action, resource, .. } } => {
+                let result = kind.result();
+                match kind {
+                    AuditKind::Change => info!(event = "admin_change", user, action, resource, result, "{self}"),
+                    AuditKind::Refusal => warn!(event = "access_refused", user, action, resource, result, "{self}"),
+                    AuditKind::Failure => error!(event = "tls_reload_failed", user, action, resource, result, "{self}"),
+                }
+            }
             Self::Registered { namesrv_addr } => info!(event = "registered", namesrv_addr, "{self}"),
             Self::Persisted { file } => info!(event = "persisted", file, "{self}"),
             Self::ReplicationChanged { .. } => info!(event = "replication_changed", "{self}"),

@@ -30,6 +30,8 @@ pub const MAX_SCHEDULES: usize = 10_000;
 pub const MAX_SCHEDULE_MESSAGE_BYTES: usize = 16 * 1024;
 /// The same for all schedules together. A change rewrites their file.
 pub const MAX_SCHEDULE_TABLE_BYTES: usize = 16 * 1024 * 1024;
+/// Users and topics with a quota. Their list fits into a frame.
+pub const MAX_QUOTAS: usize = 10_000;
 /// Messages that a schedule sends at once for times that have passed.
 pub const MAX_CATCH_UP: usize = 1_000;
 /// A clock that goes back by no more than this is waited for. Such corrections are normal.

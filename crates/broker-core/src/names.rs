@@ -62,7 +62,7 @@ pub const SYSTEM_TOPICS: [&str; 12] = [
     RMQ_SYS_SCHEDULE_TOPIC,
     "BenchmarkTest",
     TRANS_HALF_TOPIC,
-    "RMQ_SYS_TRACE_TOPIC",
+    TRACE_TOPIC,
     TRANS_OP_TOPIC,
     TRANS_CHECK_MAX_TIME_TOPIC,
     "SELF_TEST_TOPIC",
@@ -152,6 +152,17 @@ pub fn is_not_allowed_send_topic(topic: &str) -> bool {
 /// Whether it is a retry or a dead letter topic, whose messages name the topic that they failed in.
 pub fn holds_failed_messages(topic: &str) -> bool {
     topic.starts_with(RETRY_GROUP_TOPIC_PREFIX) || topic.starts_with(DLQ_GROUP_TOPIC_PREFIX)
+}
+
+/// Where clients send their message traces by default.
+pub(crate) const TRACE_TOPIC: &str = "RMQ_SYS_TRACE_TOPIC";
+/// In a topic with this prefix our tools record which dead letters of a group they have replayed.
+pub(crate) const REPLAY_LOG_PREFIX: &str = "%REPLAY%";
+
+/// The group whose retries, dead letters or record of replays a topic has, by its name alone.
+pub fn group_of(topic: &str) -> Option<&str> {
+    let prefixes = [RETRY_GROUP_TOPIC_PREFIX, DLQ_GROUP_TOPIC_PREFIX, REPLAY_LOG_PREFIX];
+    prefixes.into_iter().find_map(|prefix| topic.strip_prefix(prefix))
 }
 
 fn has_illegal_characters(name: &str) -> bool {

@@ -11,6 +11,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::meta::routes::{RouteRequests, RouteUpdates};
+use rocketmq_broker_core::metrics::tables::unserved_static_topics;
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clocks, Fs, sleep};
@@ -21,6 +22,7 @@ use crate::cluster::node::Node;
 use crate::cluster::registration::Registrar;
 use crate::cluster::repair;
 use crate::cluster::replication::Replication;
+use crate::cluster::site::fence::Fence;
 use crate::cluster::user_sync::UserSync;
 use crate::front::context::Front;
 use crate::front::oneways::COUNTING;
@@ -28,7 +30,7 @@ use crate::grpc::{Grpc, GrpcServer, advertisement};
 use crate::listener::Listener;
 use crate::metrics_server::serve_metrics;
 use crate::outgoing::Outgoing;
-use crate::security::Security;
+use crate::security::{Certificates, Security};
 use crate::tasks::Tasks;
 
 /// How long a shutdown waits for clients to read their responses and for messages to reach the disk.
@@ -91,9 +93,10 @@ impl Broker {
         clocks: Clocks,
     ) -> Result<Broker, BrokerError> {
         let security = Security::load(&mut config, &fs, &clocks.messages)?;
+        let fence = Fence::load(&fs, &config.store.root)?;
         let (routes, route_requests) = RouteUpdates::channel();
         let runtime = Arc::new(Runtime::open(config, &fs, &clocks, routes)?);
-        Self::serve(Arc::clone(&runtime), first, route_requests, security, &fs, loops).inspect_err(|_error| {
+        Self::serve(Arc::clone(&runtime), first, route_requests, security, fence, &fs, loops).inspect_err(|_error| {
             // The first error is the one to report; what the store cannot write now it recovers from its log.
             let _ = runtime.close();
         })
@@ -104,11 +107,13 @@ impl Broker {
         first: Option<&Broker>,
         route_requests: RouteRequests,
         Security { audit, admission, outgoing_tls, mut warnings }: Security,
+        fence: Option<Fence>,
         fs: &Arc<dyn Fs>,
         loops: &Arc<EventLoops>,
     ) -> Result<Broker, BrokerError> {
         let (core, parts) = (runtime.core(), runtime.core_parts());
         let (config, clock) = (core.config(), Arc::clone(core.connection_clock()));
+        warnings.extend(unserved_static_topics(core));
         // Only now, because the store's lock guards the user file too.
         let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
         let access = match first {
@@ -121,7 +126,16 @@ impl Broker {
         let client = Client::new(Arc::clone(loops), Arc::clone(&clock), options);
         let client = Arc::new(client.with_credentials(credentials));
         let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref());
-        let front = Front::new(Arc::clone(core), access, Arc::clone(&audit), Arc::downgrade(&client), master, outgoing);
+        let certificates = Certificates { admission: Arc::clone(&admission), outgoing: outgoing_tls.clone() };
+        let front = Front::new(
+            Arc::clone(core),
+            access,
+            Arc::clone(&audit),
+            Arc::downgrade(&client),
+            master,
+            outgoing,
+            certificates,
+        );
         if config.has_neighbors() {
             front.first_group.get_or_init(|| Arc::downgrade(first.map_or(&front, |first| &first.front)));
         }
@@ -167,7 +181,7 @@ impl Broker {
                 Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(Some(credentials));
             tasks.spawn("users", Arc::clone(user_sync).run(client));
         }
-        let registrar = Registrar::new(Arc::clone(&parts.meta), client, Arc::clone(&clock), advertised);
+        let registrar = Registrar::new(Arc::clone(&parts.meta), Arc::clone(&client), Arc::clone(&clock), advertised);
         let node = Arc::new(Node {
             runtime: Arc::clone(&runtime),
             core: parts,
@@ -182,6 +196,9 @@ impl Broker {
             has_had_slave: false.into(),
             registered_run: Default::default(),
         });
+        if let Some(fence) = fence {
+            front.take_over.get_or_init(|| fence.start(&node, &client, &tasks));
+        }
         let replicate = || {
             Replication::start(Arc::clone(&node), &tasks, Arc::clone(&front.role_hint), registrar.master.subscribe())
         };
@@ -271,6 +288,12 @@ impl Broker {
     pub async fn shutdown(&self) -> Result<ShutdownSummary, BrokerError> {
         let core = self.runtime.core_parts();
         let began = core.connection_clock.uptime();
+        self.grpc.iter().for_each(GrpcServer::send_clients_away);
+        tokio::select! {
+            biased;
+            () = self.front.slowed_oneways.release(&core.connection_clock) => {}
+            () = sleep(&core.connection_clock, STOP_GRACE) => {}
+        }
         let resigned = self.withdraw(Replication::stop).await;
         let name_servers_told = self.registrar.unregister_all().await;
         let held_pulls_answered = self.runtime.end_held_requests();
@@ -355,7 +378,10 @@ fn start_metrics(
     let address = SocketAddr::new(config.metrics_prom_exporter_host, config.metrics_prom_exporter_port);
     let listener = Listener::bind(address, loops)?;
     let address = listener.address;
-    tasks.spawn("metrics", serve_metrics(listener, Arc::clone(core), front.name_server_client.clone()));
+    tasks.spawn(
+        "metrics",
+        serve_metrics(listener, Arc::clone(core), front.name_server_client.clone(), front.certificates.clone()),
+    );
     Ok(Some(address))
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use rocketmq_auth::{AccessControl, Actions, Denied, Resource, User};
 use rocketmq_broker_core::ops::access::authorize;
+use rocketmq_broker_core::quota::Account;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Identity {
@@ -13,6 +14,8 @@ pub(crate) struct Identity {
     /// `None` for an unsigned request on the whitelist.
     pub(crate) user: Option<Arc<User>>,
     pub(crate) needs_permission: bool,
+    /// `None` if no quota of a user can apply.
+    pub(crate) account: Option<Arc<Account>>,
 }
 
 impl Identity {

@@ -18,6 +18,7 @@ mod security;
 mod tasks;
 
 pub use broker::{Broker, ShutdownSummary};
+pub use cluster::site::{rejoin, take_over, unreplicated_from};
 pub use rocketmq_broker_core::config::{
     BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, Placement, ReplicationConfig,
 };
@@ -25,3 +26,5 @@ pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
 pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
 pub use rocketmq_broker_core::role::lite_export::export_lite_topics;
+pub use rocketmq_broker_core::role::migration::Report as MigrationReport;
+pub use rocketmq_broker_core::role::restore::{BackupFiles, restore};

@@ -18,6 +18,7 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use crate::cluster::survey::{node_readiness, survey_node};
 use crate::listener::Listener;
+use crate::security::Certificates;
 
 /// How long a client may take to send its request and read the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,12 +27,18 @@ const MAX_CONNECTIONS: usize = 8;
 const MAX_REQUEST_BYTES: usize = 16 * 1024;
 
 /// Runs until it is dropped.
-pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>, client: Weak<Client>) {
+pub(crate) async fn serve_metrics(
+    listener: Listener,
+    core: Arc<Core>,
+    client: Weak<Client>,
+    certificates: Certificates,
+) {
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let (socket, _) = listener.accept(core.connection_clock()).await;
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else { continue };
         let (timeout, core, client) = (sleep(core.connection_clock(), TIMEOUT), Arc::clone(&core), client.clone());
+        let certificates = certificates.clone();
         let connection = http1::Builder::new()
             .keep_alive(false)
             .half_close(true)
@@ -39,7 +46,7 @@ pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>, client: W
             .max_buf_size(MAX_REQUEST_BYTES)
             .serve_connection(
                 TokioIo::new(socket),
-                service_fn(move |request| respond(Arc::clone(&core), client.clone(), request)),
+                service_fn(move |request| respond(Arc::clone(&core), client.clone(), certificates.clone(), request)),
             );
         tokio::spawn(async move {
             tokio::select! {
@@ -55,13 +62,15 @@ pub(crate) async fn serve_metrics(listener: Listener, core: Arc<Core>, client: W
 async fn respond(
     core: Arc<Core>,
     client: Weak<Client>,
+    certificates: Certificates,
     request: Request<Incoming>,
 ) -> Result<Response<String>, JoinError> {
     let (status, body) = match (request.method(), request.uri().path()) {
         (&Method::GET, "/metrics") => {
             let brokers = survey_node(&core, &client).await;
+            certificates.reload().await;
             // With many topics it takes too long for an event loop.
-            (StatusCode::OK, spawn_blocking(move || metrics_page(&brokers)).await?)
+            (StatusCode::OK, spawn_blocking(move || metrics_page(&brokers, &certificates.expiries())).await?)
         }
         (&Method::GET, "/ready") => match node_readiness(&core, &client).await {
             Ok(()) => (StatusCode::OK, "ready\n".to_owned()),

@@ -6,7 +6,7 @@ use rocketmq_auth::{AuditLog, SecurityError, TlsMode};
 use rocketmq_broker_core::config::{BrokerConfig, BrokerRole};
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_env::{Clock, Fs};
-use rocketmq_remoting::{Admission, TlsClient};
+use rocketmq_remoting::{Admission, Expiries, TlsClient};
 
 /// Loaded before the store is opened, so that a bad certificate is not reported only after a long recovery.
 pub(crate) struct Security {
@@ -30,12 +30,33 @@ impl Security {
         config.security = config.security.clone().resolve(&**fs, &mut warnings)?;
         warnings.extend(exposure(config));
         let (security, events) = (&config.security, config.events.clone());
-        let audit = Arc::new(AuditLog::new(Arc::clone(clock), move |kind, text| {
-            events.emit(BrokerEvent::Audit { kind, text })
+        let audit = Arc::new(AuditLog::new(Arc::clone(clock), move |kind, line| {
+            events.emit(BrokerEvent::Audit { kind, line })
         }));
         let admission = Admission::new(security, security.acl.authentication_enabled, fs, &audit)?;
         let outgoing_tls = TlsClient::for_server(&security.tls, fs, &audit)?;
         Ok(Self { audit, admission, outgoing_tls, warnings })
+    }
+}
+
+/// The certificates of a broker's ports and of its own connections.
+#[derive(Clone)]
+pub(crate) struct Certificates {
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) outgoing: Option<TlsClient>,
+}
+
+impl Certificates {
+    /// A broker whose connections are all old has not noticed a renewal yet.
+    pub(crate) async fn reload(&self) {
+        self.admission.reload().await;
+        if let Some(outgoing) = &self.outgoing {
+            outgoing.reload().await;
+        }
+    }
+
+    pub(crate) fn expiries(&self) -> Expiries {
+        self.outgoing.iter().flat_map(TlsClient::expiries).chain(self.admission.expiries()).collect()
     }
 }
 

@@ -50,6 +50,7 @@ fn send_request(out: &mut Vec<u8>, serialize_type: SerializeType, signer: Option
         broker_name: Some("broker-a".into()),
         retry_age: None,
         copy_id: None,
+        series: None,
     };
     let mut writer = FrameWriter::begin(out, serialize_type, Head::request(310, 77));
     if let Some(signer) = signer {

@@ -176,6 +176,8 @@ pub mod request_code {
     /// Not Apache's.
     pub const CONTROLLER_RECOVER: i32 = 21_006;
     /// Not Apache's.
+    pub const CONTROLLER_SUPERSEDE: i32 = 21_007;
+    /// Not Apache's.
     pub const GET_BROKER_READINESS: i32 = 21_010;
     /// Not Apache's.
     pub const FORWARD_FOR_CLIENT: i32 = 21_020;
@@ -207,6 +209,16 @@ pub mod request_code {
     pub const GET_GROUP_LIMITS: i32 = 21_048;
     /// Not Apache's.
     pub const QUERY_MESSAGE_COPIES: i32 = 21_049;
+    /// Not Apache's.
+    pub const SET_QUOTA: i32 = 21_050;
+    /// Not Apache's.
+    pub const GET_QUOTAS: i32 = 21_051;
+    /// Not Apache's.
+    pub const CHECK_PASSWORD: i32 = 21_052;
+    /// Not Apache's.
+    pub const DRAIN_NODE: i32 = 21_053;
+    /// Not Apache's.
+    pub const READ_BACKUP: i32 = 21_054;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

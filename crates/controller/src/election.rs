@@ -100,21 +100,22 @@ impl Election<'_> {
         }
         // A broker of Apache's stays in the set after a power cut, and the one with the longest log need not be back first.
         none_of(group.in_sync.iter().copied().filter(|id| self.status(*id) == Status::Unknown), NoMaster::Listening)?;
-        self.best_complete(|_| true).ok_or_else(|| NoMaster::CompleteAreDown(group.complete().collect()))
+        self.best_complete(|_, _| true).ok_or_else(|| NoMaster::CompleteAreDown(group.complete().collect()))
     }
 
     /// Any of them loses nothing, so fitness comes before the order of `DefaultElectPolicy.java`.
-    fn best_complete(&self, is_wanted: impl Fn(&Report) -> bool) -> Option<i64> {
+    fn best_complete(&self, is_wanted: impl Fn(i64, &Report) -> bool) -> Option<i64> {
         let rank = |&(id, report): &(i64, Report)| {
             let can_write = report.impairment != Some(Impairment::CannotWrite);
             let is_on_time = report.impairment != Some(Impairment::WrongClock);
             let Report { is_responsive, position, priority, is_preferred, .. } = report;
             // An operator may have moved the role away from the preferred replica in order to stop it.
             let is_welcome = is_preferred != (self.group.is_held == Some(true));
-            (is_listening(&report), can_write, is_responsive, is_on_time, position, priority, is_welcome, Reverse(id))
+            let fitness = (is_listening(&report), can_write, is_responsive, is_on_time, !report.is_draining);
+            (fitness, position, priority, is_welcome, Reverse(id))
         };
         self.alive()
-            .filter(|(id, report)| self.group.is_complete(*id) && is_wanted(report))
+            .filter(|(id, report)| self.group.is_complete(*id) && is_wanted(*id, report))
             .max_by_key(rank)
             .map(|(id, _)| id)
     }
@@ -137,10 +138,12 @@ impl Election<'_> {
         };
         none_of(group.replicas.keys().copied().filter(is_awaited), NoMaster::Listening)?;
         let rank = |&(id, report): &(i64, Report)| {
-            let is_fit = report.impairment.is_none() && report.is_responsive;
-            (report.position, is_fit, group.unverified.contains(&id), report.priority, report.is_preferred, Reverse(id))
+            let fitness = (!report.is_standby, report.is_fit(), group.unverified.contains(&id));
+            (report.position, fitness, report.priority, report.is_preferred, Reverse(id))
         };
-        let longest = self.alive().filter(|(_, report)| is_final(report)).max_by_key(rank);
+        // A standby leads only if it has messages that the others have lost.
+        let may_lead = |report: &Report| is_final(report) && (!report.is_standby || group.epochs.master > 0);
+        let longest = self.alive().filter(|(_, report)| may_lead(report)).max_by_key(rank);
         let (id, Report { position: (_, log_end), .. }) = longest.ok_or(NoMaster::NoneAlive)?;
         if log_end == 0 && group.epochs.master > 0 {
             let down = group.replicas.keys().copied().filter(|id| is_down(id) && may_be_longest(id));
@@ -157,12 +160,12 @@ impl Election<'_> {
         let has_slaves = own.min_in_sync.is_some_and(|min| self.group.in_sync.len() >= min);
         own.impairment.filter(|impairment| *impairment != Impairment::TooFewSlaves || !has_slaves)?;
         let can_copy = |(_, report): &(i64, Report)| {
-            matches!(report.impairment, None | Some(Impairment::TooFewSlaves | Impairment::WrongClock))
+            !report.is_standby
+                && matches!(report.impairment, None | Some(Impairment::TooFewSlaves | Impairment::WrongClock))
         };
         let copies = self.alive().filter(can_copy).count();
-        self.best_complete(|report| {
-            let is_fit = report.impairment.is_none() && report.is_responsive && report.steady_for >= report.timeout * 2;
-            is_fit && copies >= report.min_in_sync.unwrap_or(1)
+        self.best_complete(|_, report| {
+            report.is_fit() && report.steady_for >= report.timeout * 2 && copies >= report.min_in_sync.unwrap_or(1)
         })
     }
 
@@ -185,6 +188,10 @@ impl Election<'_> {
         self.report(id).is_some_and(|report| report.is_preferred)
     }
 
+    pub(crate) fn is_draining(&self, id: i64) -> bool {
+        self.report(id).is_some_and(|report| report.is_draining)
+    }
+
     pub(crate) fn is_impaired(&self, id: i64) -> bool {
         self.report(id).is_some_and(|report| report.impairment.is_some())
     }
@@ -194,11 +201,19 @@ impl Election<'_> {
         self.group.is_held != Some(false) && self.group.master.is_some_and(|master| !self.is_preferred(master))
     }
 
-    /// The preferred replica, if the role should move to it from a master that works. Nothing moves while a member of the in-sync set
+    /// The replica to which the role should move from a master that works.
+    pub(crate) fn planned_successor(&self) -> Option<i64> {
+        if !self.is_draining(self.group.master?) {
+            return self.preferred_successor();
+        }
+        self.best_complete(|id, report| self.group.in_sync.contains(&id) && report.is_fit() && !report.is_draining)
+    }
+
+    /// The preferred replica, if the role should move back to it. Nothing moves while a member of the in-sync set
     /// has a problem, because the new master needs its slaves at once.
-    pub(crate) fn preferred_successor(&self) -> Option<i64> {
+    fn preferred_successor(&self) -> Option<i64> {
         let Group { master, in_sync, epochs, .. } = self.group;
-        let is_fit = |id: &i64| self.report(*id).is_some_and(|it| it.impairment.is_none() && it.is_responsive);
+        let is_fit = |id: &i64| self.report(*id).is_some_and(|it| it.is_fit() && !it.is_draining);
         if self.is_held() || self.is_preferred((*master)?) || !in_sync.iter().all(is_fit) {
             return None;
         }
@@ -234,6 +249,9 @@ impl Election<'_> {
                 "all in-sync replicas stopped uncleanly and it has the longest log"
             };
             return format!("; {cause}, so messages may be lost");
+        }
+        if let Some(master) = group.master.filter(|master| self.is_draining(*master)) {
+            return format!("; replica {master} is being drained");
         }
         if self.preferred_successor() == Some(id) {
             return "; it is the preferred master".to_owned();
@@ -321,6 +339,8 @@ mod tests {
             idle_epoch: None,
             impairment: None,
             is_preferred: Some(id == PREFERRED),
+            is_draining: None,
+            is_standby: None,
         }
     }
 
@@ -408,7 +428,7 @@ mod tests {
     }
 
     fn preferred_successor(group: &Group, liveness: &Liveness) -> Option<i64> {
-        Election { broker_name: "b", group, liveness }.preferred_successor()
+        Election { broker_name: "b", group, liveness }.planned_successor()
     }
 
     /// After the election of `id`, with replicas 1 to 3 in sync again.
@@ -437,6 +457,34 @@ mod tests {
         }
         beat_with_full_disks(&mut liveness, &[1, 2, 3], &[1], now..now + 1);
         assert_eq!(preferred_successor(&group, &liveness), None);
+    }
+
+    fn drain(liveness: &mut Liveness, id: i64) {
+        liveness.record(id.unsigned_abs(), &BrokerHeartbeatRequestHeader { is_draining: Some(true), ..heartbeat(id) });
+    }
+
+    #[test]
+    fn the_role_leaves_a_drained_master_for_a_member_of_the_set_that_stays() {
+        let mut liveness = all_alive();
+        for (drained, expected) in [(1, Some(3)), (3, Some(2)), (2, None)] {
+            drain(&mut liveness, drained);
+            assert_eq!(preferred_successor(&group(), &liveness), expected);
+        }
+    }
+
+    #[test]
+    fn a_drained_replica_gets_the_role_back_only_after_its_restart_and_waits_no_longer_each_time() {
+        let (mut liveness, mut now) = (Liveness::default(), 200);
+        beat(&mut liveness, &[1, 2, 3], 0..now);
+        let group = elected(group(), 3, Chooser::Controller, &liveness);
+        for _ in 0..4 {
+            drain(&mut liveness, PREFERRED);
+            assert_eq!(preferred_successor(&group, &liveness), None);
+            liveness.disconnected(PREFERRED.unsigned_abs());
+            beat(&mut liveness, &[1, 2, 3], now..now + 101);
+            now += 101;
+            assert_eq!(preferred_successor(&group, &liveness), Some(PREFERRED));
+        }
     }
 
     #[test]

@@ -19,10 +19,12 @@ mod raft;
 mod refusals;
 mod requests;
 mod state;
+mod superseded;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Instant;
 
@@ -42,6 +44,7 @@ use raft::Consensus;
 use raft::format::Store;
 pub use raft::network::RAFT_REQUEST;
 use raft::storage::Storage;
+use superseded::Superseded;
 
 const MAX_REQUESTS_IN_FLIGHT: usize = 1024;
 
@@ -75,7 +78,7 @@ pub struct Controller {
     node: Arc<Node>,
     processes: Mutex<Processes>,
     /// The first store, and how many there are.
-    first_store: OnceLock<Store>,
+    first_store: Mutex<Option<Store>>,
     brokers: usize,
     started: Instant,
     runtime: Handle,
@@ -104,10 +107,11 @@ impl Controller {
         let lock = fs
             .try_lock(&config.directory.join("lock"))?
             .ok_or_else(|| io::Error::other("another controller uses this directory"))?;
+        let superseded = Superseded::check(&fs, &config.directory)?;
         let storage = Storage::open(fs, &config.directory, (&config).into(), &on_event)?;
         let runtime = Builder::new_current_thread().enable_time().on_thread_start(FaultDomain::inherit()).build()?;
         let brokers = config.brokers;
-        let node = runtime.block_on(Node::start(config, storage, client, on_event))?;
+        let node = runtime.block_on(Node::start(config, storage, superseded, client, on_event))?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
         let join_domain = FaultDomain::inherit();
         let thread = std::thread::Builder::new().name("rocketmq-controller".to_owned()).spawn(move || {
@@ -121,7 +125,7 @@ impl Controller {
         Ok(Self {
             node,
             processes: Mutex::default(),
-            first_store: OnceLock::new(),
+            first_store: Mutex::default(),
             brokers,
             started: Instant::now(),
             runtime: handle,
@@ -138,14 +142,22 @@ impl Controller {
             *consensus.store.lock() = Store::NoBroker;
             return;
         };
-        // Only the first replica group of a node can have been a single broker.
-        let first = self.first_store.get_or_init(|| Store::Open {
+        let was_replica = claim.cluster_id.is_some() || claim.replica_id.is_some() || claim.last_epoch > 0;
+        let mut first = self.first_store.lock();
+        let first = first.get_or_insert_with(|| Store::Open {
             broker_name: broker_name.to_owned(),
             cluster: claim.cluster_id.as_deref().map(str::to_owned),
-            was_replica: claim.cluster_id.is_some() || claim.replica_id.is_some() || claim.last_epoch > 0,
+            was_replica,
             replica_id: claim.replica_id,
             log_end: claim.log_end,
+            further_ends: BTreeMap::new(),
         });
+        if let Store::Open { broker_name: first_name, further_ends, .. } = first
+            && first_name != broker_name
+            && !was_replica
+        {
+            further_ends.insert(broker_name.to_owned(), claim.log_end);
+        }
         let mut brokers = consensus.brokers.lock();
         brokers.insert(broker_name.to_owned(), (claim.address.to_string(), claim.replica_id));
         let are_all_open = brokers.len() >= self.brokers;

@@ -39,20 +39,28 @@ pub(crate) struct Report {
     pub(crate) is_responsive: bool,
     /// The master role belongs on its node.
     pub(crate) is_preferred: bool,
+    /// Its node is about to stop.
+    pub(crate) is_draining: bool,
+    /// It never joins the in-sync set.
+    pub(crate) is_standby: bool,
     /// How often it has failed after a probation.
     failures: u32,
 }
 
 impl Report {
+    pub(crate) fn is_fit(&self) -> bool {
+        self.impairment.is_none() && self.is_responsive
+    }
+
     /// Whether it has been healthy for long enough to get the master role back. A replica that keeps failing waits longer each time.
     pub(crate) fn has_passed_probation(&self) -> bool {
         let doublings = self.failures.saturating_sub(1).min(MAX_DOUBLINGS);
         self.impairment.is_none() && self.steady_for >= self.timeout.saturating_mul(PROBATION << doublings)
     }
 
-    /// The failures once the period of this report has ended.
+    /// The failures once the period of this report has ended. A planned stop is none.
     fn failures_afterwards(&self) -> u32 {
-        match self.has_passed_probation() {
+        match self.has_passed_probation() && !self.is_draining {
             true if self.steady_for >= self.timeout.saturating_mul(FORGIVEN_AFTER) => 1,
             has_failed => self.failures.saturating_add(has_failed.into()),
         }
@@ -124,6 +132,8 @@ impl Liveness {
             timeout,
             is_responsive: true,
             is_preferred: header.is_preferred == Some(true),
+            is_draining: header.is_draining == Some(true),
+            is_standby: header.is_standby == Some(true),
             failures: match continued {
                 Some(last) => last.report.failures,
                 None => group.get(&id).map_or(0, |last| last.report.failures_afterwards()),
@@ -175,6 +185,11 @@ impl Liveness {
     /// The confirm offset in a broker's last heartbeat, however old.
     pub(crate) fn confirm_offset(&self, broker_name: &str, id: i64) -> i64 {
         self.heartbeats.get(broker_name).and_then(|group| group.get(&id)).map_or(0, |last| last.confirm_offset)
+    }
+
+    /// By a broker's last heartbeat, however old.
+    pub(crate) fn is_standby(&self, broker_name: &str, id: i64) -> bool {
+        self.heartbeats.get(broker_name).and_then(|group| group.get(&id)).is_some_and(|last| last.report.is_standby)
     }
 
     pub(crate) fn is_alive(&self, broker_name: &str, id: i64) -> bool {

@@ -15,6 +15,7 @@ use crate::raft::Consensus;
 use crate::raft::storage::Storage;
 use crate::requests::{in_sync_body, master_header};
 use crate::state::{Change, Group};
+use crate::superseded::Superseded;
 use crate::{ControllerConfig, OnEvent};
 
 const SCAN_INTERVAL: Duration = Duration::from_millis(50);
@@ -24,6 +25,7 @@ const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Node {
     pub(crate) consensus: Arc<Consensus>,
     pub(crate) on_event: OnEvent,
+    pub(crate) superseded: Superseded,
     liveness: Mutex<Liveness>,
     started: Instant,
     broker_lost: Notify,
@@ -33,6 +35,7 @@ impl Node {
     pub(crate) async fn start(
         config: ControllerConfig,
         storage: Storage,
+        superseded: Superseded,
         client: Client,
         on_event: OnEvent,
     ) -> io::Result<Arc<Self>> {
@@ -40,12 +43,13 @@ impl Node {
         let node = Arc::new(Self {
             consensus,
             on_event,
+            superseded,
             liveness: Mutex::default(),
             started: Instant::now(),
             broker_lost: Notify::new(),
         });
         tokio::spawn(Arc::clone(&node).watch_masters());
-        tokio::spawn(Arc::clone(&node).spread_masters());
+        tokio::spawn(Arc::clone(&node).move_masters());
         Ok(node)
     }
 
@@ -140,7 +144,7 @@ impl Node {
 
     /// Moves one master at a time, so that clients can retry on the other groups. It is a task of its own, because no failover
     /// may wait for a planned move.
-    async fn spread_masters(self: Arc<Self>) {
+    async fn move_masters(self: Arc<Self>) {
         loop {
             tokio::time::sleep(BALANCE_INTERVAL).await;
             if !self.consensus.believes_it_leads() {
@@ -148,25 +152,23 @@ impl Node {
             }
             let due = self.consensus.storage.read(|state| {
                 let mut groups = state.groups.iter();
-                groups
-                    .find(|(name, group)| self.preferred_successor(name, group).is_some())
-                    .map(|(name, _)| name.clone())
+                groups.find(|(name, group)| self.planned_successor(name, group).is_some()).map(|(name, _)| name.clone())
             });
             if let Some(name) = due {
                 // A failure means that the group or the leader has changed. The next round starts over.
-                let _ = self.move_back(&name).await;
+                let _ = self.move_as_planned(&name).await;
             }
         }
     }
 
-    fn preferred_successor(&self, broker_name: &str, group: &Group) -> Option<i64> {
-        self.decide(broker_name, group, |election| election.preferred_successor())
+    fn planned_successor(&self, broker_name: &str, group: &Group) -> Option<i64> {
+        self.decide(broker_name, group, |election| election.planned_successor())
     }
 
     /// Reading the group confirms that this controller leads, so that one that was replaced does not disturb a master.
-    async fn move_back(&self, broker_name: &str) -> Result<(), Refusal> {
+    async fn move_as_planned(&self, broker_name: &str) -> Result<(), Refusal> {
         let group = self.consensus.group(broker_name).await?;
-        if let Some(id) = self.preferred_successor(broker_name, &group) {
+        if let Some(id) = self.planned_successor(broker_name, &group) {
             self.promote(broker_name, &group, id, Chooser::Controller).await?;
         }
         Ok(())

@@ -28,6 +28,7 @@ use crate::state::{Change, Epochs, Group, MAX_GROUPS, MAX_NAME_BYTES, require};
 
 const RAFT_GROUP: &str = "controller";
 const MAX_RUNS: usize = 64;
+const MAX_SUCCESSOR_CHARS: usize = 1_024;
 
 pub(crate) struct Response {
     code: i32,
@@ -84,6 +85,11 @@ pub(crate) fn handle(
         request_code::CONTROLLER_RECOVER => {
             let recovery = json_body(request)?;
             async move { Response::json(&node.consensus.recover(recovery).await?) }.boxed()
+        }
+        request_code::CONTROLLER_SUPERSEDE => {
+            let (cluster_id, successor) = (bounded(field(request, CLUSTER_ID_FIELD)?)?, field(request, "successor")?);
+            let successor = successor.chars().take(MAX_SUCCESSOR_CHARS).collect::<String>();
+            async move { Response::json(&node.supersede(&cluster_id, &successor)?) }.boxed()
         }
         request_code::CONTROLLER_GET_METADATA_INFO => metadata(node).boxed(),
         request_code::CONTROLLER_GET_NEXT_BROKER_ID => next_id(node, name()?).boxed(),
@@ -286,6 +292,8 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
             eligible: Some(group.is_complete(*id)),
             impaired: node.decide(&name, &group, |election| election.is_impaired(*id)),
             preferred: node.decide(&name, &group, |election| election.is_preferred(*id)),
+            draining: node.decide(&name, &group, |election| election.is_draining(*id)),
+            standby: node.liveness().is_standby(&name, *id),
         });
         let (in_sync_replicas, not_in_sync_replicas) =
             replicas.partition(|replica| group.in_sync.contains(&replica.broker_id));

@@ -115,8 +115,8 @@ impl FaultFs {
         self.process_with(|_, _| ())
     }
 
-    /// The same, with a function that runs before a file is opened, read, written, resized, synced, renamed or removed. It may block,
-    /// as a slow disk does.
+    /// The same, with a function that runs before a file is opened, read, written, resized, synced, renamed or removed, and before
+    /// a directory is created. It may block, as a slow disk does.
     pub fn process_with(&self, before: impl Fn(Operation, &Path) + Send + Sync + 'static) -> Arc<dyn Fs> {
         let epoch = Some(self.world.lock().epoch());
         Arc::new(Self {
@@ -250,6 +250,7 @@ impl Fs for FaultFs {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.before.run(Operation::CreateDir, path);
         self.world()?.create_dir_all(path)
     }
 

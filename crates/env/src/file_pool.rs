@@ -26,6 +26,8 @@ pub struct FilePool {
     root: PathBuf,
     /// Directories whose entries are on disk. Others are unknown: a crashed process may have created them.
     synced: Mutex<HashSet<PathBuf>>,
+    /// Held while parents are synced, because they are in `synced` before that has ended.
+    syncing: Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -47,7 +49,7 @@ impl FilePool {
     /// The files of `fs` below `root`, at most `capacity` open at once (and one more for each call that is in flight).
     pub fn new(fs: Arc<dyn Fs>, root: PathBuf, capacity: usize) -> Self {
         let shared = Shared { fs, capacity, open: Mutex::default() };
-        Self { shared: Arc::new(shared), root, synced: Mutex::default() }
+        Self { shared: Arc::new(shared), root, synced: Mutex::default(), syncing: Mutex::default() }
     }
 
     fn parents_of<'p>(&self, path: &'p Path) -> impl Iterator<Item = &'p Path> {
@@ -171,19 +173,14 @@ impl Fs for FilePool {
     }
 
     fn create_dir_all_durably(&self, path: &Path) -> io::Result<()> {
-        let mut missing = Vec::new();
-        for path in path.ancestors() {
-            if self.exists(path)? {
+        // Locked to the end, or a sync of a parent just before the creation would count for the new entry.
+        let mut synced = self.synced.lock();
+        for (missing, parent) in path.ancestors().zip(path.ancestors().skip(1)) {
+            if self.exists(missing)? {
                 break;
             }
-            missing.push(path);
-        }
-        // First: a failure half way leaves entries as well.
-        let mut synced = self.synced.lock();
-        for parent in missing.iter().filter_map(|path| path.parent()) {
             synced.remove(parent);
         }
-        drop(synced);
         self.shared.fs.create_dir_all(path)
     }
 
@@ -209,6 +206,7 @@ impl Fs for FilePool {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.shared.fs.sync_dir(path)?;
+        let _one_at_a_time = self.syncing.lock();
         for ancestor in self.parents_of(path) {
             // Before the sync, so that an entry created concurrently marks it unsynced again.
             let is_new = self.synced.lock().insert(ancestor.to_owned());
@@ -223,6 +221,7 @@ impl Fs for FilePool {
     /// The parents do not count as synced afterwards, because the pool does not learn when they become durable.
     fn send_dir_to_drive(&self, path: &Path) -> io::Result<()> {
         self.shared.fs.send_dir_to_drive(path)?;
+        let _nobody_syncs = self.syncing.lock();
         let mut unsynced = self.parents_of(path).filter(|parent| !self.synced.lock().contains(*parent));
         unsynced.try_for_each(|parent| self.shared.fs.send_dir_to_drive(parent))
     }
@@ -242,8 +241,10 @@ impl Fs for FilePool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::OnceLock;
+
     use super::*;
-    use crate::FaultFs;
+    use crate::{FaultFs, Operation};
 
     fn pool_on(fs: &FaultFs, capacity: usize) -> FilePool {
         fs.create_dir_all(Path::new("/d")).unwrap();
@@ -303,6 +304,29 @@ mod tests {
         fs.sync_dir(Path::new("/")).unwrap();
         fs.power_cut(1);
         assert_eq!(fs.read(Path::new("/d/first"), 100).unwrap(), b"content");
+    }
+
+    #[test]
+    fn a_new_directory_is_durable_though_its_parent_was_synced_while_it_was_created() {
+        for seed in 0..20 {
+            let (fs, shared) = (FaultFs::new(), Arc::new(OnceLock::<FilePool>::new()));
+            fs.create_dir_all_durably(Path::new("/d/old")).unwrap();
+            let for_hook = Arc::downgrade(&shared);
+            let process = fs.process_with(move |operation, _| {
+                let shared = for_hook.upgrade().unwrap();
+                // What another thread does at this moment, unless it has to wait.
+                if let Some(pool) =
+                    shared.get().filter(|pool| operation == Operation::CreateDir && !pool.synced.is_locked())
+                {
+                    pool.sync_dir(Path::new("/d/old")).unwrap();
+                }
+            });
+            let pool = shared.get_or_init(|| FilePool::new(process, "/d".into(), 1));
+            pool.create_dir_all_durably(Path::new("/d/new")).unwrap();
+            pool.sync_dir(Path::new("/d/new")).unwrap();
+            fs.power_cut(seed);
+            assert!(fs.exists(Path::new("/d/new")).unwrap(), "seed {seed}");
+        }
     }
 
     #[test]

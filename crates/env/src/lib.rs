@@ -5,6 +5,8 @@
 //! (`FaultFs`, with the feature `fault-fs`).
 
 mod clock;
+mod descriptors;
+pub mod event_loop;
 #[cfg(any(test, feature = "fault-fs"))]
 mod fault_fs;
 mod file_pool;
@@ -34,14 +36,15 @@ mod virtual_clock;
 mod worker;
 
 pub use clock::{Clock, Clocks, Sleep, sleep, sleep_until};
+pub use descriptors::Descriptor;
 #[cfg(any(test, feature = "fault-fs"))]
 pub use fault_fs::{Fault, FaultFs, Operation};
 pub use file_pool::FilePool;
 pub use fs::{DirEntry, DiskSpace, DriveId, File, Fs, Map, Metadata, OpenMode, WriteMap, is_out_of_space};
-pub use host::{host_name, physical_memory_bytes};
+pub use host::{host_name, limit_memory, memory_bytes, scaled_to_memory};
 #[cfg(debug_assertions)]
 pub use lateness::lateness;
-pub use open_files::{explain_open, open_file_limit, open_files_of_pool, takes_a_file};
+pub use open_files::{explain_open, open_file_limit, open_files_of_pool, reserved_files};
 pub use os_fs::OsFs;
 pub use overlay_fs::OverlayFs;
 pub use parker::{Parker, Unparker};

@@ -8,7 +8,7 @@ const MAX_RESERVED_FILES: u64 = 1024;
 
 /// Advice for when the limit is too low.
 #[cfg(unix)]
-const ADVICE: &str = "raise the limit: ulimit -n, LimitNOFILE of systemd, --ulimit nofile of Docker";
+pub(crate) const ADVICE: &str = "raise the limit: ulimit -n, LimitNOFILE of systemd, --ulimit nofile of Docker";
 
 /// The limit, after it was raised as far as this process may do that itself, as a JVM does; `u64::MAX` where there is none.
 #[cfg(all(unix, not(miri)))]
@@ -35,7 +35,7 @@ pub fn open_file_limit() -> u64 {
 }
 
 /// How many descriptors are reserved for files.
-fn reserved_files() -> u64 {
+pub fn reserved_files() -> u64 {
     (open_file_limit() / 4).min(MAX_RESERVED_FILES)
 }
 
@@ -43,23 +43,6 @@ fn reserved_files() -> u64 {
 /// leaving the rest for files outside pools.
 pub fn open_files_of_pool(wanted: usize) -> usize {
     usize::try_from(reserved_files() / 2).map_or(wanted, |most| wanted.min(most)).max(1)
-}
-
-/// Why a just-accepted socket must be closed, if it uses a reserved descriptor. A new descriptor has the lowest free
-/// number.
-#[cfg(unix)]
-pub fn takes_a_file(socket: &impl std::os::fd::AsRawFd) -> Option<String> {
-    let limit = open_file_limit();
-    let number = u64::try_from(socket.as_raw_fd()).unwrap_or(0);
-    (number >= limit - reserved_files()).then(|| {
-        format!("this process may have {limit} files open, and the rest is kept for those of the store; {ADVICE}")
-    })
-}
-
-/// Never rejects a socket on this platform.
-#[cfg(not(unix))]
-pub fn takes_a_file<S>(_socket: &S) -> Option<String> {
-    None
 }
 
 /// Adds the limit and advice to an open error that the limit caused.

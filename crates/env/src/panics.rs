@@ -88,7 +88,8 @@ impl FaultDomain {
         .await
     }
 
-    fn fail(&self, reason: String) {
+    /// Ends the server as a panic does, for a reason that allows it no further request.
+    pub fn fail(&self, reason: String) {
         self.0.failure.get_or_init(|| reason);
         let waiting = std::mem::take(&mut *self.0.waiting.lock());
         waiting.iter().filter_map(Weak::upgrade).for_each(|waker| waker.lock().wake_by_ref());

@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use rocketmq_auth::{
-    AccessControl, Actions, AuditKind, AuditLog, Denied, Resource, SecurityConfig, SecurityError, Users,
+    AccessControl, Actions, AuditKind, AuditLine, AuditLog, Denied, Party, Resource, SecurityConfig, SecurityError,
+    Users,
 };
 use rocketmq_codec::{Command, request_code, response_code};
 use rocketmq_controller::RAFT_REQUEST;
@@ -41,17 +42,45 @@ impl Gate {
     }
 
     pub(crate) fn check(&self, from: &Connection, request: &Command<'_>) -> Handled {
+        self.check_credentials(from, request)?;
+        // A node may have begun with a lookup.
+        if is_routine(request) {
+            from.identify_node();
+        }
+        Ok(())
+    }
+
+    /// Whose a connection is, by its first request. `None` if that is no lookup and lacks credentials.
+    pub(crate) fn sender(&self, from: &Connection, request: &Command<'_>) -> Option<Party> {
+        let is_trusted = self.administrators.as_ref().is_none_or(|it| self.authenticate(it, from, request).is_ok());
+        // Brokers ask a controller for the leader and for their role first.
+        let is_of_node = is_routine(request)
+            || [request_code::CONTROLLER_GET_METADATA_INFO, request_code::CONTROLLER_GET_REPLICA_INFO]
+                .contains(&request.code);
+        if is_trusted && is_of_node {
+            return Some(Party::Nodes);
+        }
+        // A lookup needs no signature, but one that it has tells apart the teams behind one address.
+        let users = self.broker_users.get().map(|(access, _)| access.users());
+        let user = users.as_ref().and_then(|it| it.authenticate(request.access_key(), |key| key.verify(request)).ok());
+        (is_trusted || is_lookup(request.code)).then(|| Party::of(user.map(|user| user.name()), from.peer().ip()))
+    }
+
+    fn authenticate(&self, administrators: &Users, from: &Connection, request: &Command<'_>) -> Result<(), Denied> {
+        let checked = administrators.authenticate(request.access_key(), |key| key.verify(request)).map(drop);
+        checked.or_else(|denied| self.check_broker_user(from, request).unwrap_or(Err(denied)))
+    }
+
+    fn check_credentials(&self, from: &Connection, request: &Command<'_>) -> Handled {
         let Some(administrators) = &self.administrators else { return Ok(()) };
         if is_lookup(request.code) {
             from.raise_trust(Trust::Anonymous);
             return Ok(());
         }
         let (name, peer) = (request_code::name(request.code).unwrap_or("an unknown request"), from.peer());
-        let checked = administrators.authenticate(request.access_key(), |key| key.verify(request)).map(drop);
-        if let Err(denied) = checked.or_else(|denied| self.check_broker_user(from, request).unwrap_or(Err(denied))) {
-            self.audit.record(AuditKind::Refusal, || {
-                format!("refused {name} from {peer}: {}", self.redact(administrators, &denied))
-            });
+        if let Err(denied) = self.authenticate(administrators, from, request) {
+            self.audit
+                .record(AuditKind::Refusal, || AuditLine::denied(name, peer, &self.redact(administrators, &denied)));
             return Err(Refusal::new(
                 response_code::NO_PERMISSION,
                 format!("the name server requires credentials for {name}: {denied}"),
@@ -60,11 +89,13 @@ impl Gate {
         from.raise_trust(Trust::Authenticated);
         if !is_routine(request) {
             self.audit.record(AuditKind::Change, || {
-                let target = ["topic", "brokerName", "key"]
-                    .iter()
-                    .find_map(|field| request.ext.get(field))
-                    .unwrap_or("the settings");
-                format!("User:{} from {peer} requested {name} for {target}", request.access_key().unwrap_or_default())
+                let kinds = [("topic", "Topic:"), ("brokerName", "Broker:"), ("key", "Key:")];
+                let named = kinds.iter().find_map(|(field, kind)| Some((*kind, request.ext.get(field)?)));
+                let (user, target) =
+                    (request.access_key().unwrap_or_default(), named.map_or("the settings", |it| it.1));
+                let resource = named.map(|(kind, name)| format!("{kind}{name}")).unwrap_or_default();
+                let line = AuditLine::new(name, format!("User:{user} from {peer} requested {name} for {target}"));
+                AuditLine { user: user.to_owned(), resource, ..line }
             });
         }
         Ok(())

@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocketmq_auth::{AccessControl, AuditLog, SecurityConfig, SecurityError};
+use rocketmq_auth::{AccessControl, AuditKind, AuditLine, AuditLog, SecurityConfig, SecurityError};
 use rocketmq_codec::header::StoreClaim;
 pub use rocketmq_controller::ControllerConfig;
 use rocketmq_controller::{Controller, ControllerError};
@@ -60,20 +60,22 @@ pub struct NameServerConfig {
     pub has_replica: bool,
     /// Receives a line for each refusal, election and administrative change. Default: they are dropped.
     pub on_event: EventListener,
+    /// Gets the lines of the audit log instead, with their fields.
+    pub on_audit: Option<EventListener<(AuditKind, AuditLine)>>,
 }
 
 /// See [`NameServerConfig::on_event`]; called on an event loop and must not block.
 #[derive(Clone)]
-pub struct EventListener(Arc<dyn Fn(String) + Send + Sync>);
+pub struct EventListener<T = String>(Arc<dyn Fn(T) + Send + Sync>);
 
-impl EventListener {
+impl<T> EventListener<T> {
     /// Passes every line to `receive`.
-    pub fn new(receive: impl Fn(String) + Send + Sync + 'static) -> Self {
+    pub fn new(receive: impl Fn(T) + Send + Sync + 'static) -> Self {
         Self(Arc::new(receive))
     }
 }
 
-impl std::fmt::Debug for EventListener {
+impl<T> std::fmt::Debug for EventListener<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("EventListener")
     }
@@ -93,6 +95,7 @@ impl Default for NameServerConfig {
             controller: None,
             has_replica: false,
             on_event: EventListener::new(drop),
+            on_audit: None,
         }
     }
 }
@@ -151,8 +154,11 @@ impl NameServer {
         let fs = Arc::clone(&config.fs);
         let mut warnings = Vec::new();
         let security = config.security.clone().resolve(&*fs, &mut warnings)?;
-        let EventListener(on_event) = config.on_event.clone();
-        let audit = Arc::new(AuditLog::new(Arc::clone(&clock), move |_, line| on_event(line)));
+        let (EventListener(on_event), on_audit) = (config.on_event.clone(), config.on_audit.clone());
+        let audit = Arc::new(AuditLog::new(Arc::clone(&clock), move |kind, line| match &on_audit {
+            Some(EventListener(on_audit)) => on_audit((kind, line)),
+            None => on_event(line.text),
+        }));
         let gate = Gate::new(&security, Arc::clone(&audit))?;
         if !gate.requires_credentials() && security.is_exposed(address.ip()) {
             warnings.push(format!("the name server listens on {} without credentials: anyone who reaches it can redirect clients; set namesrvCredentials", address.ip()));

@@ -1,9 +1,11 @@
 //! Requests to a name server (`namesrv/processor/DefaultRequestProcessor.java`, `ClientRequestProcessor.java`).
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
+use rocketmq_auth::Party;
 use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, MASTER_ID, TopicRouteData};
 use rocketmq_codec::header::{
     BrokerHeartbeatRequestHeader, DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
@@ -68,6 +70,10 @@ impl Service for NameServerService {
             let _ = respond(&request, burst.reply, |out| self.process(connection, &request, out));
         }
         burst.pause();
+    }
+
+    fn sender(&self, connection: &Connection, request: &Command<'_>) -> Option<(Party, IpAddr)> {
+        Some((self.gate.sender(connection, request)?, connection.peer().ip()))
     }
 
     fn identity(&self) -> Option<Identity> {

@@ -459,6 +459,7 @@ impl NativeChannels {
             broker_name: Some(template.broker_name.as_str().into()),
             retry_age: None,
             copy_id: None,
+            series: send.series,
         };
         let code = match (template.batch, template.reply) {
             _ if template.once == Some(true) => request_code::SEND_MESSAGE_ONCE,

@@ -7,6 +7,8 @@ mod completions;
 mod failure;
 mod guard;
 mod logging;
+mod migration;
+mod offline;
 mod reader;
 mod recovery;
 mod server;

@@ -11,7 +11,7 @@ use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
-use rocketmq_auth::SecurityConfig;
+use rocketmq_auth::{AuditKind, AuditLine, SecurityConfig};
 use rocketmq_broker::{Broker, BrokerConfigFile, EventSink, Placement, ShutdownSummary};
 use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Clocks, OsFs};
@@ -208,10 +208,17 @@ impl Task for StartNameServer {
         })?;
         let threads = ServerThreads::start()?;
         let clock = Arc::clone(&threads.real_time);
-        let events = self.events.take().ok_or_else(stopped)?;
+        let events = Arc::new(self.events.take().ok_or_else(stopped)?);
+        let report = move |line| _ = events.call(line, ThreadsafeFunctionCallMode::NonBlocking);
+        let report_audit = report.clone();
         let on_event = EventListener::new(move |line| {
             tracing::warn!(event = "name_server", "{line}");
-            events.call(line, ThreadsafeFunctionCallMode::NonBlocking);
+            report(line);
+        });
+        let on_audit = EventListener::new(move |(kind, line): (AuditKind, AuditLine)| {
+            let (AuditLine { text, user, action, resource }, result) = (line, kind.result());
+            tracing::warn!(event = "name_server", user, action, resource, result, "{text}");
+            report_audit(text);
         });
         let listen = SocketAddr::new(ip, self.port);
         let directory = self.data_dir.take().map(Into::into);
@@ -219,6 +226,7 @@ impl Task for StartNameServer {
             listen,
             directory,
             on_event,
+            on_audit: Some(on_audit),
             controller: self.controller.take(),
             has_replica: self.has_replica,
             security: self.security.clone(),
@@ -397,6 +405,12 @@ pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrok
     })
 }
 
+/// Tells the servers that start from now on how many bytes of memory the process may use.
+#[napi(catch_unwind)]
+pub fn limit_memory(bytes: i64) {
+    rocketmq_env::limit_memory(bytes.unsigned_abs());
+}
+
 /// A certificate and its private key, in PEM.
 #[napi(object)]
 pub struct NativeCertificate {
@@ -420,6 +434,8 @@ pub struct NativePlacement {
     pub groups: Vec<String>,
     /// Whether the master role of its group belongs on this node.
     pub is_preferred: bool,
+    /// How many replicas have to run before an empty one may become the first master.
+    pub founders: u32,
 }
 
 /// Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A
@@ -434,7 +450,12 @@ pub fn start_broker(
     placement: Option<NativePlacement>,
     first: Option<ClassInstance<'_, NativeBroker>>,
 ) -> Result<Promised<StartBroker>> {
-    let placement = placement.map(|NativePlacement { groups, is_preferred }| Placement { groups, is_preferred });
+    let placement = placement.map(|NativePlacement { groups, is_preferred, founders }| Placement {
+        groups,
+        is_preferred,
+        founders: founders as usize,
+        has_name_server: own_name_server.is_some(),
+    });
     let first = first.map(|broker| Arc::clone(&broker.running));
     let own_name_server = own_name_server.map(|server| Arc::clone(&server.running));
     let events: Events = on_event.build_threadsafe_function::<String>().weak::<true>().build()?;
@@ -473,7 +494,10 @@ impl Task for StartBroker {
             });
         }
         if let Some(placement) = self.placement.take() {
-            (config.placement, config.events) = (placement, config.events.of_broker(&config.broker_name));
+            config.placement = placement;
+        }
+        if config.has_neighbors() {
+            config.events = config.events.of_broker(&config.broker_name);
         }
         config.security.has_own_name_server = self.own_name_server.is_some() && config.namesrv_addrs.len() == 1;
         let (cluster, broker_name) = (config.broker_cluster_name.clone(), config.broker_name.clone());

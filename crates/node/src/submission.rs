@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! every record   u32 kind | u32 record bytes | u32 token | u32 timeout ms | ...
-//! 1 SEND         u32 template | u32 sysFlag | i32 flag | i32 reconsumeTimes | f64 bornTimestamp | u32 properties len | u32 body len
-//!                properties | body                                                  token NONE: oneway
+//! 1 SEND         u32 template | u32 sysFlag | i32 flag | i32 reconsumeTimes | f64 bornTimestamp | i32 series, or 0
+//!                u32 properties len | u32 body len | properties | body              token NONE: oneway
 //! 2 INVOKE       i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token NONE: oneway
 //! 3 RESPOND      i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token: opaque
 //! 4 PULL         u32 ext count | u32 tag count | ext* | tag*
@@ -51,6 +51,7 @@ pub struct SendRecord<'a> {
     pub flag: i32,
     pub reconsume_times: i32,
     pub born_timestamp: i64,
+    pub series: Option<i32>,
     pub properties: &'a str,
     pub body: &'a [u8],
 }
@@ -120,6 +121,7 @@ impl<'a> RecordReader<'a> {
         let (template, sys_flag, flag, reconsume_times) = (self.u32()?, self.i32()?, self.i32()?, self.i32()?);
         #[expect(clippy::cast_possible_truncation, reason = "milliseconds since 1970 fit for the next 285,000 years")]
         let born_timestamp = self.f64()? as i64;
+        let series = Some(self.i32()?).filter(|series| *series != 0);
         let (properties, body) = (self.u32()?, self.u32()?);
         Ok(Record::Send(SendRecord {
             token,
@@ -129,6 +131,7 @@ impl<'a> RecordReader<'a> {
             flag,
             reconsume_times,
             born_timestamp,
+            series,
             properties: self.text(properties)?,
             body: self.bytes(body)?,
         }))

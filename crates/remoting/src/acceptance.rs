@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 /// How new connections are handled from now on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Acceptance {
-    /// They are closed at once, or not even accepted.
+    /// Those of the largest holders are refused, or none is even accepted.
     Refused {
         /// Why, and what to do.
         cause: String,

@@ -6,10 +6,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rocketmq_auth::{AuditKind, AuditLog, PreAuthLimits, SecurityConfig, SecurityError};
+use rocketmq_auth::{AuditKind, AuditLine, AuditLog, PreAuthLimits, SecurityConfig, SecurityError};
 use rocketmq_env::Fs;
 
-use crate::tls::TlsServer;
+use crate::tls::{Expiries, TlsServer};
 
 /// Shared by all ports of a server, see [`Server::bind_with`](crate::Server::bind_with).
 pub struct Admission {
@@ -47,6 +47,16 @@ impl Admission {
         }))
     }
 
+    /// Loads its certificate files if they have changed, as a new connection does.
+    pub async fn reload(&self) {
+        self.tls.reload().await;
+    }
+
+    /// When the certificates that it has loaded expire.
+    pub fn expiries(&self) -> Expiries {
+        self.tls.expiries()
+    }
+
     pub(crate) fn is_restricted(&self) -> bool {
         self.requires_authentication || self.tls.is_enforcing
     }
@@ -69,7 +79,9 @@ impl Admission {
     }
 
     pub(crate) fn log_refusal(&self, peer: SocketAddr, cause: &str) {
-        self.audit.record(AuditKind::Refusal, || format!("refused the connection from {peer}: {cause}"));
+        self.audit.record(AuditKind::Refusal, || {
+            AuditLine::new("connect", format!("refused the connection from {peer}: {cause}"))
+        });
     }
 }
 

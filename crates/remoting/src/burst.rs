@@ -1,7 +1,11 @@
 //! The complete frames of one read.
 
+use std::pin::Pin;
+
 use rocketmq_codec::{Command, FrameError, frame_length};
 use rocketmq_env::Sleep;
+
+type Deferral = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The complete frames from one read, and the buffer for their responses.
 pub struct Burst<'a> {
@@ -12,7 +16,7 @@ pub struct Burst<'a> {
     max_frame_bytes: usize,
     max_reply_bytes: usize,
     is_paused: bool,
-    deferral: Option<Sleep>,
+    deferral: Option<Deferral>,
     error: Option<FrameError>,
     /// Reply frames; written to the socket in one go after the burst.
     pub reply: &'a mut Vec<u8>,
@@ -72,7 +76,20 @@ impl<'a> Burst<'a> {
 
     /// Ends this burst before the last command, which comes again after `wait`. Nothing is read from the peer meanwhile.
     pub fn defer(&mut self, wait: Sleep) {
-        (self.consumed, self.is_paused, self.deferral) = (self.last, true, Some(wait));
+        self.repeat();
+        self.wait_for(wait);
+    }
+
+    /// Ends this burst. Nothing more is read or served until `work` is done, and then an earlier wait.
+    pub fn wait_for(&mut self, work: impl Future<Output = ()> + Send + 'static) {
+        let earlier = self.deferral.take();
+        self.is_paused = true;
+        self.deferral = Some(Box::pin(async move {
+            work.await;
+            if let Some(earlier) = earlier {
+                earlier.await;
+            }
+        }));
     }
 
     /// Whether a pause left bytes unserved.
@@ -85,7 +102,7 @@ impl<'a> Burst<'a> {
         None
     }
 
-    pub(crate) fn finish(self) -> (usize, Option<Sleep>, Option<FrameError>) {
+    pub(crate) fn finish(self) -> (usize, Option<Deferral>, Option<FrameError>) {
         (self.consumed, self.deferral, self.error)
     }
 }

@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::{io, mem};
 
 use rocketmq_codec::Command;
+use rocketmq_env::Descriptor;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use crate::admission::{Admission, Reservation};
+use crate::connection::Connection;
 use crate::identity::NameCheck;
 use crate::resolver::{Dialed, Resolver};
 use crate::tls::{TlsClient, TlsSession};
@@ -31,13 +33,26 @@ pub struct ByteStream {
     moved: usize,
     reservation: Option<Reservation>,
     check: Option<NameCheck>,
+    descriptor: Option<Descriptor>,
 }
 
 impl ByteStream {
     fn new(socket: TcpStream, tls: Option<TlsSession>, reservation: Option<Reservation>) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         let (input, output, encrypted_input, sending) = Default::default();
-        Ok(Self { input, output, socket, tls, encrypted_input, sending, sent: 0, moved: 0, reservation, check: None })
+        Ok(Self {
+            input,
+            output,
+            socket,
+            tls,
+            encrypted_input,
+            sending,
+            sent: 0,
+            moved: 0,
+            reservation,
+            check: None,
+            descriptor: None,
+        })
     }
 
     /// Connects to `host:port`. Has no timeout of its own.
@@ -90,9 +105,10 @@ impl ByteStream {
         self.reservation = None;
     }
 
-    /// Why it should be closed, if it uses one of the files that are kept for the store.
-    pub fn takes_a_file(&self) -> Option<String> {
-        rocketmq_env::takes_a_file(&self.socket)
+    /// Takes its descriptor from the share of the `client` for which it was opened. The error says why it has to be closed.
+    pub fn charge_to(&mut self, client: &Connection) -> Result<(), String> {
+        self.descriptor = client.slot().map(|slot| slot.afford(Descriptor::of(&self.socket))).transpose()?;
+        Ok(())
     }
 
     /// Whether the socket has not taken all output yet.

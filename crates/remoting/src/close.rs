@@ -11,7 +11,8 @@ pub enum CloseKind {
     IoError,
     /// The peer sent something that is not a frame.
     MalformedFrame,
-    /// TLS failed or did not match the server's mode, a limit before authentication was exceeded, or serving it panicked.
+    /// TLS failed or did not match the server's mode, a limit before authentication was exceeded, a full pool needed
+    /// what it held, or serving it panicked.
     Refused,
 }
 

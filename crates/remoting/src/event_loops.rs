@@ -7,9 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
+use rocketmq_env::event_loop;
 use rocketmq_env::panics::FaultDomain;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
+
+use crate::pool::{ConnectionPool, PoolLimits};
 
 /// A fixed set of event loops. Dropping it stops them; tasks that are still on them are dropped at their await points.
 #[derive(Debug)]
@@ -18,20 +21,40 @@ pub struct EventLoops {
     threads: Vec<JoinHandle<()>>,
     stop: watch::Sender<bool>,
     next: AtomicUsize,
+    pool: Arc<ConnectionPool>,
 }
 
 impl EventLoops {
     /// Starts `count` loops (at least one) in threads called `name-0`, `name-1`, ... They join the caller's [`FaultDomain`].
     pub fn new(count: usize, name: &str) -> io::Result<Arc<Self>> {
-        let (stop, _) = watch::channel(false);
-        let mut loops = Self { handles: Vec::new(), threads: Vec::new(), stop, next: AtomicUsize::new(0) };
+        Self::with_limits(count, name, PoolLimits::default())
+    }
+
+    /// As [`new`](Self::new), with other limits for the connections that servers accept on them.
+    pub fn with_limits(count: usize, name: &str, limits: PoolLimits) -> io::Result<Arc<Self>> {
+        Self::start(count, name, limits, event_loop::begin_turn)
+    }
+
+    /// Starts one loop that serves no clients, so that its tasks may wait for the disk.
+    pub fn for_blocking_work(name: &str) -> io::Result<Arc<Self>> {
+        Self::start(1, name, PoolLimits::default(), || {})
+    }
+
+    fn start(count: usize, name: &str, limits: PoolLimits, begin_turn: fn()) -> io::Result<Arc<Self>> {
+        let ((stop, _), pool) = (watch::channel(false), ConnectionPool::new(limits));
+        let mut loops = Self { handles: Vec::new(), threads: Vec::new(), stop, next: AtomicUsize::new(0), pool };
         for index in 0..count.max(1) {
-            let runtime = Builder::new_current_thread().enable_io().on_thread_start(FaultDomain::inherit()).build()?;
+            let runtime = Builder::new_current_thread()
+                .enable_io()
+                .on_thread_start(FaultDomain::inherit())
+                .on_thread_unpark(begin_turn)
+                .build()?;
             let join_domain = FaultDomain::inherit();
             let mut stopped = loops.stop.subscribe();
             loops.handles.push(runtime.handle().clone());
             loops.threads.push(std::thread::Builder::new().name(format!("{name}-{index}")).spawn(move || {
                 join_domain();
+                begin_turn();
                 runtime.block_on(async move {
                     // An error means that the set is gone, which is a stop as well.
                     let _ = stopped.wait_for(|stop| *stop).await;
@@ -50,6 +73,11 @@ impl EventLoops {
     pub fn next(&self) -> &Handle {
         let index = self.next.fetch_add(1, Ordering::Relaxed) % self.handles.len();
         &self.handles[index]
+    }
+
+    /// What the connections share that are accepted on these loops, whatever their port and protocol.
+    pub fn pool(&self) -> &Arc<ConnectionPool> {
+        &self.pool
     }
 
     /// The first loop, for background tasks that are not tied to a connection.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
-use rocketmq_env::{Clock, sleep, takes_a_file};
+use rocketmq_env::{Clock, Descriptor, sleep};
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -16,6 +16,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::admission::{Admission, Reservation};
 use crate::http2_authority::AuthorityMask;
+use crate::pool::Slot;
 use crate::resolver::Resolver;
 use crate::tls::{TlsClient, explain_to_server};
 
@@ -28,6 +29,8 @@ pub struct Http2Stream {
     pre_auth: Option<PreAuth>,
     /// Of an accepted connection.
     authority: Option<AuthorityMask>,
+    /// Of an outgoing connection.
+    _descriptor: Option<Descriptor>,
 }
 
 /// Until a connection has authenticated, all that it has sent counts as buffered: HTTP/2 may hold that much.
@@ -64,7 +67,7 @@ impl Http2Stream {
                 admission: Arc::clone(admission),
                 peer,
             });
-            Ok(Some(serve(Self { socket, pre_auth, authority: Some(AuthorityMask::new()) }).await))
+            Ok(Some(serve(Self { socket, pre_auth, authority: Some(AuthorityMask::new()), _descriptor: None }).await))
         };
         let deadline = async {
             if admission.is_restricted() {
@@ -83,10 +86,10 @@ impl Http2Stream {
         outcome.inspect_err(|cause| admission.log_refusal(peer, cause)).ok()?
     }
 
-    /// Connects to `host:port`, unless that takes a file that is kept for the store. Has no timeout of its own.
-    pub async fn connect(address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
+    /// Connects to `host:port`, if the share of the `client` for which it does so has a descriptor. Has no timeout of its own.
+    pub async fn connect(address: &str, tls: Option<&TlsClient>, client: &Slot) -> io::Result<Self> {
         let socket = Resolver::system().connect(address).await?.socket;
-        takes_a_file(&socket).map_or(Ok(()), |cause| Err(io::Error::other(cause)))?;
+        let descriptor = client.afford(Descriptor::of(&socket)).map_err(io::Error::other)?;
         socket.set_nodelay(true)?;
         let socket: Box<dyn Socket> = match tls {
             Some(client) => {
@@ -95,7 +98,7 @@ impl Http2Stream {
             }
             None => Box::new(socket),
         };
-        Ok(Self { socket, pre_auth: None, authority: None })
+        Ok(Self { socket, pre_auth: None, authority: None, _descriptor: Some(descriptor) })
     }
 
     fn count(&mut self, bytes: usize) -> io::Result<()> {

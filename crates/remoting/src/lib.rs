@@ -5,7 +5,7 @@
 //! batching window.
 //!
 //! Back-pressure: a connection whose peer does not read is not read from either ([`Limits::max_outbound_bytes`]), and a
-//! frame's length is checked before memory is allocated for it.
+//! frame's length is checked before memory is allocated for it. All connections of a server share one [`ConnectionPool`].
 
 #![forbid(unsafe_code)]
 
@@ -25,6 +25,8 @@ mod http2_stream;
 mod identity;
 mod input;
 mod pending;
+mod pool;
+mod reception;
 pub mod reply;
 mod resolver;
 mod server;
@@ -43,6 +45,7 @@ pub use connection::{Connection, Limits, Service, Trust, coalescing};
 pub use event_loops::EventLoops;
 pub use http2_stream::Http2Stream;
 pub use identity::Identity;
+pub use pool::{ConnectionPool, PoolLimits, Slot, UNREAD_UNIT_BYTES};
 pub use resolver::Resolver;
 pub use server::{Server, ServerOptions};
-pub use tls::{SelfSigned, TlsClient, TlsClientOptions, TlsError, Verification};
+pub use tls::{Expiries, SelfSigned, TlsClient, TlsClientOptions, TlsError, Verification};

@@ -10,18 +10,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_env::panics::{catch_async, injection_point};
-use rocketmq_env::{Clock, explain_open, sleep, takes_a_file};
+use rocketmq_env::{Clock, Descriptor, explain_open, sleep};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 
 use crate::acceptance::{Acceptance, Refusals};
 use crate::admission::Admission;
-use crate::burst::Burst;
 use crate::close::CloseKind;
 use crate::connection::{Connection, Limits, Service, uptime_ms};
 use crate::event_loops::EventLoops;
-use crate::identity::is_greeting;
+use crate::reception::Reception;
 
 /// [`Limits::busy_poll`] of servers. It is just long enough for the next request of a sender that waits for each
 /// response, which then needs no wake-up.
@@ -32,9 +31,6 @@ const BUSY_POLL: Duration = Duration::from_micros(30);
 pub struct ServerOptions {
     /// Per-connection limits. `busy_poll` defaults to 30 us if there is more than one CPU.
     pub limits: Limits,
-    /// Further connections are closed as soon as they are accepted. So are those that would use the last quarter of the
-    /// open file limit (at most 1,024 files), which is reserved for the store. Default 65,536.
-    pub max_connections: usize,
     /// A connection that is idle for this long is closed. Default 120 s, as Apache's `serverChannelMaxIdleTimeSeconds`.
     pub max_idle: Duration,
     /// Length of the kernel's queue of connections not accepted yet. Default 1,024, as `serverSocketBacklog`.
@@ -46,7 +42,7 @@ impl Default for ServerOptions {
         // With a single CPU, polling would starve a local peer.
         let busy_poll = if EventLoops::default_count() > 1 { BUSY_POLL } else { Duration::ZERO };
         let limits = Limits { busy_poll, ..Limits::default() };
-        Self { limits, max_connections: 65_536, max_idle: Duration::from_secs(120), backlog: 1024 }
+        Self { limits, max_idle: Duration::from_secs(120), backlog: 1024 }
     }
 }
 
@@ -103,74 +99,6 @@ impl Drop for Listed {
     }
 }
 
-/// The user's service, with the list of connections kept beside it.
-struct Tracked<S> {
-    service: Arc<S>,
-    shared: Arc<Shared>,
-}
-
-impl<S: Service> Tracked<S> {
-    /// Responds to the first frame of a connection if it is a [greeting](crate::identity).
-    fn receive(&self, burst: &mut Burst<'_>) -> Reception {
-        let Some(first) = burst.next_command() else { return Reception::Pending };
-        if !is_greeting(&first) {
-            burst.put_back();
-            return Reception::Served;
-        }
-        match self.service.identity().map(|identity| identity.judge(&first, burst.reply)) {
-            Some(Ok(false)) => Reception::Misdirected,
-            // A verdict that does not fit a frame is none.
-            None | Some(Ok(true) | Err(_)) => Reception::Served,
-        }
-    }
-
-    /// Records a refused connection.
-    fn refused(&self, cause: String) {
-        if self.shared.refusals.add() {
-            self.service.acceptance(Acceptance::Refused { cause });
-        }
-    }
-}
-
-/// Whether a connection's peer meant this server.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Reception {
-    /// Its first frame has not arrived.
-    #[default]
-    Pending,
-    Served,
-    /// Its requests are dropped until it closes the connection. Closing it here would reset it, and could lose the verdict.
-    Misdirected,
-}
-
-impl<S: Service> Service for Tracked<S> {
-    type Session = (Reception, S::Session);
-
-    fn serve(&self, connection: &Arc<Connection>, (reception, session): &mut Self::Session, burst: &mut Burst<'_>) {
-        injection_point("request");
-        if *reception == Reception::Pending {
-            *reception = self.receive(burst);
-        }
-        match reception {
-            Reception::Pending => {}
-            Reception::Served => self.service.serve(connection, session, burst),
-            Reception::Misdirected => while burst.next_command().is_some() {},
-        }
-    }
-
-    fn after_burst(&self, connection: &Arc<Connection>, (_, session): &mut Self::Session) {
-        self.service.after_burst(connection, session);
-    }
-
-    fn connected(&self, connection: &Arc<Connection>) {
-        self.service.connected(connection);
-    }
-
-    fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
-        self.service.disconnected(connection, reason);
-    }
-}
-
 impl Server {
     /// Binds `address` (port 0 for any free one) and accepts plain connections. The error is the operating system's.
     pub fn bind<S: Service>(
@@ -210,8 +138,8 @@ impl Server {
             refusals: Refusals::default(),
             admission,
         });
-        let tracked = Arc::new(Tracked { service, shared: Arc::clone(&shared) });
-        let (accepting, scanned) = (Arc::clone(&shared), Arc::clone(&tracked));
+        let reception = Arc::new(Reception(Arc::clone(&service)));
+        let (accepting, scanned) = (Arc::clone(&shared), Arc::clone(&shared));
         let accept_loops = Arc::clone(loops);
         let accept_clock = Arc::clone(&clock);
         let listener = {
@@ -220,11 +148,12 @@ impl Server {
         };
         loops.spawn(async move {
             // The fault domain reports a panic, and the shutdown that follows must not wait for this task.
-            let _ = catch_async(pin!(accept(listener, options, tracked, &accept_loops, accept_clock))).await;
+            let _ =
+                catch_async(pin!(accept(listener, options, &accepting, reception, &accept_loops, accept_clock))).await;
             accepting.accept_ended.store(true, Ordering::Release);
             accepting.emptied.notify_waiters();
         });
-        loops.spawn(async move { close_idle(scanned, options.max_idle, clock).await });
+        loops.spawn(async move { close_idle(&scanned, &*service, options.max_idle, clock).await });
         Ok(Server { local, shared })
     }
 
@@ -289,11 +218,16 @@ impl Drop for Server {
 async fn accept<S: Service>(
     listener: TcpListener,
     options: ServerOptions,
-    tracked: Arc<Tracked<S>>,
+    shared: &Arc<Shared>,
+    reception: Arc<Reception<S>>,
     loops: &Arc<EventLoops>,
     clock: Arc<dyn Clock>,
 ) {
-    let shared = Arc::clone(&tracked.shared);
+    let refused = |cause| {
+        if shared.refusals.add() {
+            reception.0.acceptance(Acceptance::Refused { cause });
+        }
+    };
     let mut stopping = shared.stopping.subscribe();
     loop {
         let accepted = tokio::select! {
@@ -306,44 +240,45 @@ async fn accept<S: Service>(
             // It was reset before it was accepted: other connections are unaffected.
             Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => continue,
             Err(error) => {
-                tracked.refused(explain_open(error).to_string());
+                refused(explain_open(error).to_string());
                 sleep(&clock, ACCEPT_PAUSE).await;
                 continue;
             }
         };
         injection_point("accept");
-        let is_full = shared.connections.lock().len() >= options.max_connections;
-        let cause = is_full.then(|| format!("{} are open, which is the limit", options.max_connections));
-        if let Some(cause) = cause.or_else(|| takes_a_file(&stream)) {
-            tracked.refused(cause);
-            continue;
-        }
         let admission = shared.admission.clone();
         let reserve = |admission: &Arc<Admission>| {
             admission.reserve(peer.ip()).map_err(|cause| admission.log_refusal(peer, &cause))
         };
         let Ok(reservation) = admission.as_ref().map_or(Ok(None), reserve) else { continue };
-        // Deregister the socket from this loop, or the connection would be woken through it instead of its own.
-        let Ok(stream) = stream.into_std() else { continue };
-        let (tracked, clock, limits) = (Arc::clone(&tracked), Arc::clone(&clock), options.limits);
-        loops.next().spawn(async move {
-            let connection = TcpStream::from_std(stream).and_then(|stream| Connection::new(stream, None, clock));
-            // An error here means that the peer is gone already.
-            let Ok(connection) = connection else { return };
-            let _listed = Listed::new(&tracked.shared, &connection);
-            if *tracked.shared.stopping.borrow() {
+        let (descriptor, event_loop) = (Descriptor::of(&stream), loops.next());
+        // Register the socket with its own loop, or the connection would be woken through this one.
+        let connection = stream.into_std().and_then(|stream| {
+            let _in_runtime = event_loop.enter();
+            Connection::new(TcpStream::from_std(stream)?, None, Arc::clone(&clock))
+        });
+        // An error here means that the peer is gone already.
+        let Ok(connection) = connection else { continue };
+        let closed = Arc::downgrade(&connection);
+        let close = move |reason: &str| _ = closed.upgrade().inspect(|it| it.close_as(CloseKind::Refused, reason));
+        let (slot, shortage) = loops.pool().enter(peer.ip(), descriptor, &clock, close).await;
+        connection.set_slot(slot);
+        shortage.into_iter().for_each(refused);
+        let (listed, reception, limits) = (Listed::new(shared, &connection), Arc::clone(&reception), options.limits);
+        event_loop.spawn(async move {
+            if *listed.shared.stopping.borrow() {
                 connection.close("the server is shutting down");
             }
             match admission {
-                Some(admission) => connection.run_accepted(tracked, limits, &admission, reservation).await,
-                None => connection.run(tracked, limits).await,
+                Some(admission) => connection.run_accepted(reception, limits, &admission, reservation).await,
+                None => connection.run(reception, limits).await,
             }
+            drop(listed);
         });
     }
 }
 
-async fn close_idle<S: Service>(tracked: Arc<Tracked<S>>, max_idle: Duration, clock: Arc<dyn Clock>) {
-    let shared = &tracked.shared;
+async fn close_idle(shared: &Shared, service: &impl Service, max_idle: Duration, clock: Arc<dyn Clock>) {
     let max_idle_ms = u64::try_from(max_idle.as_millis()).unwrap_or(u64::MAX);
     let mut stopping = shared.stopping.subscribe();
     loop {
@@ -352,7 +287,7 @@ async fn close_idle<S: Service>(tracked: Arc<Tracked<S>>, max_idle: Duration, cl
             _ = stopping.wait_for(|stop| *stop) => return,
         }
         if shared.refusals.have_ended() {
-            tracked.service.acceptance(Acceptance::Resumed);
+            service.acceptance(Acceptance::Resumed);
         }
         let now = uptime_ms(&clock);
         for connection in shared.connections.lock().values() {

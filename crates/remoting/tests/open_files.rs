@@ -37,7 +37,8 @@ fn is_served(stream: &mut TcpStream) -> bool {
     let mut request = Vec::new();
     let head = rocketmq_codec::Head::request(1, 1);
     rocketmq_codec::FrameWriter::begin(&mut request, rocketmq_codec::SerializeType::Json, head).finish().unwrap();
-    stream.write_all(&request).is_ok() && stream.read(&mut [0]).is_ok_and(|read| read == 1)
+    let mut response = [0];
+    stream.write_all(&request).is_ok() && stream.read(&mut response).is_ok() && response == [1]
 }
 
 #[test]
@@ -59,6 +60,8 @@ fn connections_are_refused_before_the_store_has_no_files_and_that_is_told_once()
         if is_served(&mut stream) {
             streams.push(stream);
         } else {
+            // Until it is closed, it has one of the files of the store.
+            let _ = stream.read_to_end(&mut Vec::new());
             refused += 1;
         }
     }

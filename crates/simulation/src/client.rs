@@ -12,7 +12,7 @@ use rocketmq_remoting::OwnedCommand;
 use serde_json::Value;
 
 use crate::kernel::network::{Fd, address};
-use crate::kernel::{self, random};
+use crate::kernel::{self, Host, random};
 use crate::plan::Plan;
 
 pub(crate) const BROKER_NAME: &str = "broker-a";
@@ -76,7 +76,15 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn open(to: SocketAddrV4) -> Self {
-        let socket = kernel::with(|kernel| kernel.open());
+        Self::over(kernel::with(|kernel| kernel.open()), to)
+    }
+
+    /// The server takes it for a connection of that host.
+    pub(crate) fn open_from(host: Host, to: SocketAddrV4) -> Self {
+        Self::over(kernel::with(|kernel| kernel.open_as(host)), to)
+    }
+
+    fn over(socket: Fd, to: SocketAddrV4) -> Self {
         kernel::with(|kernel| kernel.connect(socket, to));
         Self { to, requests: Vec::new(), timeout: Duration::from_secs(2), socket, input: Vec::new(), opaque: 0 }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rocketmq_codec::request_code::DELETE_EXPIRED_COMMITLOG;
+use rocketmq_codec::request_code::{DELETE_EXPIRED_COMMITLOG, DRAIN_NODE};
 use rocketmq_env::{Fault, Operation};
 
 use crate::client::{BROKER_PORT, Connection, until};
@@ -49,7 +49,7 @@ const REPLACEABLE: [&str; 9] = [
 /// Its name, the runs that it suits, and what it does to a node.
 type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 19] = [
+const KINDS: [Kind; 20] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -67,6 +67,7 @@ const KINDS: [Kind; 19] = [
     ("an isolation", Plan::is_cluster, isolate),
     ("a cut link", Plan::is_cluster, cut_link),
     ("a hand-over", Plan::is_cluster, hand_over),
+    ("a drain", Plan::is_cluster, drain),
     ("a wrong clock", Plan::is_cluster, step_clock),
     ("flipped bits", Plan::is_cluster, flip_bits),
 ];
@@ -156,7 +157,7 @@ impl Faults<'_> {
 
     /// A broker deletes nothing by itself in its first minute.
     fn expire(&mut self) {
-        if one_in(3) {
+        if self.cluster.plan.is_flooded || one_in(3) {
             trace!("FAULT a minute passes: all nodes");
             kernel::leap(Duration::from_secs(61));
             kernel::sleep(millis(0..3_000));
@@ -372,6 +373,23 @@ fn step_clock(faults: &mut Faults<'_>, host: Host) {
     trace!("the clock of node {host} is {error_ms} ms ahead");
     kernel::step_clock(host, error_ms);
     faults.wrong_clock = Some((host, error_ms));
+}
+
+/// In a cluster that is well, the role leaves the node before it stops.
+fn drain(faults: &mut Faults<'_>, host: Host) {
+    let is_well = faults.wrong_clock.is_none() && one_in(2);
+    if is_well {
+        faults.heal();
+        faults.cluster.settle();
+    }
+    let outcome = Connection::open(address(host, BROKER_PORT)).call(DRAIN_NODE, &[], &[], &[]);
+    let deadline = kernel::now() + Duration::from_secs(5);
+    while outcome.is_ok() && faults.cluster.master() == Ok(host) && kernel::now() < deadline {
+        kernel::sleep(Duration::from_millis(100));
+    }
+    let has_stayed = outcome.is_ok() && faults.cluster.master() == Ok(host);
+    assert!(!(is_well && has_stayed && faults.cluster.has_fit_slaves()), "the drained node {host} is still the master");
+    faults.cluster.node(host).kill();
 }
 
 fn hand_over(faults: &mut Faults<'_>, host: Host) {

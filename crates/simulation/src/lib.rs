@@ -12,6 +12,7 @@ macro_rules! trace {
     ($($argument:tt)*) => { $crate::kernel::trace(&format!($($argument)*)) };
 }
 
+mod backup;
 mod client;
 mod cluster;
 mod disk;

@@ -11,13 +11,13 @@ use rocketmq_broker::{Broker, BrokerConfig, BrokerConfigFile, BrokerEvent, Event
 use rocketmq_env::{Clocks, Fs, SystemClock};
 use rocketmq_log::with_causes;
 use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
-use rocketmq_remoting::EventLoops;
+use rocketmq_remoting::{EventLoops, PoolLimits};
 
 use crate::client::{BROKER_NAME, BROKER_PORT, NAME_SERVER_PORT, until};
 use crate::disk::{Disk, STORE};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, Pid, random};
-use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, Plan};
+use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, MAX_CONNECTIONS, MAX_LOG_BYTES, Plan};
 
 /// Small files roll over, and short intervals pass, within a run.
 const SETTINGS: &str = "
@@ -125,7 +125,7 @@ impl Node {
             fs: self.disk.mount(),
             controller: self.plan.is_cluster().then_some(controller),
             has_replica: true,
-            on_event: EventListener::new(|line| kernel::trace(&line)),
+            on_event: EventListener::new(|line: String| kernel::trace(&line)),
             ..NameServerConfig::default()
         }
     }
@@ -155,7 +155,9 @@ impl Node {
             text += &format!("{CLUSTER_SETTINGS}controllerAddr={peers}");
         }
         let mut config = BrokerConfigFile::parse(&text).unwrap().config;
-        if self.plan.expires {
+        if self.plan.is_flooded {
+            config.store.retention.max_log_bytes = Some(MAX_LOG_BYTES);
+        } else if self.plan.expires {
             config.store.retention.file_reserved_time = Duration::from_secs(2);
             config.store.retention.delete_when = (0..24).collect();
         }
@@ -179,7 +181,9 @@ fn serve(
     signals: &mpsc::Receiver<()>,
 ) -> Result<(), Box<dyn Error>> {
     let (fs, clock): (Arc<dyn Fs>, _) = (Arc::clone(&name_server.fs), Arc::new(SystemClock::new()));
-    let (name_server_loop, loops) = (EventLoops::new(1, "namesrv")?, EventLoops::new(2, "broker")?);
+    let limits = PoolLimits { connections: MAX_CONNECTIONS, ..PoolLimits::default() };
+    let (name_server_loop, loops) =
+        (EventLoops::with_limits(1, "namesrv", limits)?, EventLoops::with_limits(2, "broker", limits)?);
     let name_server = NameServer::start(name_server, &name_server_loop, clock.clone())?;
     let broker = Broker::start(broker, &loops, fs, Clocks::same(clock))?;
     broker.store_claim().inspect(|claim| name_server.set_store(BROKER_NAME, claim));

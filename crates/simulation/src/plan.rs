@@ -7,14 +7,19 @@ use crate::kernel::random::{one_in, pick};
 
 /// How far a node's wall clock may be ahead.
 pub(crate) const MAX_CLOCK_ERROR: Duration = Duration::from_millis(200);
+pub(crate) const MAX_LOG_BYTES: u64 = 256 << 10;
+/// Of each broker and name server.
+pub(crate) const MAX_CONNECTIONS: usize = 64;
 pub(crate) const DELAY_LEVELS_MS: [i64; 3] = [1_000, 2_000, 4_000];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Plan {
     pub(crate) nodes: Host,
     pub(crate) sync_flush: bool,
-    /// Log files expire after two seconds, so messages move to the archive. No disk gets full then, because that may drop them.
+    /// Log files are deleted, so messages move to the archive. No disk gets full then, because that may drop them.
     pub(crate) expires: bool,
+    /// They are deleted because a topic floods a log of [`MAX_LOG_BYTES`], and not after two seconds.
+    pub(crate) is_flooded: bool,
     pub(crate) log_file_bytes: u64,
     /// How often log, queues and offsets are saved.
     pub(crate) save_ms: u64,
@@ -23,10 +28,12 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn choose() -> Self {
+        let (nodes, sync_flush, expires) = (pick(&[1, 3]), one_in(3), one_in(2));
         Self {
-            nodes: pick(&[1, 3]),
-            sync_flush: one_in(3),
-            expires: one_in(2),
+            nodes,
+            sync_flush,
+            expires,
+            is_flooded: expires && one_in(3),
             log_file_bytes: pick(&[8, 16, 64]) << 10,
             save_ms: pick(&[300, 1_000, 5_000]),
             timer_precision_ms: pick(&[200, 1_000]),

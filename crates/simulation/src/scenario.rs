@@ -3,14 +3,16 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 
+use crate::backup::restored_copy;
 use crate::client::{BROKER_PORT, Client, until};
 use crate::cluster::Cluster;
+use crate::disk::Disk;
 use crate::faults::{CLIENT_HOST, disturb};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, random};
 use crate::node::Node;
 use crate::plan::Plan;
-use crate::workloads::{WORKLOADS, Workload};
+use crate::workloads::{FLOOD, WORKLOADS, Workload};
 
 static IS_OVER: AtomicBool = AtomicBool::new(false);
 
@@ -22,7 +24,8 @@ pub(crate) fn run() {
     let mut client = client_of(cluster.settle());
 
     let (sure, (finished, results)) = (random::pick(&WORKLOADS).0, mpsc::channel());
-    for (name, set_up) in WORKLOADS.into_iter().filter(|(name, _)| *name == sure || random::one_in(2)) {
+    let chosen = WORKLOADS.into_iter().filter(|(name, _)| *name == sure || random::one_in(2));
+    for (name, set_up) in chosen.chain(plan.is_flooded.then_some(FLOOD)) {
         trace!("WORKLOAD {name}");
         let (workload, finished) = (until(|| set_up(&mut client)), finished.clone());
         kernel::spawn(CLIENT_HOST, name, move || finished.send(work(plan, workload)).unwrap());
@@ -56,8 +59,15 @@ pub(crate) fn run() {
         cluster.node(1).stop();
         check(&mut cluster);
     }
+    let restored = random::one_in(3).then(|| until(|| restored_copy(cluster.master()?)));
     cluster.nodes.iter().for_each(Node::stop);
     cluster.nodes.iter().for_each(Node::verify);
+    if let Some(disk) = restored {
+        trace!("FAULT all disks are lost, and one node has the backup");
+        cluster.nodes.iter_mut().for_each(|node| node.disk = Disk::new());
+        cluster.node(random::pick(&plan.hosts())).disk = disk;
+        check(&mut cluster);
+    }
 }
 
 fn work(plan: Plan, mut workload: Box<dyn Workload>) -> Box<dyn Workload> {

@@ -29,11 +29,15 @@ pub fn copies_of(topic: &str) -> String {
 #[serde(rename_all = "camelCase")]
 struct CutoffsFile {
     topic_table: BTreeMap<String, i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored_ms: Option<i64>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Cutoffs {
     table: RwLock<BTreeMap<String, i64>>,
+    /// See [`MessageStore::restored_ms`](crate::MessageStore::restored_ms).
+    restored_ms: RwLock<Option<i64>>,
     file: Mutex<ConfigFile>,
     is_unsaved: AtomicBool,
     /// Why the content comes from the previous version of the file, if it does.
@@ -45,8 +49,9 @@ impl Cutoffs {
     pub(crate) fn load(fs: Arc<dyn Fs>, root: &Path, log_end: i64) -> Result<Self, StoreError> {
         let file = ConfigFile::new(fs, root.join("config").join("topicCutoffs.json"));
         let loaded = file.load(|bytes| serde_json::from_slice(bytes)).map_err(io_at("read", file.path()))?;
-        let (CutoffsFile { topic_table }, fallback) = loaded.map(|it| (it.value, it.fallback)).unwrap_or_default();
-        let cutoffs = Self { table: topic_table.into(), file: file.into(), is_unsaved: false.into(), fallback };
+        let (content, fallback): (CutoffsFile, _) = loaded.map(|it| (it.value, it.fallback)).unwrap_or_default();
+        let (table, restored_ms) = (content.topic_table.into(), content.restored_ms.into());
+        let cutoffs = Self { table, restored_ms, file: file.into(), is_unsaved: false.into(), fallback };
         cutoffs.cap(log_end);
         Ok(cutoffs)
     }
@@ -67,6 +72,16 @@ impl Cutoffs {
         self.is_unsaved.fetch_or(before.unwrap_or(0) != position, Ordering::AcqRel);
     }
 
+    pub(crate) fn restored_ms(&self) -> Option<i64> {
+        *self.restored_ms.read()
+    }
+
+    /// In memory.
+    pub(crate) fn set_restored_ms(&self, time_ms: Option<i64>) {
+        let before = std::mem::replace(&mut *self.restored_ms.write(), time_ms);
+        self.is_unsaved.fetch_or(before != time_ms, Ordering::AcqRel);
+    }
+
     /// Lowers all to the end of a log that has lost its tail. That must be saved before the log grows again.
     pub(crate) fn cap(&self, log_end: i64) {
         self.all().iter().filter(|(_, position)| **position > log_end).for_each(|(topic, _)| self.set(topic, log_end));
@@ -78,7 +93,8 @@ impl Cutoffs {
         if !self.is_unsaved.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
-        let bytes = serde_json::to_vec_pretty(&CutoffsFile { topic_table: self.all() }).map_err(io::Error::from);
+        let content = CutoffsFile { topic_table: self.all(), restored_ms: self.restored_ms() };
+        let bytes = serde_json::to_vec_pretty(&content).map_err(io::Error::from);
         let written = bytes.and_then(|bytes| file.persist_with_copy(&bytes)).map_err(io_at("write", file.path()));
         written.inspect_err(|_| self.is_unsaved.store(true, Ordering::Release))
     }

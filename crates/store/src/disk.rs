@@ -25,11 +25,13 @@ pub struct DiskUsage {
     pub total_bytes: u64,
     /// Unused bytes on the commit log's disk, including those reserved for the superuser.
     pub free_bytes: u64,
+    /// Above this use in percent, files are deleted whatever their age.
+    pub limit_percent: u32,
 }
 
 impl DiskUsage {
     /// The fuller of both, in percent.
-    pub(crate) fn percent(&self) -> u32 {
+    pub fn percent(&self) -> u32 {
         self.commit_log_percent.max(self.consume_queue_percent)
     }
 }
@@ -95,6 +97,7 @@ impl Disk {
             available_bytes: commit_log.available_bytes,
             total_bytes: commit_log.total_bytes,
             free_bytes: commit_log.free_bytes,
+            limit_percent: self.thresholds.lock().clean_forcibly_percent,
         })
     }
 
@@ -114,6 +117,19 @@ impl Disk {
     /// Whether files are to be deleted whatever their age.
     pub(crate) fn is_to_clean_forcibly(&self, usage: &DiskUsage) -> bool {
         usage.percent() > self.thresholds.lock().clean_forcibly_percent
+    }
+
+    /// How much has to be freed before writes are accepted again; 0 while they are.
+    pub(crate) fn bytes_until_writable(&self) -> Result<u64, StoreError> {
+        if self.health.with(|reasons| reasons.too_full.is_none()) {
+            return Ok(0);
+        }
+        let percent = self.thresholds.lock().writable_percent;
+        let excess = |space: DiskSpace| {
+            let (used, entire) = used_and_entire(space);
+            used.saturating_sub((u128::from(entire) * u128::from(percent) / 100) as u64)
+        };
+        Ok(excess(self.space_of(&self.commit_log_dir)?).max(excess(self.space_of(&self.root)?)))
     }
 
     /// When a file was written to last, milliseconds since the epoch.
@@ -136,10 +152,15 @@ impl Disk {
     }
 }
 
+/// The used bytes, and those with what is still available to this user.
+fn used_and_entire(space: DiskSpace) -> (u64, u64) {
+    let used = space.total_bytes.saturating_sub(space.free_bytes);
+    (used, used.saturating_add(space.available_bytes))
+}
+
 /// Used percentage of the space available to this user. (`UtilAll#getDiskPartitionSpaceUsedPercent`)
 fn used_percent(space: DiskSpace) -> u32 {
-    let used = space.total_bytes.saturating_sub(space.free_bytes);
-    let entire = used.saturating_add(space.available_bytes);
+    let (used, entire) = used_and_entire(space);
     if entire == 0 {
         return 0;
     }

@@ -13,7 +13,7 @@ use rocketmq_log::with_causes;
 use crate::background::{Background, LOG_FLUSH_TIMEOUT};
 use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
-use crate::history::{Archiving, Expiry, ExpiryLimits, Progress};
+use crate::history::{Archiving, Deletion, Expiry, ExpiryLimits, Progress, ReadOffsets, RemovalCause, Shortage};
 use crate::queue::Queue;
 use crate::{RetentionConfig, StoreError};
 
@@ -26,8 +26,9 @@ pub(crate) const MANUAL_ROUNDS: u32 = 20;
 /// Queues checked in one step.
 const QUEUES_PER_STEP: usize = 256;
 
-/// On a full disk an archive this many times smaller than the log is spared while the log can shrink: it would free little.
-const SMALL_ARCHIVE: u64 = 10;
+/// When space is short, what is this many times smaller than the log is spared, because it would free little. That holds for the
+/// small topics with unread messages together, and again for the rest of the archive.
+const SPARED_PART: u64 = 10;
 
 /// Store timestamps that are further ahead come from a clock that was wrong, and do not tell a file's age.
 const MAX_STAMP_LEAD_MS: i64 = 60_000;
@@ -144,8 +145,7 @@ impl Retention {
         }
         let reason = reason_to_delete_first(store, &usage, expired, files_left)?;
         let next_step_at = now + store.retention.read().delete_commit_log_files_interval;
-        if files_left > 0 && is_archive_to_shrink(store, &usage, reason.is_some())? {
-            store.history.shrink_archive(segment_bytes)?;
+        if files_left > 0 && shrink_archive(store, &usage, reason.is_some())? {
             self.round = Some((next_step_at, Work::Log { expired, files_left: files_left - 1 }));
             return Ok(());
         }
@@ -172,6 +172,7 @@ impl Retention {
         if !self.archive_first(store, now, &usage, Work::Log { expired, files_left })? {
             return Ok(());
         }
+        let _move = rocketmq_env::event_loop::Move::begin();
         if let Err(error) = store.commit_log.log.files().remove_before(end) {
             self.failure = Some(with_causes(&error));
             // The queues must still reflect the files deleted so far.
@@ -195,10 +196,13 @@ impl Retention {
         usage: &DiskUsage,
         work: Work,
     ) -> Result<bool, StoreError> {
-        let of_log = store.retention.read().file_reserved_time;
+        let config = store.retention.read().clone();
         let (now_ms, log_end) = store.history.expiry().time(&*store.clock);
         let now_ms = if store.first_file_end() <= log_end { now_ms } else { i64::MIN };
-        match self.archiving.step(&store.history, now_ms, of_log, store.lacks_space(usage)) {
+        let is_disk_full = store.lacks_space(usage);
+        let shortage = shortage(store, &config, is_disk_full)?;
+        let deletion = Deletion { now_ms, of_log: config.file_reserved_time, is_disk_full, shortage };
+        match self.archiving.step(&store.history, deletion) {
             Ok(Progress::Done) => return Ok(true),
             Ok(Progress::Copying) => self.round = Some((now, work)),
             Err(error) => {
@@ -271,7 +275,8 @@ fn reason_to_delete_first(
 fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, StoreError> {
     let Some(first) = store.commit_log.log.files().segments().into_iter().next() else { return Ok(false) };
     let reserved_ms = i64::try_from(config.file_reserved_time.as_millis()).unwrap_or(i64::MAX);
-    if store.clock.now_ms() < store.disk.modified_ms(first.path())?.saturating_add(reserved_ms) {
+    let written_ms = store.disk.modified_ms(first.path())?.max(store.history.cutoffs.restored_ms().unwrap_or(0));
+    if store.clock.now_ms() < written_ms.saturating_add(reserved_ms) {
         return Ok(false);
     }
     let Expiry::Limited(ExpiryLimits { now_ms, log_end, log_start }) = store.history.expiry() else { return Ok(true) };
@@ -283,18 +288,42 @@ fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, St
     Ok(now_ms >= closed_ms.saturating_add(reserved_ms) || closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS))
 }
 
-/// Whether the archive makes room before the log does. Its messages are the oldest, but an expired log file costs none.
-fn is_archive_to_shrink(store: &Background, usage: &DiskUsage, can_log_shrink: bool) -> Result<bool, StoreError> {
-    if !store.history.archive.has_objects() || !store.lacks_space(usage) {
+/// `None` unless the log's first file is deleted for its space before it has expired.
+fn shortage(store: &Background, config: &RetentionConfig, is_disk_full: bool) -> Result<Option<Shortage>, StoreError> {
+    let (log_bytes, max_bytes) = (store.log_bytes(), config.max_log_bytes.unwrap_or(u64::MAX));
+    if !is_disk_full && log_bytes <= max_bytes || is_first_old(store, config)? {
+        return Ok(None);
+    }
+    let cause = if is_disk_full { RemovalCause::DiskFull } else { RemovalCause::LogTooLarge };
+    let left = log_bytes.saturating_sub(store.commit_log.log.files().segment_bytes());
+    Ok(Some(Shortage { cause, budget: left.min(max_bytes) / SPARED_PART }))
+}
+
+/// Removes about a log file's size from the archive if that makes room before the log does, and returns whether it does. Its messages
+/// are the oldest, but an expired log file costs none.
+fn shrink_archive(store: &Background, usage: &DiskUsage, can_log_shrink: bool) -> Result<bool, StoreError> {
+    let (history, config) = (&store.history, store.retention.read().clone());
+    if !history.archive.has_objects() || !store.lacks_space(usage) || can_log_shrink && is_first_old(store, &config)? {
         return Ok(false);
     }
-    let is_large = store.history.archive.catalog().bytes * SMALL_ARCHIVE > store.log_bytes();
-    let config = store.retention.read();
-    if can_log_shrink {
-        return Ok(is_large && !is_first_old(store, &config)?);
+    // The deletion of a log file cuts these down to their shares.
+    let spared = match can_log_shrink {
+        true => history.sharing_topics(config.file_reserved_time, RemovalCause::DiskFull),
+        false => ReadOffsets::new(),
+    };
+    let topics = history.archived_except(&spared);
+    let archived: u64 = topics.iter().map(|(bytes, _)| bytes).sum();
+    let mut excess = archived.saturating_sub(store.log_bytes() / SPARED_PART);
+    if !can_log_shrink {
+        // The rest goes only if that helps: other programs may have filled the disk.
+        let below_min_free = config.min_free_bytes.unwrap_or(0).saturating_sub(usage.available_bytes);
+        let needs = [below_min_free, store.disk.bytes_until_writable()?];
+        excess = needs.into_iter().filter(|bytes| *bytes <= archived).fold(excess, u64::max);
     }
-    let refuses_writes = store.queues.health.with(|reasons| reasons.too_full.is_some());
-    Ok(is_large || refuses_writes || config.min_free_bytes.is_some_and(|min| usage.available_bytes < min))
+    if excess > 0 {
+        history.shrink_archive(topics, excess.min(store.commit_log.log.files().segment_bytes()))?;
+    }
+    Ok(excess > 0)
 }
 
 /// Whether it is one of the hours of `delete_when` in local time. (`UtilAll#isItTimeToDo`)

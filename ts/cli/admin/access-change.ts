@@ -2,7 +2,7 @@ import type { AccessChange } from '../../admin/access.js'
 import { printError } from '../terminal.js'
 
 /** Warns of each broker at which a change of users or policies is not in force yet. */
-export function warnOfOutdated({ outdatedBrokers }: AccessChange): void {
+export function warnOfOutdated({ outdatedBrokers }: Pick<AccessChange, 'outdatedBrokers'>): void {
   for (const { brokerName, address, error } of outdatedBrokers) {
     const state =
       error === undefined ? 'lacks the change until a link to its node works' : `may lack the change: ${error}`

@@ -81,7 +81,8 @@ function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
   return table(
     ['BROKER', 'ID', 'ADDRESS', 'VERSION', 'IN/S', 'OUT/S', 'DISK', 'UP', ...(hasSlaves ? ['LAG'] : [])],
     rows,
-    width
+    width,
+    { minor: ['VERSION', 'UP'] }
   )
 }
 

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { createInterface } from 'node:readline/promises'
-import { type Command, Option } from 'commander'
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import Long from 'long'
 import type { Admin } from '../../admin/admin.js'
 import { localTime } from '../../format.js'
@@ -9,7 +9,7 @@ import { nearest } from '../../options.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { addressOf } from '../../admin/broker-address.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
-import { whole } from '../arguments.js'
+import { addresses, whole } from '../arguments.js'
 import type { ConnectionFlags } from '../connection.js'
 import { clientCommand, connectionOf } from '../connection.js'
 import { exitOnOutputError, print, printError, terminalWidth } from '../terminal.js'
@@ -64,6 +64,15 @@ export function addDefaultCommand(parent: Command, command: Command): void {
   })
 }
 
+/** The argument of a command for one node. */
+export function nodeArgument(): Argument {
+  return new Argument('[address]', "host:port of the node's broker").default('127.0.0.1:10911').argParser(text => {
+    const [address, ...others] = addresses(text)
+    if (address === undefined || others.length > 0) throw new InvalidArgumentError('It must be one host:port.')
+    return address
+  })
+}
+
 /** `--watch`, for output that changes over time. */
 export function watchOption(): Option {
   return new Option('--watch [seconds]', 'refresh every few seconds')
@@ -76,13 +85,18 @@ export function yesOption(): Option {
   return new Option('-y, --yes', 'skip the confirmation')
 }
 
-/** Runs `work` with a started admin client. */
-export async function withAdmin<T>(flags: ConnectionFlags, work: (admin: Admin) => Promise<T>): Promise<T> {
+/** Runs `work` with a started admin client. @param timeoutMs for each request */
+export async function withAdmin<T>(
+  flags: ConnectionFlags,
+  work: (admin: Admin) => Promise<T>,
+  timeoutMs?: number
+): Promise<T> {
   exitOnOutputError()
   const { Admin } = await import('../../admin/admin.js')
   await using admin = new Admin({
     namesrvAddr: flags.nameServer,
     ...connectionOf(flags),
+    mqClientApiTimeout: timeoutMs,
     // The failing call reports its own error.
     onError: () => undefined
   })

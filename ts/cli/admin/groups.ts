@@ -145,7 +145,8 @@ function settingLines<Config extends GroupConfig>(
       ...(hasLite ? ['LITE PARENT', 'MODE'] : [])
     ],
     rows,
-    width
+    width,
+    { minor: ['ORDERLY', 'RETRIES'] }
   )
 }
 

@@ -1,3 +1,4 @@
+import { isOverRate } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Message } from '../../message/message.js'
 import type { Producer } from '../../producer/producer.js'
@@ -86,7 +87,7 @@ export class ImportSender {
       // Only a selector learns the queues of a topic that its first message creates.
       const select = (queues: readonly MessageQueue[]): MessageQueue =>
         this.#queueOf(chunk[0]!, (this.#queues = queues))
-      return [await this.#producer.send(chunk[0]!.message, select, undefined, limits)]
+      return [await paced(() => this.#producer.send(chunk[0]!.message, select, undefined, limits))]
     }
     const batches = new Map<MessageQueue, Message[]>()
     for (const line of chunk) {
@@ -95,7 +96,7 @@ export class ImportSender {
       batches.get(queue)!.push(line.message)
     }
     const sends = [...batches].map(([messageQueue, batch]) =>
-      this.#producer.sendBatch(batch, { ...limits, messageQueue })
+      paced(() => this.#producer.sendBatch(batch, { ...limits, messageQueue }))
     )
     await Promise.allSettled(sends)
     return (await Promise.all(sends)).flat()
@@ -120,5 +121,16 @@ export class ImportSender {
       next()
     this.#targets.set(key, target)
     return target
+  }
+}
+
+/** Repeats a request while a rate refuses it. That keeps the order, because no other one is in flight to its queue. */
+async function paced<T>(send: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await send()
+    } catch (error) {
+      if (!isOverRate(error)) throw error
+    }
   }
 }

@@ -203,7 +203,9 @@ export function lagLines(report: GroupReport, width: number): string[] {
   const limit = blockingLimit(report)
   const parent = queues.find(({ lite }) => lite)?.queue.topic
   return [
-    ...table(['TOPIC', 'BROKER', 'ID', 'OFFSET', 'END', 'LAG', 'FETCHED', 'BEHIND'], rows, width),
+    ...table(['TOPIC', 'BROKER', 'ID', 'OFFSET', 'END', 'LAG', 'FETCHED', 'BEHIND'], rows, width, {
+      minor: ['FETCHED', 'END']
+    }),
     '',
     `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages/s`,
     ...(parent === undefined ? [] : [`summed over its lite topics, which "lite ls -t ${parent}" lists`]),

@@ -110,7 +110,8 @@ export function list({ json }: AdminCommandOptions, messages: readonly MessageEx
     message.tags ?? '-',
     previewOf(message.body)
   ])
-  for (const line of table(['STORED', 'ID', 'TAG', 'BODY'], rows, terminalWidth(), 'ID')) print(line)
+  for (const line of table(['STORED', 'ID', 'TAG', 'BODY'], rows, terminalWidth(), { whole: 'ID', preview: 'BODY' }))
+    print(line)
 }
 
 async function theMessage(admin: Admin, topic: string, id: string): Promise<MessageExt> {

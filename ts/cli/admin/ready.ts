@@ -1,12 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Command, InvalidArgumentError } from 'commander'
+import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { Readiness } from '../../admin/replicas.js'
 import { NotSupportedError, toError } from '../../errors.js'
-import { addresses, duration } from '../arguments.js'
+import { duration } from '../arguments.js'
 import { print } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, done, withAdmin } from './command.js'
+import { adminCommand, done, nodeArgument, withAdmin } from './command.js'
 
 interface Options extends AdminCommandOptions {
   /** In milliseconds. */
@@ -23,16 +23,10 @@ and a slave once it has caught up. The exit code is 0 if it is ready, else 1.`
 /** `rocketmq-native ready` */
 export function readyCommand(): Command {
   return adminCommand('ready', 'check that a node is in sync, and the next may be stopped')
-    .argument('[address]', "host:port of the node's broker", oneAddress, '127.0.0.1:10911')
+    .addArgument(nodeArgument())
     .option('--wait <duration>', 'wait this long for it, such as 10m', duration)
     .addHelpText('after', NOTES)
     .action(run)
-}
-
-function oneAddress(text: string): string {
-  const [address, ...others] = addresses(text)
-  if (address === undefined || others.length > 0) throw new InvalidArgumentError('It must be one host:port.')
-  return address
 }
 
 async function run(address: string, options: Options): Promise<void> {

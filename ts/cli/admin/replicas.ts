@@ -64,7 +64,7 @@ async function list(options: Options): Promise<void> {
             noMasterCause,
             held,
             ...replica,
-            role: replica === master ? 'master' : 'slave',
+            role: replica === master ? 'master' : replica.standby ? 'standby' : 'slave',
             lagBytes: replica.alive ? lag.get(replica.address) : undefined
           }))
         )
@@ -88,14 +88,20 @@ async function list(options: Options): Promise<void> {
           noMasterCause === undefined ? [] : [`${brokerName} has no master: ${noMasterCause}`]
         )
         const waiting = replicas
-          .filter(({ preferred, role }) => preferred && role === 'slave')
+          .filter(({ preferred, role, draining }) => preferred && role === 'slave' && !draining)
           .map(({ brokerName, id, held }) =>
             held
               ? `${brokerName} keeps its master after a hand-over; "replicas balance" moves it back to replica ${id}`
               : `${brokerName} moves back to replica ${id} once that has been healthy for a while`
           )
+        const drained = replicas.filter(({ draining }) => draining).map(({ address }) => `${address} is being drained`)
         const head = ['BROKER', 'ID', 'ADDRESS', 'ROLE', 'ALIVE', 'IN SYNC', 'LAG', 'EPOCH', 'ELIGIBLE']
-        return [...table(head, rows, width), ...new Set(causes), ...waiting]
+        return [
+          ...table(head, rows, width, { minor: ['EPOCH', 'ELIGIBLE'] }),
+          ...new Set(causes),
+          ...drained,
+          ...waiting
+        ]
       }
     )
   )

@@ -112,7 +112,9 @@ function lines(schedules: readonly ScheduleInfo[], width: number): string[] {
   ])
   const problems = schedules.flatMap(({ name, problem }) => (problem === undefined ? [] : `${name}: ${problem}`))
   return [
-    ...tableOr('no schedules', ['NAME', 'TOPIC', 'WHEN', 'NEXT', 'LAST', 'MISSED'], rows, width),
+    ...tableOr('no schedules', ['NAME', 'TOPIC', 'WHEN', 'NEXT', 'LAST', 'MISSED'], rows, width, {
+      minor: ['LAST', 'TOPIC']
+    }),
     ...(problems.length === 0 ? [] : ['', ...problems])
   ]
 }

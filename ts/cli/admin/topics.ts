@@ -146,7 +146,7 @@ async function list(options: Options): Promise<void> {
           readQueueNums === writeQueueNums ? grouped(readQueueNums) : `${readQueueNums}r ${writeQueueNums}w`
         return [topic, queues, permText(perm), type ?? '-', brokers.join(', ')]
       })
-      return tableOr('no topics', ['TOPIC', 'QUEUES', 'PERM', 'TYPE', 'BROKERS'], rows, width)
+      return tableOr('no topics', ['TOPIC', 'QUEUES', 'PERM', 'TYPE', 'BROKERS'], rows, width, { minor: ['BROKERS'] })
     })
   })
 }

@@ -61,7 +61,7 @@ function messagesOf(store: MessageStore, { topic, queue, from, to, key }: Option
 }
 
 /** The archived messages queue by queue, then those of the log in its order. The range is one of commit log offsets. */
-async function* stored(store: MessageStore, { topic, from, to }: Scope): AsyncGenerator<MessageExt> {
+export async function* stored(store: MessageStore, { topic, from, to }: Scope): AsyncGenerator<MessageExt> {
   const logStart = (await store.stats()).commitLog.minOffset.toBigInt()
   const [first, end] = [from ?? 0n, to !== undefined && to < logStart ? to : logStart]
   for (const queue of first < end ? store.queues() : []) {

@@ -9,6 +9,7 @@ import { Message } from './message.js'
 import { Messages } from './messages.js'
 import { Overview } from './overview.js'
 import { Publish } from './publish.js'
+import { Quotas } from './quotas.js'
 import { Reset } from './reset.js'
 import { href, useRoute } from './route.js'
 import { Schedule } from './schedule.js'
@@ -27,6 +28,7 @@ const VIEWS: Readonly<Record<string, { readonly view: View; readonly title?: str
   'dead-letters': { title: 'Dead letters', view: query => <DeadLetters query={query} /> },
   delayed: { title: 'Delayed', view: query => <Delayed query={query} /> },
   schedules: { title: 'Schedules', view: query => <Schedules query={query} /> },
+  quotas: { title: 'Quotas', view: query => <Quotas query={query} /> },
   brokers: { title: 'Brokers', view: () => <Brokers /> },
   topic: { of: 'topics', view: query => <Topic key={query.get('topic')} query={query} /> },
   group: { of: 'groups', view: query => <Group key={query.toString()} group={query.get('group') ?? ''} /> },

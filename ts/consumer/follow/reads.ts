@@ -1,6 +1,6 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import type { Remoting } from '../../client/remoting.js'
-import { BrokerError, ProtocolError } from '../../errors.js'
+import { BrokerError, ProtocolError, isOverRate } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { inflateRecords } from '../../message/view-record.js'
 import { PULL_RESULTS, RequestCode, ResponseCode } from '../../remoting/request-code.js'
@@ -122,7 +122,11 @@ export class Reads {
       this.#pullOnly.add(address)
       return this.#read(source, request)
     }
-    if (!PULL_RESULTS.has(response.code)) throw new BrokerError(response.code, response.remark, address, code)
+    if (!PULL_RESULTS.has(response.code)) {
+      const error = new BrokerError(response.code, response.remark, address, code)
+      if (isOverRate(error)) return this.#read(source, request)
+      throw error
+    }
     return {
       code: response.code,
       next: numberOf(response, 'nextBeginOffset', source),

@@ -21,7 +21,9 @@ export function statusReader(statuses: ListenerStatuses, strict: boolean, report
     if (result === undefined) return statuses[0]
     if (typeof result === 'string' && statuses.includes(result)) return result
     if (isError(result)) throw result
-    if (strict || looksLikeStatus(result)) throw invalid('what a listener returns', expected, result)
+    const letters = lettersOf(result)
+    if (!strict && SUCCESS_WORDS.has(letters)) return statuses.includes(letters) ? letters : statuses[0]
+    if (strict || looksLikeStatus(letters)) throw invalid('what a listener returns', expected, result)
     // It may mean a failure, but `message => stream.write(message.body)` returns it too.
     if (result === false && !hasReportedFalse) {
       hasReportedFalse = true
@@ -58,6 +60,7 @@ export type CheckedResult<Result, Status> = 0 extends 1 & Awaited<Result>
     : never
 
 const WORDS = STATUS_WORDS.map(word => word.replaceAll('_', ''))
+const SUCCESS_WORDS = new Set(['CONSUMESUCCESS', 'SUCCESS', 'COMMIT'])
 /** One typo is tolerated for this many letters. */
 const LETTERS_PER_TYPO = 6
 
@@ -65,8 +68,13 @@ const LETTERS_PER_TYPO = 6
  * Whether a listener seems to have meant its return value as a status. Ignoring a misspelt `RECONSUME_LATER` would lose the
  * message. All other values, such as the row that a database returned, are ignored.
  */
-function looksLikeStatus(result: unknown): boolean {
-  if (typeof result !== 'string' || !/^[a-z _-]{5,40}$/i.test(result)) return false
-  const letters = result.toUpperCase().replaceAll(/[ _-]/g, '')
-  return WORDS.some(word => editDistance(letters, word) <= word.length / LETTERS_PER_TYPO)
+function looksLikeStatus(letters: string): boolean {
+  return letters !== '' && WORDS.some(word => editDistance(letters, word) <= word.length / LETTERS_PER_TYPO)
+}
+
+/** In upper case; none unless it may be a status. */
+function lettersOf(result: unknown): string {
+  return typeof result === 'string' && /^[a-z _-]{5,40}$/i.test(result)
+    ? result.toUpperCase().replaceAll(/[ _-]/g, '')
+    : ''
 }

@@ -1,6 +1,6 @@
 import { RETRY_INTERVAL_MS } from '../../client/retry-rule.js'
 import { asRocketMQError } from '../../errors.js'
-import { timers } from '../../timers.js'
+import { pause, timers } from '../../timers.js'
 import type { PopCheckpoint, PopRequests } from './requests.js'
 
 /** Bounds the size of a request. */
@@ -46,7 +46,7 @@ export class AckBatcher {
         return await this.#requests.ack(brokerName, offsets)
       } catch (error) {
         if (!asRocketMQError(error).retryable || timers.now() + RETRY_INTERVAL_MS >= deadlineMs) throw error
-        await new Promise(resolve => timers.setTimeout(resolve, RETRY_INTERVAL_MS))
+        await pause(RETRY_INTERVAL_MS)
       }
     }
   }

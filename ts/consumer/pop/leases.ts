@@ -2,7 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { ClientStateError, InvalidArgumentError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { timers } from '../../timers.js'
+import { pause, timers } from '../../timers.js'
 import { AckBatcher } from './ack-batcher.js'
 import type { Change, PopCheckpoint, PopRequests } from './requests.js'
 
@@ -211,7 +211,7 @@ export class Leases {
     const changed = (async () => {
       await previous
       if (timers.now() - lease.sinceMs < MIN_CHECKPOINT_AGE_MS) {
-        await new Promise(resolve => timers.setTimeout(resolve, MIN_CHECKPOINT_AGE_MS))
+        await pause(MIN_CHECKPOINT_AGE_MS)
       }
       // The broker would accept the change, and deliver the message once more than it already does.
       checkOpen(message, lease)

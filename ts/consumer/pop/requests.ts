@@ -1,6 +1,6 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
-import { BrokerError, NotSupportedError, ProtocolError } from '../../errors.js'
+import { BrokerError, NotSupportedError, ProtocolError, isOverRate } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import { encodeFailure } from '../../message/failure.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
@@ -136,8 +136,12 @@ export class PopRequests {
           `broker ${brokerName} (${address}) does not support POP for topic ${subscription.topic}: ${response.remark ?? ''}; ` +
             'upgrade it to RocketMQ 5, or use a PushConsumer in PULL mode'
         )
-      default:
-        throw new BrokerError(response.code, response.remark, address, code)
+      default: {
+        const error = new BrokerError(response.code, response.remark, address, code)
+        // It has waited for its turn, and the next pop takes its place in line.
+        if (isOverRate(error)) return { records: Buffer.alloc(0), checkpoints: [], ...rest }
+        throw error
+      }
     }
   }
 

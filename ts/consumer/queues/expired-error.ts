@@ -18,7 +18,7 @@ export class MessagesExpiredError extends StoreError {
         ? `${what} has expired or was replaced, and any messages that it had from offset ${from} on are lost; `
         : `${to - from} messages of ${what} expired before they were consumed (${offsets}); `) +
         `consume sooner, or raise the topic's ${liteTopic === undefined ? '' : 'lite.topic.expiration, its '}retention ` +
-        "or the broker's fileReservedTime, and check the broker's free disk space"
+        "or the broker's fileReservedTime, and check the broker's free disk space and the topic's quota"
     )
     this.messageQueue = messageQueue
     this.count = to - from

@@ -26,7 +26,7 @@ import { timers } from '../../timers.js'
 export type SendBatch = (
   content: SendContent,
   nowMs: number,
-  mq: MessageQueue | undefined,
+  kind: Pick<Kind, 'mq' | 'series'>,
   callback: ResultListener<SendResult> | undefined
 ) => Promise<SendResult> | undefined
 
@@ -56,6 +56,7 @@ interface Kind {
   readonly waitStoreMsgOK: boolean
   /** Apache's proxy treats a whole batch as either FIFO or normal messages. */
   readonly isOrdered: boolean
+  readonly series: SendArguments['series']
   /** Sends with callbacks are retried by other rules. */
   readonly forCallbacks: boolean
 }
@@ -143,16 +144,16 @@ export class Accumulator {
     nowMs: number,
     info: TopicPublishInfo | undefined,
     mq: MessageQueue | undefined,
-    { signal, callback: listener }: SendArguments
+    { signal, series, callback: listener }: SendArguments
   ): Promise<SendResult> | undefined {
-    if (signal === undefined) return this.#add(message, nowMs, info, mq, listener)
+    if (signal === undefined) return this.#add(message, nowMs, info, mq, series, listener)
     const what = `the send to topic ${message.topic}`
     if (signal.aborted) throw new AbortedError(what, signal)
-    if (listener === undefined) return abortable(what, this.#add(message, nowMs, info, mq, undefined)!, signal)
+    if (listener === undefined) return abortable(what, this.#add(message, nowMs, info, mq, series, undefined)!, signal)
     const result = new Promise<SendResult>((resolve, reject) => {
       const notify = (error: RocketMQError | undefined, sent: SendResult | undefined): void =>
         sent === undefined ? reject(error!) : resolve(sent)
-      this.#add(message, nowMs, info, mq, { notify })
+      this.#add(message, nowMs, info, mq, series, { notify })
     })
     abortable(what, result, signal).then(
       sent => listener.notify(undefined, sent),
@@ -166,6 +167,7 @@ export class Accumulator {
     nowMs: number,
     info: TopicPublishInfo | undefined,
     mq: MessageQueue | undefined,
+    series: Kind['series'],
     callback: ResultListener<SendResult> | undefined
   ): Promise<SendResult> | undefined {
     const { maxMessageSize, batchMaxMessages } = this.#config
@@ -176,7 +178,7 @@ export class Accumulator {
     const id = idToCheck(message)
     if (id !== undefined) checkMayHaveId(message)
     const home = id === undefined ? undefined : ((mq === undefined ? info?.brokerOfId(id) : undefined) ?? '')
-    const lane = this.#lane(message, mq, home, info?.splitsBatches !== true, callback !== undefined)
+    const lane = this.#lane(message, mq, series, home, info?.splitsBatches !== true, callback !== undefined)
     const keys = lane.isLabelled ? message.keys : undefined
     if (lane.open !== undefined && !this.#hasRoom(lane.open, batchBytesAtMost(message, properties), keys)) lane.launch()
     const batch = lane.open ?? this.#open(lane, nowMs, message.orderingKey)
@@ -203,6 +205,7 @@ export class Accumulator {
   #lane(
     message: Message,
     mq: MessageQueue | undefined,
+    series: Kind['series'],
     home: string | undefined,
     isLabelled: boolean,
     forCallbacks: boolean
@@ -216,7 +219,8 @@ export class Accumulator {
     for (const lane of lanes) {
       const isAlike = lane.tags === tags && lane.isLabelled === isLabelled && lane.waitStoreMsgOK === waitStoreMsgOK
       const isSamePlace = lane.home === home && lane.priority === priority
-      if (isAlike && isSamePlace && lane.isOrdered === isOrdered && lane.forCallbacks === forCallbacks) return lane
+      const isSameOrder = lane.isOrdered === isOrdered && lane.series === series
+      if (isAlike && isSamePlace && isSameOrder && lane.forCallbacks === forCallbacks) return lane
     }
     const lane: BatchLane = {
       topic,
@@ -227,6 +231,7 @@ export class Accumulator {
       tags,
       waitStoreMsgOK,
       isOrdered,
+      series,
       forCallbacks,
       open: undefined,
       inFlight: 0,
@@ -293,13 +298,8 @@ export class Accumulator {
     else batch.fail(recreatedError(topic, result.messageQueue.brokerName))
   }
 
-  #send(
-    content: SendContent,
-    startMs: number,
-    { mq, forCallbacks }: BatchLane,
-    ended: ResultListener<SendResult>['notify']
-  ): void {
-    this.#sendBatch(content, startMs, mq, forCallbacks ? { notify: ended } : undefined)?.then(
+  #send(content: SendContent, startMs: number, lane: BatchLane, ended: ResultListener<SendResult>['notify']): void {
+    this.#sendBatch(content, startMs, lane, lane.forCallbacks ? { notify: ended } : undefined)?.then(
       result => ended(undefined, result),
       (error: unknown) => ended(asRocketMQError(error), undefined)
     )

@@ -6,6 +6,9 @@ import type { ResultListener } from '../callback.js'
 import { isLoneSelector } from '../lone-selector.js'
 import type { MessageQueueSelector, SendOptions, SendResult } from '../types.js'
 
+/** The option by which a stream names its {@link SendArguments.series}. Users cannot set it. */
+export const SERIES = Symbol('series')
+
 /** The parsed arguments after the message. */
 export interface SendArguments {
   /** The queue, if the caller passed one. */
@@ -17,6 +20,8 @@ export interface SendArguments {
   timeoutMs?: number
   signal?: AbortSignal
   callback?: ResultListener<SendResult>
+  /** Once a quota has refused a send with this number, the broker refuses the others too, so that they cannot overtake it. */
+  series?: number
 }
 
 /**
@@ -36,6 +41,7 @@ export function hasCallback(args: readonly unknown[]): boolean {
  */
 export function readSendArguments(args: readonly unknown[], count: number, into: SendArguments): void {
   const [first, arg] = args
+  if (typeof first === 'object' && first !== null && SERIES in first) into.series = first[SERIES] as number
   let next = 0
   if (first instanceof MessageQueue) {
     into.mq = first

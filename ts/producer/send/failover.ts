@@ -10,7 +10,7 @@ const duringFailover = new WeakSet<RocketMQError>()
 
 /** Whether a send may have failed because the broker has a new master. */
 export function suggestsFailover(error: RocketMQError): boolean {
-  if (error instanceof BrokerError) return NOT_WRITABLE.has(error.responseCode)
+  if (error instanceof BrokerError) return NOT_WRITABLE.has(error.responseCode) && error.quota === undefined
   return error instanceof ConnectionError || error instanceof TimeoutError
 }
 

@@ -1,6 +1,6 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SendAttempt } from '../../errors.js'
-import { BrokerError, NotSupportedError, SendError, TimeoutError, doctorHint } from '../../errors.js'
+import { BrokerError, NotSupportedError, SendError, TimeoutError, doctorHint, isOverRate } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { waitsForBroker } from './failover.js'
@@ -15,8 +15,7 @@ export function addAttempt(attempts: SendAttempt[], attempt: SendAttempt, costMs
   const { brokerName, error } = attempt
   const before = attempts.findIndex(
     other =>
-      waitsForBroker(error) &&
-      waitsForBroker(other.error) &&
+      [waitsForBroker, isOverRate].some(repeats => repeats(error) && repeats(other.error)) &&
       error.outage === other.error.outage &&
       other.brokerName === brokerName
   )
@@ -27,6 +26,13 @@ export function addAttempt(attempts: SendAttempt[], attempt: SendAttempt, costMs
     attempt.durationMs = attempts.reduce((left, other) => left - other.durationMs, costMs)
   }
   attempts.push(attempt)
+}
+
+/** Whether this broker has no room for the user's connection. It is closing it, so a retry there would fail without naming the quota. */
+export function refusedConnection(attempts: readonly SendAttempt[], broker: string): boolean {
+  return attempts.some(
+    ({ brokerName, error }) => brokerName === broker && error instanceof BrokerError && error.quota === 'maxConnections'
+  )
 }
 
 /**

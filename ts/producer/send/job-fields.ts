@@ -1,6 +1,6 @@
 import { abortable } from '../../client/abortable.js'
 import { InvalidArgumentError } from '../../errors.js'
-import { MAX_PRIORITY, UNSUPPORTED_FIELDS } from '../../message/job-fields.js'
+import { MAX_PRIORITY, adviceFor } from '../../message/job-fields.js'
 import type { Message } from '../../message/message.js'
 import { jobFieldsOf, liteTopicOf, priorityOf, withoutPriorityField } from '../../message/message.js'
 import { timers } from '../../timers.js'
@@ -23,6 +23,8 @@ export class JobFields {
   readonly #context: Sender
   readonly #topics: PriorityTopics
   readonly #reported = new Set<string>()
+  /** By topic, the lookup of its type that sends wait for. */
+  readonly #awaited = new Map<string, Promise<void>>()
 
   constructor(context: Sender) {
     this.#context = context
@@ -42,7 +44,7 @@ export class JobFields {
     const first = priorityOf(admitted[0]!)
     if (rival === undefined && admitted.some(message => priorityOf(message) !== first)) {
       const text =
-        'send() stores a list in one queue, so all its messages are delivered at the highest of their priorities'
+        'send() stores a list in one queue, so a priority topic delivers all its messages at the highest of their priorities'
       this.#report(admitted[0]!.topic, 'priority', `${text}: use sendBatch(), which splits messages by priority`)
     }
     return admitted
@@ -72,8 +74,19 @@ export class JobFields {
    */
   undecided(messages: readonly Message[]): Promise<boolean> | undefined {
     const topic = messages.find(hasPriorityField)?.topic
-    const check = topic === undefined ? undefined : this.#topics.check(topic)
-    return check?.kind === undefined ? check?.pending?.then(() => this.#takesPriorities(topic!, check.kind)) : undefined
+    if (topic === undefined) return undefined
+    const check = this.#topics.check(topic)
+    if (check.kind === undefined && check.pending !== undefined && !this.#awaited.has(topic)) {
+      this.#awaited.set(topic, check.pending)
+      // Only when the sends that waited have started.
+      void check.pending.then(() => timers.setImmediate(() => this.#awaited.delete(topic)))
+    }
+    return this.#awaited.get(topic)?.then(() => this.#takesPriorities(topic, check.kind))
+  }
+
+  /** As {@link undecided} for any other message, which must not overtake those. */
+  behindUndecided(topic: string): Promise<boolean> | undefined {
+    return this.#awaited.size === 0 ? undefined : this.#awaited.get(topic)?.then(() => true)
   }
 
   /** @param rival what else decides the queue of the send */
@@ -81,8 +94,9 @@ export class JobFields {
     const { topic } = message
     const fields = jobFieldsOf(message) ?? []
     for (const name of fields) {
-      const advice = UNSUPPORTED_FIELDS.get(name)
-      if (advice !== undefined) this.#report(topic, name, `a message has no field ${name}, so it is ignored: ${advice}`)
+      const advice = adviceFor(name)
+      const cause = name === 'deduplicationId' ? `${name} is no string` : `a message has no field ${name}`
+      if (advice !== undefined) this.#report(topic, name, `${cause}, so it is ignored: ${advice}`)
     }
     if (!fields.includes('priority')) return message
     if (priorityOf(message) === undefined) {

@@ -29,6 +29,7 @@ import type { SendContent } from './content.js'
 import { batchPropertiesFor4x, withoutProperties } from './content.js'
 import {
   addAttempt,
+  refusedConnection,
   noDeduplicationError,
   noLiteTransactionsError,
   noTimersError,
@@ -79,6 +80,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   readonly reconsumeTimes = 0
   /** Set once an attempt may have arrived, so that the broker looks for its message. */
   retryAgeMs: number | undefined = undefined
+  series: number | undefined = undefined
   /** The bytes that `BackPressure` counts as in flight; negative if the send is not admitted. */
   admittedBytes = -1
   /** Set if the message trace is to record it. */
@@ -207,7 +209,11 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
   }
 
   get isPinned(): boolean {
-    return this.#info === undefined && this.#ids === undefined
+    return this.hasQueue && this.#ids === undefined
+  }
+
+  get hasQueue(): boolean {
+    return this.#info === undefined
   }
 
   get lastError(): RocketMQError | undefined {
@@ -229,7 +235,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
 
   /** Sends to this queue. */
   startTo(mq: MessageQueue): void {
-    this.#attempt(mq)
+    if (this.keepsPriority === undefined) this.#attempt(mq)
+    else this.start(() => mq)
   }
 
   /** Starts a send that was queued, and has used part of its timeout. */
@@ -349,7 +356,8 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     this.attempts ??= []
     const attempt = { brokerName, queueId, durationMs: nowMs - this.#attemptStartMs, error }
     addAttempt(this.attempts, attempt, nowMs - this.#startMs)
-    if (this.#leftMs(nowMs) <= 0 || !mayRetry(this.#context.config, this, error)) this.#giveUp()
+    const leftMs = this.#leftMs(nowMs)
+    if (leftMs <= 0 || !mayRetry(this.#context.config, this, error, leftMs)) this.#giveUp()
     else if (this.#place?.lane.failed(this.#place, error) !== false) this.#retry(nowMs, waitsForBroker(error))
     else if (this.#place.stage === 'held') this.#limitWait()
   }
@@ -515,8 +523,10 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
         this.#version?.isBefore5 === true
           ? { ...this, properties: batchPropertiesFor4x(String(this.properties)) }
           : this
-      if (this.mode === 'oneway') instance.remoting.sendOneway(to, template, fields)
-      else instance.remoting.send(to, template, fields, timeoutMs, this)
+      if (this.mode === 'oneway') {
+        instance.remoting.sendOneway(to, template, fields)
+        this.#context.onewayAddresses.add(to)
+      } else instance.remoting.send(to, template, fields, timeoutMs, this)
     } catch (error) {
       if (this.#notStoreOk === undefined) this.fail(asRocketMQError(error))
       else this.#succeed(this.#notStoreOk)
@@ -558,7 +568,9 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
         ? last
         : this.#byPriority(info, nextQueue(this.#context, info, this.#brokerName, this.#callback === undefined))
     const brokerName = this.#context.table.brokerNameOf(mq)
-    if (!outage || !this.attempts!.some(attempt => attempt.brokerName === brokerName)) {
+    if (refusedConnection(this.attempts!, brokerName)) {
+      this.#giveUp()
+    } else if (!outage || !this.attempts!.some(attempt => attempt.brokerName === brokerName)) {
       this.#attemptStartMs = nowMs
       this.#attempt(mq)
     } else if (this.#notStoreOk === undefined) {

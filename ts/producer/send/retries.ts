@@ -1,6 +1,6 @@
 import { isRetryable } from '../../client/retry-rule.js'
 import type { RocketMQError, SendAttempt } from '../../errors.js'
-import { NotSupportedError } from '../../errors.js'
+import { NotSupportedError, isOverRate } from '../../errors.js'
 import type { ProducerConfig } from '../options.js'
 import { precedesLaterSends, waitsForBroker } from './failover.js'
 import type { Place } from './key-order.js'
@@ -13,6 +13,9 @@ import type { Place } from './key-order.js'
  * @packageDocumentation
  */
 
+/** The broker delays the response to a send over its quota by up to 2 s. With less time left, an attempt could be stored and time out. */
+const QUOTA_ATTEMPT_MS = 2_250
+
 /** How the caller gets the result of a send. */
 export type SendMode = 'promise' | 'callback' | 'oneway'
 
@@ -21,12 +24,18 @@ export interface RetryState {
   readonly mode: SendMode
   /** Whether the caller or a key chose its queue, and it has no deduplication id. With a promise it gets one attempt, as in Java. */
   readonly isPinned: boolean
+  /** Whether the caller or a key chose its queue. */
+  readonly hasQueue: boolean
   readonly attempts: readonly SendAttempt[] | undefined
 }
 
 /** Whether a send that has time left is attempted again after this error, which is among its attempts. */
-export function mayRetry(config: ProducerConfig, send: RetryState, error: RocketMQError): boolean {
+export function mayRetry(config: ProducerConfig, send: RetryState, error: RocketMQError, leftMs: number): boolean {
   if (waitsForBroker(error)) return send.mode !== 'oneway'
+  if (isOverRate(error)) {
+    // The broker paces these attempts. A later send to the same queue may have been accepted, and must not come first.
+    return !send.hasQueue && configuredRetries(config, send.mode) > 0 && leftMs > QUOTA_ATTEMPT_MS
+  }
   if (retriesLeft(config, send) < 0) return false
   // During a rolling upgrade another broker of the topic may have timers.
   return error instanceof NotSupportedError || isRetryable(error, config.retryResponseCodes, send.mode === 'callback')

@@ -28,6 +28,8 @@ export interface Sender {
   tracer: SendTracer | undefined
   /** Sends that wait for a broker or a route to come back. */
   readonly waiting: WaitingSends
+  /** The brokers that have got one-way sends. */
+  readonly onewayAddresses: Set<string>
   readonly hooks: ProducerHooks
   readonly hookOwner: HookOwner
   /** Called at the end of each send. */

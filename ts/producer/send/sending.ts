@@ -90,6 +90,7 @@ export class Sending<Body> {
       message = this.jobFields.forMessage(message, args)
       keepsPriority = this.jobFields.undecided([message])
     }
+    if (message !== undefined) keepsPriority ??= this.jobFields.behindUndecided(message.topic)
     const topic = message === undefined ? '' : context.table.userTopic(message.topic)
     const choose =
       message === undefined ? batchChooser(args, given as readonly Sendable<Body>[]) : chooser(args, message, topic)
@@ -113,6 +114,7 @@ export class Sending<Body> {
         messages = this.jobFields.forList(messages, args)
         keepsPriority = this.jobFields.undecided(messages)
       }
+      keepsPriority ??= this.jobFields.behindUndecided(messages[0]!.topic)
       content = batchContent(messages, config, nowMs)
     } else content = this.#messageContent(message, nowMs)
     if (mq !== undefined && mq.topic !== content.topic) throw wrongTopic(mq, content.topic)
@@ -129,6 +131,7 @@ export class Sending<Body> {
         : undefined
     const pending = new PendingSend(context, content, nowMs, timeoutMs, signal, callback, oneway, observer)
     pending.keepsPriority = keepsPriority
+    pending.series = args.series
     if (context.tracer !== undefined && !oneway)
       pending.traced = context.tracer.begin(message ?? batchAsOne(given as readonly Sendable<Body>[], content), nowMs)
     if (content.compress) void pending.compress()
@@ -159,9 +162,10 @@ export class Sending<Body> {
 
   #newAccumulator(): Accumulator {
     const { context } = this
-    return new Accumulator(context, (content, startMs, mq, callback) => {
+    return new Accumulator(context, (content, startMs, { mq, series }, callback) => {
       const { sendMsgTimeout } = context.config
       const pending = new PendingSend(context, content, startMs, sendMsgTimeout, undefined, callback, false, undefined)
+      pending.series = series
       this.#inFlight++
       const promise = callback === undefined ? pending.promise() : undefined
       // Its messages were admitted when they joined it.

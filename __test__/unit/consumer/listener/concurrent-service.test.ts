@@ -139,7 +139,7 @@ describe('the listener', () => {
 
   for (const [what, value] of [
     ["'RECONSUME_LATTER'", 'RECONSUME_LATTER'],
-    ["'consume_success'", 'consume_success'],
+    ["'CONSUME_UNSUCCESS'", 'CONSUME_UNSUCCESS'],
     ["'retry'", Promise.resolve('retry')]
   ] as const) {
     it(`that returns ${what} has failed, and is told what it returned`, async () => {

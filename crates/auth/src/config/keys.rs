@@ -26,6 +26,7 @@ pub(super) const KEYS: &[(&str, Setter)] = &[
     ("authorizationWhitelist", set!(acl.authorization_whitelist, request_codes)),
     ("initAuthenticationUser", set!(acl.init_user, one_pair)),
     ("innerClientAuthenticationCredentials", set!(acl.inner_credentials, credentials)),
+    ("superUsersReadPasswords", set!(acl.super_users_read_passwords, flag)),
     ("authenticationMetadataProvider", set!(acl.has_metadata_provider, apache_class)),
     ("authorizationMetadataProvider", |_, text| apache_class(text).map(drop)),
     ("authenticationProvider", |_, text| apache_class(text).map(drop)),

@@ -61,6 +61,8 @@ pub struct AclConfig {
     /// `innerClientAuthenticationCredentials`: a super user that exists in the settings only, and signs the broker's own
     /// requests.
     pub inner_credentials: Option<Credentials>,
+    /// `superUsersReadPasswords`, not Apache's: every super user gets a user's password with that user, as the nodes' own does.
+    pub super_users_read_passwords: bool,
     /// `authenticationMetadataProvider` is set: users can be prepared before authentication is enabled.
     pub(crate) has_metadata_provider: bool,
     /// `aclEnable` of RocketMQ 4. Apache's 5.5 ignores it and starts open; here it enables both checks and the import.

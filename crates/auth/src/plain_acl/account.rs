@@ -68,9 +68,10 @@ fn admin_flag(node: &Node) -> Result<bool, String> {
     by_name(&names, node.text("admin")?).ok_or_else(|| node.message("admin must be true or false"))
 }
 
-/// The allowed actions.
+/// The allowed actions. In ACL 1.0 every account could view messages and statistics. Here it may for what it can consume.
 fn permission(node: &Node, text: &str) -> Result<Actions, String> {
-    let names = [("PUB", Actions::PUB), ("SUB", Actions::SUB), ("ANY", Actions::PUB.or(Actions::SUB))];
+    let consume = Actions::SUB.or(Actions::GET);
+    let names = [("PUB", Actions::PUB), ("SUB", consume), ("ANY", Actions::PUB.or(consume))];
     by_name(&[("", Actions::NONE), ("DENY", Actions::NONE)], text)
         .or_else(|| text.split('|').try_fold(Actions::NONE, |all, name| Some(all.or(by_name(&names, name)?))))
         .ok_or_else(|| node.message("a permission must be DENY, PUB, SUB or PUB|SUB"))

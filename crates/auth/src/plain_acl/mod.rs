@@ -12,6 +12,10 @@ use crate::error::SecurityError;
 use crate::text_file::read_text;
 use crate::user::Users;
 
+/// What ACL 1.0 allowed to every account.
+pub(crate) const NOT_GRANTED: &str = "an imported account without admin can no longer list a broker's topics, groups or settings, reset offsets \
+    for a group, or look at what it cannot consume: grant List, Update or Get with the acl command where that is needed";
+
 /// The accounts of all files that `config` names; `None` if it asks for no import.
 pub(crate) fn read_accounts(
     config: &AclConfig,

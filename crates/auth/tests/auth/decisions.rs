@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use rocketmq_auth::{AuditKind, AuditLog, ChangeError, Denied};
+use rocketmq_auth::{AuditKind, AuditLine, AuditLog, ChangeError, Denied};
 use rocketmq_env::VirtualClock;
 
 use super::*;
@@ -93,14 +93,14 @@ fn a_stranger_cannot_tell_which_users_exist_or_are_disabled() {
 #[test]
 fn a_flood_of_refusals_is_counted_and_hides_no_change() {
     let (clock, (sink, lines)) = (Arc::new(VirtualClock::new(0)), std::sync::mpsc::channel());
-    let log = AuditLog::new(clock.clone(), move |_, line| sink.send(line).unwrap());
+    let log = AuditLog::new(clock.clone(), move |_, line| sink.send(line.text).unwrap());
     for _ in 0..100 {
-        log.record(AuditKind::Refusal, || "refused".to_owned());
+        log.record(AuditKind::Refusal, || AuditLine::new("test", "refused".to_owned()));
     }
     assert_eq!(lines.try_iter().count(), 20);
-    log.record(AuditKind::Change, || "a\nb".to_owned());
+    log.record(AuditKind::Change, || AuditLine::new("test", "a\nb".to_owned()));
     clock.advance(Duration::from_secs(10));
-    log.record(AuditKind::Refusal, || "refused".to_owned());
+    log.record(AuditKind::Refusal, || AuditLine::new("test", "refused".to_owned()));
     assert_eq!(
         lines.try_iter().collect::<Vec<_>>(),
         [r"a\nb", "refused (80 earlier lines of this kind were suppressed)"]

@@ -5,6 +5,7 @@ mod decisions;
 mod nodes;
 mod plain_acl;
 mod settings;
+mod shares;
 mod storage;
 
 use std::path::Path;

@@ -6,12 +6,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use rocketmq_auth::{Actions, Resource};
+use rocketmq_auth::{Actions, Holder, Resource};
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{
     CheckTransactionStateRequestHeader, NotifyUnsubscribeLiteRequestHeader, ResetOffsetRequestHeader,
 };
 use rocketmq_codec::{Refusal, response_code};
+
+use crate::quota::Account;
 
 /// A client with more unread bytes than this is sent nothing more for now.
 pub const CONGESTED_BYTES: usize = 4 * 1024 * 1024;
@@ -22,9 +24,11 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     fn id(&self) -> u64;
     /// The client's address.
     fn peer(&self) -> SocketAddr;
+    /// Whom its share of a pool counts for.
+    fn holder(&self) -> Holder;
     /// False once it is closed.
     fn is_open(&self) -> bool;
-    /// Set once it is closed. Unlike a reference to the channel, it does not keep the socket open.
+    /// Set once it is closed.
     fn closed_flag(&self) -> Arc<AtomicBool>;
     /// Bytes that the client has not read yet.
     fn outbound_bytes(&self) -> usize;
@@ -38,6 +42,11 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     /// rebalance.
     fn may_stay_in(&self, group: &str) -> bool;
 
+    /// The account of the user that the channel was created for, if quotas can apply to it.
+    fn account(&self) -> Option<&Arc<Account>> {
+        None
+    }
+
     /// Whether it acts on [`Notification::MembersChanged`].
     fn rebalances(&self) -> bool;
 
@@ -45,9 +54,7 @@ pub trait ClientChannel: std::any::Any + Send + Sync + fmt::Debug {
     fn expect_messages(&self) {}
 
     /// Whether the client has so much unread data that it should be sent nothing more for now.
-    fn is_congested(&self) -> bool {
-        self.outbound_bytes() > CONGESTED_BYTES
-    }
+    fn is_congested(&self) -> bool;
 }
 
 /// Requests that the broker initiates to clients.

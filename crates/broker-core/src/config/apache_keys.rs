@@ -59,7 +59,8 @@ pub const APACHE_KEYS: &str = "\
     haFlowControlEnable haHousekeepingInterval haListenPort haMasterAddress haMaxGapNotInSync \
     haMaxTimeSlaveNotCatchup haSendHeartbeatInterval haTransferBatchSize heartbeatThreadPoolNums \
     heartbeatThreadPoolQueueCapacity highSpeedMode indexFileReadEnable indexFileWriteEnable indexRocksDBEnable \
-    initPopOffsetByCheckMsgInMem inSyncReplicas isolateLogEnable isScanAvailableNameSrv \
+    initPopOffsetByCheckMsgInMem inSyncReplicas isBrokerContainer isInBrokerContainer \
+    isolateLogEnable isScanAvailableNameSrv \
     iteratorWhenUseRocksdbConsumeQueue listenPort liteEventCheckInterval liteEventFullDispatchDelayTime \
     liteEventFullDispatchDelayTimeForWildcardGroup liteLagCountMetricsEnable liteLagLatencyCollectEnable \
     liteLagLatencyMetricsEnable liteLagLatencyTopK litePullMessageEnable litePullMessageThreadPoolNums \

@@ -84,6 +84,12 @@ impl ConfigError {
 /// Apache's switches for lite topics, with its defaults. This broker serves lite topics with either value.
 const LITE_SWITCHES: &[(&str, &str)] = &[("enableLmq", "false"), ("enableMultiDispatch", "false")];
 
+const NO_LIGHT_QUEUES: &str = "enableMultiDispatch: sends to light queues, such as those of Apache's MQTT gateway, are refused, so keep \
+    Apache's broker for those. Lite topics work without this setting";
+
+/// What follows the name of a setting that is only accepted.
+pub(crate) const NO_EFFECT: &str = ": a setting of Apache's broker that has no effect on this one";
+
 /// Keys of unsupported features, with the only value that this broker can honour.
 const ONLY_VALUES: &[(&str, &str)] = &[
     ("configManagerVersion", "v1"),
@@ -121,23 +127,30 @@ const LISTED_WHEN_UNSET: &[(&str, &str)] =
 impl BrokerConfigFile {
     /// Reads the text of a `broker.conf`. A value that cannot be honoured is an error; a key without effect a warning.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
+        let (file, errors) = Self::parse_leniently(text)?;
+        errors.into_iter().next().map_or(Ok(file), Err)
+    }
+
+    /// As [`parse`](Self::parse), without the lines that it refuses, and with their errors.
+    pub(crate) fn parse_leniently(text: &str) -> Result<(Self, Vec<ConfigError>), ConfigError> {
         let mut file = Self { config: BrokerConfig::default(), warnings: Vec::new() };
-        let mut invalid = Vec::new();
+        let (mut invalid, mut errors) = (Vec::new(), Vec::new());
         for property in parse_properties(text)? {
             let key = property.key.clone();
             invalid.extend(file.apply(property).err().map(|error| (key, error)));
         }
         for (key, error) in invalid {
-            if !file.can_do_without(&key) {
-                return Err(error);
+            if file.can_do_without(&key) {
+                file.warnings.push(format!("{error}; the line is ignored"));
+            } else {
+                errors.push(error);
             }
-            file.warnings.push(format!("{error}; the line is ignored"));
         }
         // The commit log's directory defaults to one under the root.
         if !file.config.given.contains_key("storePathCommitLog") {
             file.config.store.commit_log_dir = file.config.store.root.join("commitlog");
         }
-        Ok(file)
+        Ok((file, errors))
     }
 
     /// Whether an invalid value of a key is only a warning. Earlier releases ignored these keys, so files have any value in
@@ -166,6 +179,9 @@ impl BrokerConfigFile {
         } else if LITE_SWITCHES.iter().any(|(name, _)| *name == key) {
             if !["true", "false"].iter().any(|allowed| value.eq_ignore_ascii_case(allowed)) {
                 return Err(bad_value(line, key, value, "true or false"));
+            }
+            if key == "enableMultiDispatch" && value.eq_ignore_ascii_case("true") {
+                self.warnings.push(NO_LIGHT_QUEUES.to_owned());
             }
         } else if let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) {
             if let Err(expected) = (setting.set)(&mut self.config, value) {
@@ -197,7 +213,7 @@ pub(crate) fn bad_value(line: usize, key: String, value: &str, expected: &'stati
 /// The warning for a key that this broker does not use.
 pub(crate) fn without_effect(key: &str) -> String {
     if APACHE_KEYS.split(' ').any(|name| name == key) {
-        format!("{key}: a setting of Apache's broker that has no effect on this one")
+        format!("{key}{NO_EFFECT}")
     } else {
         match nearest(key, APACHE_KEYS.split(' ')) {
             Some(name) => format!("{key}: no such setting; did you mean {name}?"),

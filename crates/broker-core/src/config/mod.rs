@@ -2,7 +2,7 @@
 
 mod apache_keys;
 pub(crate) mod file;
-
+mod portable;
 pub(crate) mod replication;
 pub(crate) mod settings;
 
@@ -220,12 +220,21 @@ pub struct Placement {
     pub groups: Vec<String>,
     /// Whether the master role of its group belongs on this node.
     pub is_preferred: bool,
+    /// An empty replica asks for its group's first election only once this many run, because one of them may bring messages.
+    pub founders: usize,
+    /// Whether the process also runs a name server, which in a cluster is a controller.
+    pub has_name_server: bool,
 }
 
 impl BrokerConfig {
     /// Whether its process runs other replica groups, with which it shares topics, consumer groups and users.
     pub fn has_neighbors(&self) -> bool {
         self.placement.groups.len() > 1
+    }
+
+    /// The position of its replica group among those of its process.
+    pub(crate) fn group_index(&self) -> usize {
+        self.placement.groups.iter().position(|name| *name == self.broker_name).unwrap_or(0)
     }
 
     /// Whether it belongs to a replica group of its process other than the first.

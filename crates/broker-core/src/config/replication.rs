@@ -97,7 +97,7 @@ pub struct ReplicationConfig {
     pub heartbeat_timeout: Duration,
     /// `brokerElectionPriority`: among replicas with equal logs, the lowest value is elected. Default: `2147483647`.
     pub election_priority: i32,
-    /// `asyncLearner`: in controller mode this slave never joins the in-sync set. Default: `false`.
+    /// `asyncLearner`: in controller mode this slave never joins the in-sync set, as with `--standby`. Default: `false`.
     pub is_learner: bool,
     /// `syncFromLastFile`: in controller mode an empty slave starts at the master's last file. Default: `false`.
     pub from_last_file: bool,

@@ -157,7 +157,16 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("validateSystemTopicWhenUpdateTopic", validate_system_topic_when_update_topic, while running),
     setting!("clearRetryTopicWhenDeleteTopic", clear_retry_topic_when_delete_topic, while running),
     setting!("metricsExporterType", metrics_exporter_type),
-    setting!("metricsPromExporterHost", metrics_prom_exporter_host),
+    Setting {
+        // Apache's default is empty.
+        set: |config, value| {
+            if !value.is_empty() {
+                config.metrics_prom_exporter_host = Value::read(value)?;
+            }
+            Ok(())
+        },
+        ..setting!("metricsPromExporterHost", metrics_prom_exporter_host)
+    },
     setting!("metricsPromExporterPort", metrics_prom_exporter_port),
     Setting {
         key: "brokerId",

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rocketmq_codec::{Refusal, response_code};
 
 use super::{Groups, limits, retries};
+use crate::meta::creators::Kind;
 use crate::meta::topic::Topic;
 use crate::names;
 
@@ -15,6 +16,7 @@ impl Groups {
     pub(crate) fn forget_group(&self, group: &str, clean_offsets: bool) -> Vec<String> {
         let meta = &self.writer.meta;
         meta.groups.delete(group);
+        meta.creators.put(Kind::Group, group, None);
         self.limit_locks.forget(group);
         self.gaps.forget(|deleted, _| deleted == group);
         self.writer.lite.delete_group(group);

@@ -35,8 +35,8 @@ use gaps::Gaps;
 use limits::LimitLocks;
 use pop_locks::PopLocks;
 pub(crate) use progress::{Moved, QueueOf};
-pub(crate) use returns::Returned;
 use returns::Returns;
+pub(crate) use returns::{Fate, Returned};
 
 /// All consumer groups of a broker.
 pub(crate) struct Groups {

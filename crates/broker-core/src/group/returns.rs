@@ -1,4 +1,5 @@
-//! Popped messages that never reached their client. A service makes them visible again, because those who notice it may hold locks.
+//! Popped messages that never reached their client. A service deals with them, because those who notice it may hold locks, or must not
+//! wait for the disk.
 
 use parking_lot::Mutex;
 use rocketmq_codec::message::ReceiptHandle;
@@ -11,6 +12,13 @@ pub(crate) struct Returned {
     /// The topic that was popped.
     pub(crate) topic: SmolStr,
     pub(crate) handles: Vec<ReceiptHandle<'static>>,
+    pub(crate) fate: Fate,
+}
+
+/// What the service does with them.
+pub(crate) enum Fate {
+    Visible,
+    DeadLetter { failure: Option<String> },
 }
 
 /// Those that wait for the service. Each is also in flight, which bounds them.

@@ -12,6 +12,8 @@ pub type Attributes = BTreeMap<String, String>;
 
 /// The topic attribute that says which kind of messages it is for.
 pub const MESSAGE_TYPE: &str = "message.type";
+/// The topic attribute with which the property `__STARTDELIVERTIME` delays a message.
+pub(crate) const START_DELIVER_TIME: &str = "start.deliver.time";
 /// The attribute of a retry topic that lists the groups whose POP retries it holds, separated by commas. Only the broker sets it.
 pub(crate) const POP_GROUPS: &str = "pop.groups";
 /// The attribute of a retry topic with a time, in milliseconds since the epoch, before which it has lost retries that were not
@@ -105,7 +107,7 @@ fn alter(
     Ok(attributes)
 }
 
-fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: bool) -> Result<(), String> {
+pub(crate) fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: bool) -> Result<(), String> {
     let one_of = |allowed: &[&str]| match value {
         Some(value) if !allowed.contains(&value) => Err(format!("value is not in set: {allowed:?}")),
         _ => Ok(()),
@@ -125,7 +127,7 @@ fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: bool) -> Resul
         lite::EXPIRATION => value.map_or(Ok(()), lite::verify_expiration),
         MESSAGE_TYPE => one_of(&MESSAGE_TYPES),
         deduplication::WINDOW => value.map_or(Ok(()), |value| deduplication::window_ms(value).map(drop)),
-        deduplication::RETRIES => one_of(&["true", "false"]),
+        deduplication::RETRIES | START_DELIVER_TIME => one_of(&["true", "false"]),
         RETENTION_MS => value.map_or(Ok(()), |value| retention::parse(value).map(drop)),
         RESERVE_TIME if value.is_none() => Ok(()),
         RESERVE_TIME => {

@@ -9,6 +9,7 @@ use rocketmq_codec::body::MessageQueue;
 use rocketmq_env::Unparker;
 
 use super::versions::Item;
+use crate::quota::Subject;
 
 /// Names what has changed. Its value is read when the record is written, so several changes of one entry share a record.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +23,7 @@ pub(crate) enum Key {
     Purge { topic: String, position: i64 },
     User(String),
     Schedule(String),
+    Quota(Subject),
     Version(Item),
 }
 

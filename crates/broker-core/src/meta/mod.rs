@@ -4,6 +4,7 @@ pub mod advertised;
 pub mod attributes;
 pub mod checkpoint;
 pub(crate) mod consumer_filters;
+pub mod creators;
 pub(crate) mod deduplication;
 pub mod delay_offsets;
 pub(crate) mod generation;
@@ -16,6 +17,7 @@ pub(crate) mod locks;
 pub mod offsets;
 pub(crate) mod order_info;
 pub mod progress;
+pub mod quotas;
 pub mod request_modes;
 pub(crate) mod retention;
 pub mod routes;
@@ -47,6 +49,7 @@ use crate::stats::BrokerStats;
 use advertised::Advertised;
 use checkpoint::TableCheckpoint;
 use consumer_filters::ConsumerFilters;
+use creators::Creators;
 use delay_offsets::DelayOffsets;
 use groups::SubscriptionGroupManager;
 use journal::Journal;
@@ -54,6 +57,7 @@ use live_config::LiveConfig;
 use locks::RebalanceLockManager;
 use offsets::ConsumerOffsetManager;
 use order_info::OrderInfos;
+use quotas::Quotas;
 use request_modes::RequestModes;
 use routes::RouteUpdates;
 use schedules::Schedules;
@@ -86,6 +90,10 @@ pub struct Meta {
     pub(crate) versions: Versions,
     /// Recurring schedules.
     pub(crate) schedules: Schedules,
+    /// Quotas of users and topics.
+    pub(crate) quotas: Quotas,
+    /// Who has created the topics, groups and schedules.
+    pub(crate) creators: Creators,
     /// Queue locks of orderly consumers.
     pub(crate) locks: RebalanceLockManager,
     /// Committed offsets.
@@ -154,6 +162,8 @@ impl Meta {
             request_modes: RequestModes::load(table_file("messageRequestMode.json"))?,
             versions: Versions::load(table_file("versions.json"))?,
             schedules: Schedules::load(schedules, journal.clone())?,
+            quotas: Quotas::load(table_file("quotas.json"), journal.clone())?,
+            creators: Creators::load(table_file("creators.json"), journal.clone())?,
             locks: RebalanceLockManager::load(clocks.clone(), table_file("queueLocks.json"), journal.clone()),
             offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
             // Without the file, the only effect is that blocked queues open early.
@@ -187,6 +197,8 @@ impl Meta {
             (&self.versions, OnChange),
             (&self.locks, OnChange),
             (&self.schedules, OnChange),
+            (&self.quotas, OnChange),
+            (&self.creators, OnChange),
             (&self.offsets, Periodic),
             (&self.order_infos, Periodic),
             (&self.delay_offsets, Periodic),

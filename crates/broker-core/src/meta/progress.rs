@@ -43,11 +43,17 @@ pub struct Progress {
     /// By topic, the log position before which its messages have expired or were purged; `None` from a master without those.
     #[serde(default)]
     pub cutoffs: Option<BTreeMap<String, i64>>,
+    /// When the master's messages came out of a backup, if they did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_ms: Option<i64>,
     /// The time by which the master lets messages expire; `None` while it lets none, and from an earlier release.
     #[serde(default)]
     pub expiry_ms: Option<i64>,
     /// Topic, queue id and next offset of each queue, if they were requested. No record shows them once all messages have expired.
     pub queue_ends: Vec<(String, i32, i64)>,
+    /// How many replica groups the master's node runs; 0 for one, and from an earlier release.
+    #[serde(default)]
+    pub replica_groups: usize,
     /// The master's disk is above its limit.
     pub is_full: bool,
     /// Start of the master's log after the rest was read.

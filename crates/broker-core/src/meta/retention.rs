@@ -7,7 +7,7 @@ use std::time::Duration;
 use rocketmq_codec::body::TopicConfig;
 use rocketmq_store::{Keep, RetentionRules};
 
-use crate::names;
+use crate::names::{self, REPLAY_LOG_PREFIX};
 
 /// The attribute of a pull group's retry topic that lists the topics whose retention its retries inherit. Only the broker sets it.
 pub(super) const RETRY_ORIGINS: &str = "retry.topics";
@@ -16,9 +16,6 @@ pub(crate) const RETENTION_MS: &str = "retention.ms";
 /// Apache's attribute for its tiered store. Its broker accepts it without one, so a stored value has never deleted anything, and
 /// must not begin to.
 pub(crate) const RESERVE_TIME: &str = "reserve.time";
-
-/// In this topic our tools record which dead letters of a group they have replayed.
-const REPLAY_LOG_PREFIX: &str = "%REPLAY%";
 
 const MIN_MS: u64 = 1_000;
 const MAX_MS: u64 = 36_500 * 86_400_000;

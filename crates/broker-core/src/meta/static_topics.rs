@@ -1,10 +1,12 @@
-//! Static topics, whose queues keep their numbers when brokers come and go: 513 (`broker/topic/TopicQueueMappingManager.java`). Here all queues
-//! of such a topic lie on one broker and have the same number for clients and in the store.
+//! Static topics, whose queues keep their numbers when brokers come and go: 513 (`broker/topic/TopicQueueMappingManager.java`). Here a queue
+//! stays on its first broker, and has the same number for clients and in the store. So no request needs a translation.
 
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use rocketmq_codec::body::{DataVersion, LogicQueueMappingItem, TopicQueueMappingDetail, TopicQueueMappingInfo};
+use rocketmq_codec::body::{
+    DataVersion, LogicQueueMappingItem, TopicConfig, TopicQueueMappingDetail, TopicQueueMappingInfo,
+};
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +17,8 @@ use crate::persist::{Table, Written};
 /// `config/topicQueueMapping.json` (`TopicQueueMappingSerializeWrapper.java`).
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Mappings {
-    topic_queue_mapping_info_map: BTreeMap<String, TopicQueueMappingDetail>,
+pub(crate) struct Mappings {
+    pub(crate) topic_queue_mapping_info_map: BTreeMap<String, TopicQueueMappingDetail>,
     data_version: DataVersion,
 }
 
@@ -28,8 +30,17 @@ pub struct StaticTopics {
     file: TableFile,
 }
 
-/// Whether a topic has all its queues on the broker, each from its first message on and under its own number. The other
-/// brokers of the cluster know the topic and have no queue of it.
+/// Gives each queue its logical number in the store too. Tools number a broker's queues from 0, but accept any mapping that they read.
+pub(crate) fn renumber(mapping: &mut TopicQueueMappingDetail, config: &mut TopicConfig) {
+    for (queue_id, items) in &mut mapping.hosted_queues {
+        items.iter_mut().for_each(|item| item.queue_id = *queue_id);
+        mapping.curr_id_map.entry(*queue_id).and_modify(|stored| *stored = *queue_id);
+        config.read_queue_nums = config.read_queue_nums.max(queue_id.saturating_add(1));
+        config.write_queue_nums = config.write_queue_nums.max(queue_id.saturating_add(1));
+    }
+}
+
+/// Whether the broker has each of its queues of a topic from the first message on, and under its logical number.
 pub(crate) fn is_served(mapping: &TopicQueueMappingDetail, broker_name: &str) -> bool {
     let is_plain = |queue_id: i32, items: &[LogicQueueMappingItem]| match items {
         [item] => {
@@ -40,8 +51,19 @@ pub(crate) fn is_served(mapping: &TopicQueueMappingDetail, broker_name: &str) ->
         _ => false,
     };
     mapping.bname == broker_name
-        && [0, usize::try_from(mapping.total_queues).unwrap_or_default()].contains(&mapping.hosted_queues.len())
+        && mapping.hosted_queues.keys().all(|queue_id| (0..mapping.total_queues).contains(queue_id))
         && mapping.hosted_queues.iter().all(|(queue_id, items)| is_plain(*queue_id, items))
+}
+
+/// What is wrong with a mapping that is not served, and what to do.
+pub(crate) fn unserved(mapping: &TopicQueueMappingDetail, broker_name: &str) -> Option<String> {
+    (!is_served(mapping, broker_name)).then(|| {
+        format!(
+            "static topic {} has queues that were moved or are numbered otherwise in the store, so it is served as an ordinary topic; \
+             let its consumers finish, delete it, and create it again",
+            mapping.topic
+        )
+    })
 }
 
 impl StaticTopics {
@@ -54,6 +76,13 @@ impl StaticTopics {
     /// The topic's queue mapping, if it is a static topic.
     pub fn mapping(&self, topic: &str) -> Option<TopicQueueMappingDetail> {
         self.mappings.lock().topic_queue_mapping_info_map.get(topic).cloned()
+    }
+
+    /// The sorted ids of the queues of a static topic that are on this broker, unless that are all or it is not served.
+    pub(crate) fn share(&self, topic: &str, broker_name: &str) -> Option<Box<[i32]>> {
+        let mapping = self.mapping(topic).filter(|mapping| is_served(mapping, broker_name))?;
+        let ids: Box<[i32]> = mapping.hosted_queues.into_keys().collect();
+        (ids.len() < mapping.total_queues as usize).then_some(ids)
     }
 
     /// The mappings to register with the name servers.

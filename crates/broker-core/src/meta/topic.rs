@@ -1,14 +1,16 @@
 //! One topic: its configuration, queue handles and counters.
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use rocketmq_codec::body::TopicConfig;
+use rocketmq_codec::message::properties;
 use rocketmq_store::{MessageStore, QueueHandle, StoreError};
 
-use super::attributes::MESSAGE_TYPE;
+use super::attributes::{MESSAGE_TYPE, START_DELIVER_TIME};
 use super::deduplication::Policy;
-use super::lite;
+use super::{Meta, lite};
 use crate::config::BrokerConfig;
 use crate::stats::topic::TopicStats;
 
@@ -47,15 +49,49 @@ pub struct Topic {
     is_system: bool,
     is_lite: bool,
     has_priorities: bool,
+    has_start_times: bool,
     deduplication: Policy,
+    /// Looked up on first use. A static topic that gets a queue also gets a new version.
+    static_share: OnceLock<Option<Box<[i32]>>>,
 }
 
 impl Topic {
     pub(super) fn new(config: TopicConfig, since: u64, is_system: bool) -> Self {
-        let (queues, more_queues, stats) = Default::default();
+        let (queues, more_queues, stats, static_share) = Default::default();
         let deduplication = Policy::of(&config.attributes);
         let (is_lite, has_priorities) = (is_of_type(&config, lite::TYPE), is_of_type(&config, PRIORITY_TYPE));
-        Self { config, since, queues, more_queues, stats, is_system, is_lite, has_priorities, deduplication }
+        let has_start_times = config.attributes.get(START_DELIVER_TIME).is_some_and(|value| value == "true");
+        Self {
+            config,
+            since,
+            queues,
+            more_queues,
+            stats,
+            is_system,
+            is_lite,
+            has_priorities,
+            has_start_times,
+            deduplication,
+            static_share,
+        }
+    }
+
+    /// The time for which a message with these properties asks in the way of Alibaba's client, if the topic allows that.
+    #[inline]
+    pub(crate) fn start_time<'a>(&self, properties: &'a str) -> Option<&'a str> {
+        self.has_start_times.then(|| properties::get(properties, "__STARTDELIVERTIME")).flatten()
+    }
+
+    /// The only queues that take sends, if it is a static topic with queues on other brokers.
+    #[inline]
+    pub(crate) fn static_share(&self, meta: &Meta) -> Option<&[i32]> {
+        self.static_share.get_or_init(|| meta.static_topics.share(self.name(), &meta.config().broker_name)).as_deref()
+    }
+
+    /// Those of `ids` that are its queues on this broker.
+    pub(crate) fn own_queues(&self, meta: &Meta, ids: Range<i32>) -> impl Iterator<Item = i32> {
+        let share = self.static_share(meta);
+        ids.filter(move |id| share.is_none_or(|share| share.binary_search(id).is_ok()))
     }
 
     /// Whether it is a parent of lite topics.

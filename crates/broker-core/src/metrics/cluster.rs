@@ -1,5 +1,7 @@
 //! The controllers and replicas as one broker finds them, and whether that allows another node to be stopped.
 
+use std::time::Duration;
+
 use rocketmq_codec::body::{ReplicaIdentity, ReplicasInfo};
 
 use super::sends::{NOT_MASTER, TOO_FEW_REPLICAS, send_obstacle};
@@ -8,6 +10,7 @@ use crate::stats::page::{Kind, Page};
 
 /// With fixed roles there is no in-sync set. A slave that keeps up under load is still behind by what is in flight.
 const MAX_SLAVE_LAG_BYTES: i64 = 16 * 1024 * 1024;
+const MAX_STANDBY_LAG: Duration = Duration::from_secs(5);
 
 /// What a controller reports about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,10 +66,20 @@ impl ClusterView {
     /// The first reason why not.
     pub fn readiness(&self, core: &Core) -> Result<(), String> {
         let config = &core.meta.config().replication;
+        if core.writer.replicas.drain.is_on() {
+            return Err("it is being drained; restart it, or run `drain --cancel`".to_owned());
+        }
+        if config.controller_mode && config.is_learner && !core.is_master() {
+            return check_slave(core).and_then(|()| match core.writer.replicas.lag().unwrap_or_default() {
+                lag if lag > MAX_STANDBY_LAG => Err(format!("this standby is {} s behind its master", lag.as_secs())),
+                _ => Ok(()),
+            });
+        }
         // A rolling restart adds the group. The node that is stopped next has no replica of it yet, so none has to be spared.
         let is_being_added = core.meta.config().is_further_group()
             && self.group.as_ref().is_some_and(|group| {
-                group.not_in_sync_replicas.is_empty() && group.in_sync_replicas.len() < self.controllers.len()
+                group.not_in_sync_replicas.iter().all(|replica| replica.standby)
+                    && group.in_sync_replicas.len() < self.controllers.len()
             });
         if config.controller_mode {
             self.check_controllers()?;
@@ -104,8 +117,8 @@ impl ClusterView {
         if !members.iter().any(|replica| replica.broker_address == own_address) {
             return Err("this replica is not in the in-sync set".to_owned());
         }
-        if let Some(min_in_sync) = min_in_sync.filter(|min| members.len() <= 1.max(*min)) {
-            let count = members.len();
+        let count = members.iter().filter(|replica| !replica.draining).count();
+        if let Some(min_in_sync) = min_in_sync.filter(|min| count <= 1.max(*min)) {
             return Err(format!(
                 "with minInSyncReplicas={min_in_sync}, none of the {count} in-sync replicas can be spared"
             ));
@@ -142,8 +155,14 @@ impl ClusterView {
 fn check_slave(core: &Core) -> Result<(), String> {
     let upstream = core.writer.replicas.upstream.lock().clone();
     // After a quick restart the in-sync set may still list the former process.
-    if upstream.last_read_ms == 0 {
+    if upstream.last_read_ms == 0 || core.config().replication.is_learner && upstream.current_at.is_zero() {
         return Err("this slave has not reached its master yet".to_owned());
+    }
+    let groups = upstream.replica_groups;
+    if core.config().replication.is_learner && groups > core.config().placement.groups.len().max(1) {
+        return Err(format!(
+            "this standby copies only a part of the messages; start it with --replica-groups {groups}"
+        ));
     }
     if core.meta.config().replication.controller_mode {
         return Ok(());

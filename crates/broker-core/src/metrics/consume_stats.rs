@@ -111,7 +111,7 @@ fn consume_stats(
         let wrapper = OffsetWrapper { broker_offset: end, consumer_offset, last_timestamp: 0, pull_offset };
         stats.offset_table.insert(core.meta.queue_key(topic.name(), 0), wrapper);
     }
-    for queue_id in (0..queue_nums).filter(|_| lite.is_none()) {
+    for queue_id in topic.own_queues(&core.meta, 0..queue_nums).filter(|_| lite.is_none()) {
         let committed = core.meta.offsets.query(group, topic.name(), queue_id).unwrap_or(0);
         // A pop moves the offset at once. Tools show these differences as lag and in-flight count, so they must include
         // the popped messages.
@@ -151,18 +151,20 @@ pub fn groups_of(core: &Core, topic: &str) -> BTreeSet<String> {
     groups
 }
 
+/// The groups that [`correction_offsets`] compares. Those that are `left_out` are separated by commas.
+pub fn groups_in_correction(core: &Core, topic: &str, left_out: &str) -> impl Iterator<Item = String> {
+    core.meta.offsets.groups_of(topic).into_iter().filter(move |group| left_out.split(',').all(|other| other != group))
+}
+
 /// The slowest group's offset in each queue; `i64::MAX` where the group `compared` is behind it.
 pub fn correction_offsets(
     core: &Core,
     topic: &str,
-    left_out: &[&str],
+    left_out: &str,
     compared: &str,
 ) -> Result<BTreeMap<i32, i64>, Refusal> {
     let mut correction_offsets: BTreeMap<i32, i64> = BTreeMap::new();
-    for group in core.meta.offsets.groups_of(topic) {
-        if left_out.contains(&group.as_str()) {
-            continue;
-        }
+    for group in groups_in_correction(core, topic, left_out) {
         for (queue_id, offset) in core.meta.offsets.on_topic(&group, topic) {
             // Offsets below the start of the queue are ignored.
             if offset >= core.store.min_offset(topic, queue_id).map_err(Refusal::system_error)? {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
+use rocketmq_auth::{Actions, Resource};
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::message::lite::queue_name;
 use rocketmq_codec::{Refusal, response_code};
@@ -11,6 +12,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
+use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::limits;
 use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
@@ -272,12 +274,19 @@ fn extent(core: &Core, parent: &str, name: &str, span: Span) -> Result<[i64; 3],
     Ok([reader.min_offset()?, span.next, reader.stamp(span.next - 1)?.map_or(0, |(_, stored_ms)| stored_ms)])
 }
 
+/// The lite groups of a parent whose members and lag a client may see.
+fn visible_groups(core: &Core, channel: &dyn ClientChannel, parent: &str) -> BTreeSet<String> {
+    let mut groups = bound_groups(core, parent);
+    groups.retain(|group| channel.authorize(Resource::group(group), Actions::SUB.or(Actions::GET)).is_ok());
+    groups
+}
+
 /// `GetLiteTopicInfoResponseBody.java`. A name counts as this broker's if it has messages here.
-pub fn of_topic(core: &Core, parent: &str, name: &str) -> Result<Value, Refusal> {
+pub fn of_topic(core: &Core, channel: &dyn ClientChannel, parent: &str, name: &str) -> Result<Value, Refusal> {
     parent_topic(core, parent)?;
     let span = core.writer.lite.view(|state| state.span(parent, name));
     let mut subscribers = Vec::new();
-    for viewer in bound_groups(core, parent).iter().filter_map(|group| Viewer::named(core, group, parent)) {
+    for viewer in visible_groups(core, channel, parent).iter().filter_map(|group| Viewer::named(core, group, parent)) {
         core.writer.lite.view(|state| {
             let Some(group) = state.parents.get(parent).and_then(|of| of.groups.get(&*viewer.group)) else { return };
             let all = (viewer.is_wildcard && !group.members.is_empty()).then_some("*");
@@ -367,7 +376,7 @@ pub struct Listing<'a> {
 }
 
 /// Not Apache's: `total` names have the prefix, and `liteTopics` are the first, each with the lag of the groups that follow it.
-pub fn list(core: &Core, parent: &str, request: &Listing<'_>) -> Result<Value, Refusal> {
+pub fn list(core: &Core, channel: &dyn ClientChannel, parent: &str, request: &Listing<'_>) -> Result<Value, Refusal> {
     parent_topic(core, parent)?;
     limits::check(request.count, MAX_LISTED, "lite topics in one response")?;
     if let Some(group) = request
@@ -381,7 +390,9 @@ pub fn list(core: &Core, parent: &str, request: &Listing<'_>) -> Result<Value, R
             format!("group {group} does not consume topic {parent}"),
         ));
     }
-    let groups = bound_groups(core, parent).into_iter().filter(|group| request.group.is_none_or(|only| only == group));
+    let groups = visible_groups(core, channel, parent)
+        .into_iter()
+        .filter(|group| request.group.is_none_or(|only| only == group));
     let viewers: Vec<_> = groups.filter_map(|group| Viewer::named(core, &group, parent)).collect();
     let (mut total, mut first, start) = (0, Least::new(request.count), core.store.readable_from(parent));
     core.writer.lite.pass(parent, |of_parent, range| {

@@ -10,6 +10,7 @@ pub mod lookup;
 pub mod prometheus;
 pub mod queue_entries;
 pub mod queues;
+pub mod quotas;
 pub mod replica;
 mod replication;
 pub mod runtime_info;

@@ -2,10 +2,13 @@
 //! (`broker/metrics/BrokerMetricsManager.java`, `store/metrics/DefaultStoreMetricsManager.java`). Unlike Apache's, they
 //! include the lag of disconnected groups.
 
+use std::collections::BTreeMap;
+
 use rocketmq_codec::language_code;
 
 use super::cluster::ClusterView;
 use super::lag::write_lags;
+use super::quotas::write_quotas;
 use super::replication::write_replication;
 use super::schedules::write_schedules;
 use super::sends::write_sends;
@@ -39,12 +42,13 @@ const TIMER_BOUNDS: [i64; 8] = [5, 60, 300, 900, 3_600, 14_400, 28_800, 86_400];
 /// Name of a metric, its help text, and its value for a topic.
 type Total = (&'static str, &'static str, fn(&TopicStats) -> u64);
 
-/// All metrics of a node's brokers as they are now. The label `node_id` tells them apart.
-pub fn metrics_page(brokers: &[(std::sync::Arc<Core>, ClusterView)]) -> String {
-    merge(brokers.iter().map(|(core, cluster)| broker_page(core, cluster)).collect())
+/// All metrics of a node's brokers as they are now. The label `node_id` tells them apart. `certificates` has, by file, when
+/// each expires, in seconds since the epoch.
+pub fn metrics_page(brokers: &[(std::sync::Arc<Core>, ClusterView)], certificates: &BTreeMap<String, i64>) -> String {
+    merge(brokers.iter().map(|(core, cluster)| broker_page(core, cluster, certificates)).collect())
 }
 
-fn broker_page(core: &Core, cluster: &ClusterView) -> String {
+fn broker_page(core: &Core, cluster: &ClusterView, certificates: &BTreeMap<String, i64>) -> String {
     let config = core.meta.config();
     let mut page = Page::new(&[
         ("cluster", &config.broker_cluster_name),
@@ -58,6 +62,7 @@ fn broker_page(core: &Core, cluster: &ClusterView) -> String {
     let topics = core.meta.topics.all();
     page.gauge("rocketmq_topic_number", "Topics", topics.len() as f64);
     page.gauge("rocketmq_consumer_group_number", "Configured consumer groups", core.meta.groups.len() as f64);
+    write_node(core, &mut page, certificates);
     write_messages(&mut page, &topics);
     write_clients(core, &mut page);
     write_lags(core, &mut page);
@@ -65,6 +70,7 @@ fn broker_page(core: &Core, cluster: &ClusterView) -> String {
     write_storage(core, &mut page);
     write_timers(core, &mut page);
     write_schedules(core, &mut page);
+    write_quotas(core, &mut page);
     write_replication(core, &mut page);
     write_sends(core, &mut page);
     cluster.write(core, &mut page);
@@ -76,8 +82,27 @@ fn broker_page(core: &Core, cluster: &ClusterView) -> String {
     page.into_text()
 }
 
+/// What an operator has to act on before it fails.
+fn write_node(core: &Core, page: &mut Page, certificates: &BTreeMap<String, i64>) {
+    let help = "The version of rocketmq-native, as a label";
+    page.metric("rocketmq_build_info", Kind::Gauge, help).add(&[("version", env!("CARGO_PKG_VERSION"))], 1);
+    page.gauge("rocketmq_clock_seconds", "The broker's time since the epoch", core.clock.now_ms() as f64 / 1_000.0);
+    let help = "When a certificate file that is in use stops working";
+    let mut metric = page.metric("rocketmq_certificate_expiry_timestamp_seconds", Kind::Gauge, help);
+    for (file, seconds) in certificates {
+        metric.add(&[("file", file)], *seconds as f64);
+    }
+    // Omitted if it cannot be measured.
+    let Ok(disk) = core.store.disk_usage() else { return };
+    let ratio = |percent: u32| f64::from(percent) / 100.0;
+    page.gauge("rocketmq_disk_used_ratio", "The used part of the store's fullest disk", ratio(disk.percent()));
+    let help = "The used part above which the oldest messages are deleted, read or not";
+    page.gauge("rocketmq_disk_limit_ratio", help, ratio(disk.limit_percent));
+    page.gauge("rocketmq_disk_available_bytes", "Free bytes on the commit log's disk", disk.available_bytes as f64);
+}
+
 fn write_clients(core: &Core, page: &mut Page) {
-    let mut producers = std::collections::BTreeMap::new();
+    let mut producers = BTreeMap::new();
     for client in core.clients.producers.all().into_values().flatten() {
         *producers.entry((client.language, client.version)).or_insert(0) += 1;
     }
@@ -89,7 +114,7 @@ fn write_clients(core: &Core, page: &mut Page) {
     }
     let mut metric = page.metric("rocketmq_consumer_connections", Kind::Gauge, "Consumer connections");
     for (group, view) in core.clients.consumers.views() {
-        let mut clients = std::collections::BTreeMap::new();
+        let mut clients = BTreeMap::new();
         for client in view.channels {
             *clients.entry((client.language, client.version)).or_insert(0) += 1;
         }

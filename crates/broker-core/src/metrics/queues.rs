@@ -86,7 +86,7 @@ pub fn topic_stats(core: &Core, name: &str) -> Result<TopicStatsTable, Refusal> 
     let queue_nums = topic.config().write_queue_nums.max(topic.config().read_queue_nums);
     check_stats_queues(queue_nums.into())?;
     let mut offset_table = BTreeMap::new();
-    for queue_id in 0..queue_nums {
+    for queue_id in topic.own_queues(&core.meta, 0..queue_nums) {
         let max_offset = core.store.max_offset(name, queue_id).map_err(Refusal::system_error)?;
         let offset = TopicOffset {
             last_update_timestamp: store_time(core, name, queue_id, max_offset - 1)?,
@@ -109,7 +109,7 @@ pub fn time_spans(core: &Core, name: &str, group: &str) -> Result<Vec<QueueTimeS
     let queue_nums = topic.config().read_queue_nums;
     check_stats_queues(queue_nums.into())?;
     let mut spans = Vec::new();
-    for queue_id in 0..queue_nums {
+    for queue_id in topic.own_queues(&core.meta, 0..queue_nums) {
         let min = core.store.min_offset(name, queue_id).map_err(Refusal::system_error)?;
         let max = core.store.max_offset(name, queue_id).map_err(Refusal::system_error)?;
         let next = core.meta.offsets.query(group, name, queue_id).unwrap_or(min).max(min);

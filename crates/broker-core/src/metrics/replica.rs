@@ -146,3 +146,8 @@ pub fn timer_checkpoint(core: &Core) -> Result<Vec<u8>, Refusal> {
     let checkpoint = core.meta.timer_checkpoint.lock().get(..TIMER_CHECKPOINT_BYTES).map(<[u8]>::to_vec);
     checkpoint.ok_or_else(|| Refusal::system_error("The checkpoint is null"))
 }
+
+/// Whether its store has this cluster id.
+pub fn belongs_to(core: &Core, cluster_id: &str) -> bool {
+    core.meta.cluster_id.lock().as_deref() == Some(cluster_id)
+}

@@ -5,7 +5,7 @@ use crate::context::Core;
 use crate::stats::page::Page;
 
 /// Runtime key, metric name, help and value.
-fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 6] {
+fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 7] {
     let Core { meta, store, writer, .. } = core;
     let (links, end) = (writer.replicas.links(), store.max_physical_offset());
     let in_sync = links.iter().filter(|(_, is_in_sync)| *is_in_sync).count() as i64 + i64::from(meta.is_master());
@@ -14,11 +14,21 @@ fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 6] {
     } else {
         (writer.replicas.upstream.lock().log_end - end).max(0)
     };
+    let unconnected_lag = || {
+        let last_ms = Some(store.last_store_timestamp()).filter(|last_ms| *last_ms > 0);
+        (core.clock.now_ms() - last_ms.unwrap_or(core.started_ms)).max(0) / 1_000
+    };
     [
         ("brokerId", "rocketmq_broker_id", "0 for the master, -1 without a role", meta.broker_id().unwrap_or(-1)),
         ("masterEpoch", "rocketmq_master_epoch", "Increases with each election", meta.topics.epoch().into()),
         ("inSyncReplicas", "rocketmq_in_sync_replicas", "The master and its connected in-sync slaves", in_sync),
         ("replicationLagBytes", "rocketmq_replication_lag_bytes", "Lag of this slave, or of the slowest one", lag),
+        (
+            "replicationLagSeconds",
+            "rocketmq_replication_lag_seconds",
+            "How long ago this slave last had all that its master had",
+            writer.replicas.lag().map_or_else(unconnected_lag, |lag| lag.as_secs().cast_signed()),
+        ),
         (
             "confirmOffset",
             "rocketmq_confirm_offset",

@@ -29,6 +29,7 @@ pub struct ScheduleView {
     last_due_ms: Option<i64>,
     missed: u64,
     problem: Option<String>,
+    ambiguity: Option<String>,
     /// Not in a list, which needs no permission on the topic.
     message: Option<Template>,
 }
@@ -47,6 +48,7 @@ fn view(core: &Core, name: &str, plan: &Plan) -> ScheduleView {
         last_due_ms: plan.last.as_ref().map(Fired::last_ms),
         missed: plan.last.as_ref().map_or(0, |last| last.missed),
         problem: plan.problem(&core.meta, core.clock.now_ms()),
+        ambiguity: definition.timing.ambiguity(),
         message: None,
     }
 }

@@ -12,6 +12,7 @@ use rocketmq_codec::body::{
 use crate::context::Core;
 use crate::meta::delay_offsets::DelayOffsets;
 use crate::meta::request_modes::RequestModeFile;
+use crate::meta::static_topics::unserved;
 use crate::meta::topic::Topic;
 use crate::stats::timers::TimerMetrics;
 
@@ -46,6 +47,12 @@ pub fn queue_data(core: &Core, topic: &str) -> Option<QueueData> {
 /// The mapping of a static topic.
 pub fn queue_mapping(core: &Core, topic: &str) -> Option<TopicQueueMappingDetail> {
     core.meta.static_topics.mapping(topic)
+}
+
+/// A warning for each static topic of Apache's that this broker cannot serve as one.
+pub fn unserved_static_topics(core: &Core) -> Vec<String> {
+    let config = core.meta.config();
+    core.meta.static_topics.all().values().filter_map(|mapping| unserved(mapping, &config.broker_name)).collect()
 }
 
 /// All topics, with the mappings of the static ones.

@@ -12,6 +12,7 @@ use crate::context::Core;
 use crate::group::retries;
 pub use crate::group::retries::Visit;
 use crate::names;
+use crate::pipeline::blocking::check_may_read_queue;
 use crate::pipeline::delivery::read_record;
 use crate::pipeline::destination::destination;
 use crate::pipeline::sender_properties::claimed_origins;
@@ -86,6 +87,7 @@ pub fn visit_record(core: &Core, offset: i64, actions: Actions, visit: Visit<'_>
     let not_found = || Refusal::system_error(format_args!("can not find message by the offset, {offset}"));
     let mut buffer = Vec::new();
     let record = read_record(&core.store, offset, &mut buffer)?.ok_or_else(not_found)?;
+    check_may_read_queue(&core.store, &record.topic, record.queue_id, record.queue_offset)?;
     // Message bodies can imitate a record, even one that spans other users' messages. Only a real one is in its queue.
     let entries = core.store.entries(&record.topic, record.queue_id, record.queue_offset, 1).map_err(store_error)?;
     if entries.first().is_none_or(|entry| entry.physical_offset != offset) {

@@ -1,16 +1,18 @@
 //! A request that gets its response later: a pull, pop or notification, of a queue or of lite topics.
 //!
 //! It reads whenever it is woken, on another thread if that may wait for the disk, until it finds something or its deadline has passed.
-//! It ends without a read if its client is congested or the broker stops, and is dropped if its channel closes.
+//! While its user is over the quota for reads, it waits for its turn first. It ends without a read if its client is congested or the broker stops, and is dropped if its channel closes.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use rocketmq_auth::Share;
 use rocketmq_codec::Refusal;
 
-use super::backlog::read_in_background;
+use super::backlog::{overload, read_in_background, would_block};
+use super::quotas::reads;
 use crate::context::Core;
-use crate::pipeline::shares::Share;
+use crate::pipeline::throttle::MAX_WAIT;
 use crate::pipeline::waiters::{Interest, Waiter};
 
 /// The result of one read.
@@ -21,11 +23,20 @@ pub(super) enum Outcome<T> {
     Old,
 }
 
+impl<T> Outcome<T> {
+    /// A read that would block has met something old too.
+    pub(super) fn of(read: Result<Self, Refusal>) -> Result<Self, Refusal> {
+        if would_block(&read) { Ok(Self::Old) } else { read }
+    }
+}
+
 /// When and where a held request reads.
 #[derive(Clone, Copy)]
 pub(super) struct Turn {
     pub(super) now: Duration,
     pub(super) may_block: bool,
+    /// It has waited for its user's quota, so its next message may be of any age.
+    pub(super) was_slowed: bool,
 }
 
 /// What differs between the kinds of held requests.
@@ -40,6 +51,11 @@ pub(super) trait Request: Send + Sized + 'static {
     /// Undoes what `enter` has noted outside the waiters. With `passes_turn` it will not take what it was woken for.
     fn leave(&self, _core: &Core, _passes_turn: bool) {}
 
+    /// Whether its response counts against the quota for reads.
+    fn returns_messages(&self) -> bool {
+        true
+    }
+
     /// Whether the next in its line may find something too.
     fn leaves_more(&self, _found: &Self::Found) -> bool {
         true
@@ -51,17 +67,64 @@ pub(super) struct Held<R> {
     pub(super) interest: Interest,
     pub(super) request: R,
     _share: Share,
+    /// It has found nothing before, so it is a long poll even when its deadline has come.
+    has_waited: bool,
+    slowed: Option<Slowed>,
+}
+
+/// A request that has waited for its user's quota.
+#[derive(Clone, Copy)]
+struct Slowed {
+    /// Its place in line, on the connection clock.
+    since: Duration,
+    /// Its deadlines.
+    for_messages: Duration,
+    for_turn: Duration,
 }
 
 impl<R: Request> Held<R> {
     pub(super) fn new(core: &Arc<Core>, interest: Interest, request: R) -> Box<Self> {
-        let _share = core.waiters.shares.take(interest.channel.id());
-        Box::new(Self { core: Arc::downgrade(core), interest, request, _share })
+        let _share = core.waiters.shares.take(interest.channel.holder(), 1);
+        Box::new(Self { core: Arc::downgrade(core), interest, request, _share, has_waited: false, slowed: None })
     }
 
-    pub(super) fn wait(self: Box<Self>, core: &Arc<Core>) {
+    pub(super) fn wait(mut self: Box<Self>, core: &Arc<Core>) {
+        (self.has_waited, self.slowed) = (true, None);
+        self.enter(core, R::enter);
+    }
+
+    /// Waits until its user may read again at `turn`, an uptime of the connection clock.
+    pub(super) fn slow_down(mut self: Box<Self>, core: &Arc<Core>, turn: Duration) {
+        let (now, channel) = (core.clock.uptime(), Arc::clone(&self.interest.channel));
+        let Some(account) = channel.account() else { return self.wait(core) };
+        let (reader, uptime) = (self.interest.reader(), core.connection_clock().uptime());
+        let slowed = self.slowed.unwrap_or_else(|| {
+            reads::note_slowed(core, account);
+            let (for_messages, since) = (self.interest.deadline, account.readers.take(reader, uptime));
+            // A request that does not wait for messages still waits a little for its turn.
+            let for_turn = if for_messages > now || self.has_waited { for_messages } else { now + MAX_WAIT };
+            Slowed { since, for_messages, for_turn }
+        });
+        if now >= slowed.for_turn {
+            account.readers.keep(reader, slowed.since, uptime);
+            self.slowed = Some(slowed);
+            return self.finish_unread(core);
+        }
+        if let Err(cause) = core.waiters.check_room(&*channel) {
+            return self.finish(core, Err(overload(&cause)));
+        }
+        (self.slowed, self.interest.deadline) = (Some(slowed), slowed.for_turn);
+        self.request.leave(core, true);
+        self.enter(core, |held, core| {
+            let number = core.waiters.next_number();
+            core.waiters.wait_for_call(number, held);
+            core.throttle.call_at(turn, slowed.since, number);
+        });
+    }
+
+    fn enter(self: Box<Self>, core: &Arc<Core>, enter: impl FnOnce(Box<Self>, &Arc<Core>)) {
         let deadline = self.interest.deadline;
-        R::enter(self, core);
+        enter(self, core);
         // The shutdown, or the last scan before a virtual clock stopped, may have missed it.
         if core.is_stopping() {
             core.waiters.wake_if(|_| true);
@@ -90,10 +153,27 @@ impl<R: Request> Held<R> {
         self.request.respond(core, outcome.map(|()| None), &[]);
     }
 
+    /// Ends it without another read. One that is no long poll and has not had its turn is refused, because its client would take an
+    /// empty response for the end of the queue.
+    fn finish_unread(self, core: &Arc<Core>) {
+        let is_refused = self.slowed.is_some_and(|slowed| slowed.for_turn != slowed.for_messages);
+        let refusal =
+            self.interest.channel.account().filter(|_| is_refused).map(|account| reads::refuse(core, account));
+        self.finish(core, refusal.map_or(Ok(()), Err));
+    }
+
     /// Returns whether the next in its line may find something.
     fn read(mut self: Box<Self>, core: &Arc<Core>, may_block: bool, records: &mut Vec<u8>) -> bool {
-        let turn = Turn { now: core.clock.uptime(), may_block };
-        match self.interest.authorize().and_then(|()| self.request.read(core, turn, records)) {
+        if let Some(turn) = reads::next_turn(core, self.interest.channel.account())
+            && self.request.returns_messages()
+            && self.interest.authorize().is_ok()
+        {
+            self.slow_down(core, turn);
+            return true;
+        }
+        self.interest.deadline = self.slowed.map_or(self.interest.deadline, |slowed| slowed.for_messages);
+        let turn = Turn { now: core.clock.uptime(), may_block, was_slowed: self.slowed.is_some() };
+        match self.interest.authorize().and_then(|()| Outcome::of(self.request.read(core, turn, records))) {
             Ok(Outcome::Found(found)) => {
                 let leaves_more = self.request.leaves_more(&found);
                 self.request.respond(core, Ok(Some(found)), records);
@@ -124,7 +204,7 @@ impl<R: Request> Waiter for Held<R> {
             self.request.leave(&core, true);
         } else if self.interest.channel.is_congested() || core.is_stopping() {
             // Messages for a client that is not reading would fill the memory, and popped ones sit out their invisible time.
-            self.finish(&core, Ok(()));
+            self.finish_unread(&core);
         } else {
             self.request.leave(&core, false);
             return self.read(&core, false, records);

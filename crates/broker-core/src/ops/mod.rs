@@ -12,6 +12,7 @@ pub mod lite;
 pub mod pop;
 pub mod pull;
 pub mod query;
+pub mod quotas;
 pub mod schedules;
 pub mod send;
 mod spent;

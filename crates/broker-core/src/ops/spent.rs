@@ -8,6 +8,7 @@ use rocketmq_store::{GetResult, GetStatus, IndexKey, StoreError};
 use crate::context::Core;
 use crate::group::checkpoints::SourceName;
 use crate::names;
+use crate::pipeline::blocking::check_may_block;
 use crate::pipeline::origin::Origin;
 use crate::pipeline::store_error;
 use crate::services::{delay_levels, timer};
@@ -33,7 +34,7 @@ pub(super) fn is_unfinished(core: &Core, record: &MessageRecord<'_>, group: Opti
 }
 
 /// Whether a record is a copy that no read may return.
-pub(super) fn is_removed(core: &Core, record: &MessageRecord<'_>) -> Result<bool, StoreError> {
+pub(super) fn is_removed(core: &Core, record: &MessageRecord<'_>) -> Result<bool, Refusal> {
     let (store, origin, position) = (&core.store, Origin::of(record), record.physical_offset);
     let is_half = record.topic == names::TRANS_HALF_TOPIC;
     if !(is_half || origin.is_delayed() || origin.retried_by().is_some()) {
@@ -42,11 +43,14 @@ pub(super) fn is_removed(core: &Core, record: &MessageRecord<'_>) -> Result<bool
     let id = IndexKey::Unique(origin.id.unwrap_or_default());
     for topic in [origin.topic(), origin.place] {
         let cutoff = if topic == record.topic { 0 } else { store.cutoff(topic) };
+        if cutoff <= 0 {
+            continue;
+        }
+        check_may_block()?;
         // Nothing else says of a half message that it was committed.
-        if cutoff > 0
-            && (position < cutoff && !is_half || store.newest_dropped(topic, id)?.is_some())
-            && !is_unfinished(core, record, origin.retried_by())?
-            && store.query(topic, id, 1, 0, i64::MAX)?.physical_offsets.is_empty()
+        if (position < cutoff && !is_half || store.newest_dropped(topic, id).map_err(store_error)?.is_some())
+            && !is_unfinished(core, record, origin.retried_by()).map_err(store_error)?
+            && store.query(topic, id, 1, 0, i64::MAX).map_err(store_error)?.physical_offsets.is_empty()
         {
             return Ok(true);
         }
@@ -67,7 +71,7 @@ pub(super) fn hide_removed(
     let (mut at, mut end) = (start, start);
     while at < records.len() {
         let (record, size) = decode_record(&records[at..], false).map_err(Refusal::system_error)?;
-        if is_removed(core, &record).map_err(store_error)? {
+        if is_removed(core, &record)? {
             (result.count, result.bytes) = (result.count - 1, result.bytes - size);
         } else {
             records.copy_within(at..at + size, end);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
+use rocketmq_auth::{Party, Share, Shares};
 use rocketmq_env::panics::contain;
 
-use super::shares::{Share, Shares};
 use crate::clients::channel::ClientChannel;
 
 /// Reads that can wait for the disk at once.
@@ -24,7 +24,8 @@ pub(crate) type Read = Box<dyn FnOnce(&mut Vec<u8>) + Send>;
 
 type Job = (Arc<dyn ClientChannel>, Read, Share);
 
-/// A thread pool that shrinks to zero when idle. Connections take turns, so that many reads of one delay no other.
+/// A thread pool that shrinks to zero when idle. Parties take turns, and so do the connections of each, so that many
+/// reads of one delay no other.
 #[derive(Default)]
 pub(crate) struct BacklogReaders {
     state: Mutex<State>,
@@ -37,11 +38,37 @@ struct State {
     /// By connection. Each of those is either in `turns` or in `postponed`.
     jobs: HashMap<u64, VecDeque<Job>>,
     count: usize,
-    turns: VecDeque<u64>,
+    turns: Turns,
     /// Congested connections, and when to try them again.
-    postponed: Vec<u64>,
+    postponed: Vec<(Party, u64)>,
     retry_at: Option<Instant>,
     threads: usize,
+}
+
+#[derive(Default)]
+struct Turns {
+    parties: VecDeque<Party>,
+    connections: HashMap<Party, VecDeque<u64>>,
+}
+
+impl Turns {
+    fn push(&mut self, (party, connection): (Party, u64)) {
+        let own = self.connections.entry(party.clone()).or_default();
+        self.parties.extend(own.is_empty().then_some(party));
+        own.push_back(connection);
+    }
+
+    fn pop(&mut self) -> Option<(Party, u64)> {
+        let party = self.parties.pop_front()?;
+        let own = self.connections.get_mut(&party)?;
+        let connection = own.pop_front()?;
+        if own.is_empty() {
+            self.connections.remove(&party);
+        } else {
+            self.parties.push_back(party.clone());
+        }
+        Some((party, connection))
+    }
 }
 
 impl BacklogReaders {
@@ -61,11 +88,13 @@ impl BacklogReaders {
         if state.threads == 0 {
             return Err("the broker cannot start a thread to read from the disk; raise its limit of threads".to_owned());
         }
-        let (State { jobs, count, turns, .. }, connection) = (&mut *state, channel.id());
-        self.shares.check(connection, (*count, MAX_QUEUED), "requests that wait for the disk")?;
+        let (State { jobs, count, turns, .. }, connection, holder) = (&mut *state, channel.id(), channel.holder());
+        self.shares.check(&holder, (*count, MAX_QUEUED), "requests that wait for the disk")?;
         let own = jobs.entry(connection).or_default();
-        turns.extend(own.is_empty().then_some(connection));
-        own.push_back((Arc::clone(channel), make(), self.shares.take(connection)));
+        if own.is_empty() {
+            turns.push((holder.party.clone(), connection));
+        }
+        own.push_back((Arc::clone(channel), make(), self.shares.take(holder, 1)));
         *count += 1;
         Ok(())
     }
@@ -88,12 +117,12 @@ impl BacklogReaders {
         loop {
             let (state, now) = (&mut *guard, Instant::now());
             if state.retry_at.take_if(|at| *at <= now).is_some() {
-                state.turns.extend(state.postponed.drain(..));
+                state.postponed.drain(..).for_each(|turn| state.turns.push(turn));
             }
-            while let Some(connection) = state.turns.pop_front() {
+            while let Some((party, connection)) = state.turns.pop() {
                 let Some(own) = state.jobs.get_mut(&connection) else { continue };
                 if own.front().is_some_and(|(channel, ..)| channel.is_open() && channel.is_congested()) {
-                    state.postponed.push(connection);
+                    state.postponed.push((party, connection));
                     state.retry_at.get_or_insert(now + POSTPONE);
                     continue;
                 }
@@ -102,7 +131,7 @@ impl BacklogReaders {
                 if own.is_empty() {
                     state.jobs.remove(&connection);
                 } else {
-                    state.turns.push_back(connection);
+                    state.turns.push((party, connection));
                 }
                 if channel.is_open() {
                     return Some(read);
@@ -115,5 +144,71 @@ impl BacklogReaders {
             }
             self.has_jobs.wait_until(&mut guard, until);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+    use std::sync::atomic::AtomicBool;
+
+    use rocketmq_auth::{Actions, Holder, Resource};
+    use rocketmq_codec::Refusal;
+
+    use super::*;
+    use crate::clients::channel::Notification;
+
+    /// A user's connection.
+    #[derive(Debug)]
+    struct Reader(&'static str, u64);
+
+    impl ClientChannel for Reader {
+        fn id(&self) -> u64 {
+            self.1
+        }
+        fn peer(&self) -> SocketAddr {
+            ([127, 0, 0, 1], 1).into()
+        }
+        fn holder(&self) -> Holder {
+            Holder { party: Party::User(self.0.into()), address: self.peer().ip(), connection: self.1 }
+        }
+        fn is_open(&self) -> bool {
+            true
+        }
+        fn closed_flag(&self) -> Arc<AtomicBool> {
+            Arc::default()
+        }
+        fn outbound_bytes(&self) -> usize {
+            0
+        }
+        fn close(&self, _: &str) {}
+        fn notify(&self, _: &Notification<'_>) {}
+        fn authorize(&self, _: Resource<'_>, _: Actions) -> Result<(), Refusal> {
+            Ok(())
+        }
+        fn may_stay_in(&self, _: &str) -> bool {
+            true
+        }
+        fn rebalances(&self) -> bool {
+            false
+        }
+        fn is_congested(&self) -> bool {
+            false
+        }
+    }
+
+    #[test]
+    fn users_take_turns_at_the_disk_and_so_do_the_connections_of_each() {
+        let readers = Arc::new(BacklogReaders::default());
+        // As if all threads were busy, so that this one decides when a read runs.
+        readers.state.lock().threads = MAX_THREADS;
+        let submitted = [("ann", 1), ("ann", 1), ("ann", 1), ("ann", 2), ("ann", 3), ("bob", 4), ("bob", 4)];
+        for (user, connection) in submitted {
+            let channel: Arc<dyn ClientChannel> = Arc::new(Reader(user, connection.into()));
+            assert_eq!(readers.submit(&channel, || Box::new(move |order| order.push(connection))), Ok(()));
+        }
+        let mut order = Vec::new();
+        submitted.iter().filter_map(|_| readers.next()).for_each(|read| read(&mut order));
+        assert_eq!(order, [1, 4, 2, 4, 3, 1, 1]);
     }
 }

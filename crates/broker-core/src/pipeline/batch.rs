@@ -5,6 +5,7 @@ use rocketmq_codec::message::{HostAddr, MAX_PROPERTIES_BYTES, MessageRecord, lit
 use rocketmq_store::{MessageStore, PutBatch, PutError, PutMessage, PutOutcome, QueueHandle};
 
 use super::duplicates::{Checks, Duplicate};
+use super::index::Lookups;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::stats::puts::Puts;
@@ -105,6 +106,8 @@ pub(crate) struct Batch {
     /// One of its topics is a parent of lite topics.
     pub(crate) has_lite: bool,
     pub(crate) checks: Checks,
+    /// What deduplication needs from its files.
+    pub(crate) lookups: Lookups,
     /// In the order of their indexes, which count all records that were added.
     pub(crate) duplicates: Vec<Duplicate>,
 }
@@ -183,6 +186,6 @@ impl Batch {
             self.records.clear();
         }
         self.puts.clear();
-        (self.has_lite, self.checks, self.duplicates) = Default::default();
+        (self.has_lite, self.checks, self.lookups, self.duplicates) = Default::default();
     }
 }

@@ -14,13 +14,15 @@ use serde::{Deserialize, Serialize};
 use super::batch::{Batch, InnerMessage};
 use super::delivery::{CHUNK, first_offset_from, read_record};
 use super::store_error;
-use crate::meta::Meta;
+use crate::meta::creators::Kind;
 use crate::meta::generation::Generation;
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
 use crate::meta::schedules::Schedule;
 use crate::meta::versions::{Item, Version};
+use crate::meta::{Meta, quotas};
 use crate::names::CHANGE_TOPIC;
+use crate::quota::Subject;
 
 /// A set is closed when it has grown to this size.
 pub(super) const SET_BYTES: usize = 256 * 1024;
@@ -45,11 +47,15 @@ pub(crate) enum Change {
         /// Its messages before this position have expired, and a longer retention does not bring them back.
         #[serde(default)]
         cutoff: i64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        creator: Option<String>,
     },
     Group {
         name: String,
         config: Option<SubscriptionGroupConfig>,
         forbidden: BTreeMap<String, i32>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        creator: Option<String>,
     },
     Mode(RequestMode),
     Offset {
@@ -84,6 +90,12 @@ pub(crate) enum Change {
     Schedule {
         name: String,
         schedule: Option<Arc<Schedule>>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        creator: Option<String>,
+    },
+    Quota {
+        subject: Subject,
+        entry: Option<quotas::Entry>,
     },
     /// Comes with the item's value, so that a slave never has a version before the value that it stands for.
     Version {
@@ -103,12 +115,14 @@ impl Change {
                     is_deleting,
                     cutoff: store.cutoff(&name),
                     mapping: meta.static_topics.mapping(&name),
+                    creator: meta.creators.get(Kind::Topic, &name),
                     name,
                 }
             }
             Key::Group(name) => {
                 let config = meta.groups.get(&name).as_deref().cloned();
-                Self::Group { config, forbidden: meta.groups.forbidden_of(&name), name }
+                let creator = meta.creators.get(Kind::Group, &name);
+                Self::Group { config, forbidden: meta.groups.forbidden_of(&name), creator, name }
             }
             Key::Mode { group, topic } => Self::Mode(meta.request_modes.get(&meta.config(), &group, &topic)),
             Key::Offset { group, topic, queue_id } => {
@@ -119,7 +133,11 @@ impl Change {
             Key::Deletion { topic, position } => Self::Deletion { topic, position },
             Key::Purge { topic, position } => Self::Purge { topic, position },
             Key::User(name) => Self::User { name },
-            Key::Schedule(name) => Self::Schedule { schedule: meta.schedules.get(&name), name },
+            Key::Schedule(name) => {
+                let creator = meta.creators.get(Kind::Schedule, &name);
+                Self::Schedule { schedule: meta.schedules.get(&name), creator, name }
+            }
+            Key::Quota(subject) => Self::Quota { entry: meta.quotas.get(&subject), subject },
             Key::Version(item) => {
                 let version = meta.versions.get(&item);
                 let key = match item.clone() {

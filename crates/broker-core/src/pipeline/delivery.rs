@@ -173,6 +173,7 @@ pub(crate) fn read_record<'r>(
     buffer: &'r mut Vec<u8>,
 ) -> Result<Option<MessageRecord<'r>>, Refusal> {
     buffer.clear();
+    super::blocking::check_may_read(store, physical_offset)?;
     store.record_at(physical_offset, buffer).map_err(store_error)?;
     Ok(decode_record(buffer, false).ok().map(|(record, _)| record))
 }

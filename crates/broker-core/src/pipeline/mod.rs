@@ -3,6 +3,7 @@
 pub(crate) mod acks;
 pub(crate) mod backlog_readers;
 pub(crate) mod batch;
+pub(crate) mod blocking;
 pub(crate) mod change_log;
 pub mod cluster_clock;
 pub(crate) mod confirm;
@@ -22,8 +23,8 @@ pub(crate) mod parsed_properties;
 pub mod replicas;
 pub(crate) mod routing;
 pub(crate) mod sender_properties;
-pub(crate) mod shares;
 pub(crate) mod store_times;
+pub(crate) mod throttle;
 pub(crate) mod transaction_age;
 pub(crate) mod waiters;
 pub mod writer;

@@ -12,6 +12,8 @@ use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
 use crate::services::retention;
 
+/// The time of a restore until the store's first start, which may be days later.
+pub(super) const NOT_STARTED: i64 = i64::MAX;
 const PAGE_OBJECTS: usize = 4_096;
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
@@ -26,7 +28,7 @@ impl DerivedState for Archive {
 
     /// A master gives queues whose files were lost the offsets that the archive shows. Apache's broker deletes a topic without its
     /// archived messages, which then leave the archive.
-    fn reconcile(&self, Writer { store, meta, .. }: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
+    fn reconcile(&self, Writer { store, meta, clock, .. }: &Writer, occasion: Occasion) -> Result<(), BrokerError> {
         if occasion == Occasion::Promotion || occasion == Occasion::Start && meta.is_master() {
             let files = store.continue_archived_queues(|topic| meta.topics.contains(topic))?;
             for file in files {
@@ -35,6 +37,9 @@ impl DerivedState for Archive {
             }
         }
         if occasion == Occasion::Start {
+            if store.restored_ms() == Some(NOT_STARTED) {
+                store.set_restored_ms(Some(clock.now_ms()));
+            }
             retention::start(store, meta);
         }
         Ok(())

@@ -38,6 +38,7 @@ impl Driver {
         let driver =
             Self { core: Arc::new(core), inventory, rounds: RwLock::default(), has_foreign_progress: true.into() };
         expiry::connect(&driver.core);
+        super::read_offsets::connect(&driver.core);
         driver.report_losses()?;
         for follower in driver.followers() {
             // A broker has to start on a full disk. The service repeats and reports a failure.

@@ -1,6 +1,7 @@
 //! The core's lifecycle: open, master or slave, closed.
 
 pub mod archive;
+pub mod backup;
 mod change;
 mod driver;
 mod expiry;
@@ -11,10 +12,13 @@ pub mod inspect;
 mod inventory;
 mod left_over;
 pub mod lite_export;
+pub mod migration;
 mod open;
 mod parts;
+mod read_offsets;
 pub mod repair;
 mod replay;
+pub mod restore;
 mod services;
 mod single_run;
 pub mod slave;
@@ -29,12 +33,13 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 use rocketmq_env::{Clocks, Fs, Parker, Worker};
 
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, BrokerRole};
 use crate::context::Core;
-use crate::error::BrokerError;
+use crate::error::{Attempt, BrokerError};
 use crate::group::retries;
 use crate::meta::WritePolicy;
 use crate::meta::routes::RouteUpdates;
+use crate::ops::quotas::sizes;
 use crate::services::runner::start_service;
 use crate::services::{housekeeping, retention};
 use driver::Driver;
@@ -85,6 +90,9 @@ impl Runtime {
             }
             write_changes(last)
         };
+        let (throttler, measurer) = (Parker::new(&clocks.connections), Parker::new(&clocks.connections));
+        let (throttle, measure) = (Arc::clone(&core.throttle), sizes::service(&core, measurer.unparker()));
+        throttle.set_service(throttler.unparker());
         core.store.expect_attendance();
         let mut housekeeping = driver.start_services()?;
         housekeeping.extend([
@@ -93,9 +101,30 @@ impl Runtime {
             start_service("stats", Parker::new(clock), stats, counters)?,
             start_service("offsets", Parker::new(clock), stats, offsets)?,
             start_service("retention", retainer, stats, retention::service(writer.clone()))?,
+            start_service("throttle", throttler, stats, move |_| Ok(throttle.run_due()))?,
+            start_service("topic sizes", measurer, stats, measure)?,
             start_service("config", table_writer, stats, on_change)?,
         ]);
         Ok(Self { core, writing: Mutex::default(), housekeeping, driver })
+    }
+
+    /// Opens the store as a slave without a network, runs `work`, and closes it. Nothing is deleted for its age or its space.
+    pub fn offline<T>(
+        mut config: BrokerConfig,
+        fs: &Arc<dyn Fs>,
+        clocks: &Clocks,
+        work: impl FnOnce(&Self) -> Attempt<T>,
+    ) -> Attempt<T> {
+        (config.broker_id, config.replication.broker_role) = (1, Some(BrokerRole::Slave));
+        config.replication.master_address = vec![String::new()];
+        let retention = &mut config.store.retention;
+        (retention.clean_file_forcibly_enable, retention.min_free_bytes) = (false, None);
+        let local = SocketAddr::new(config.bind_address, 0);
+        let runtime = Self::open(config, fs, clocks, RouteUpdates::channel().0)?;
+        runtime.core.store.set_retention_guard(|_| Ok(true));
+        let outcome = runtime.start(local).map_err(Into::into).and_then(|()| work(&runtime));
+        let closed = runtime.close();
+        outcome.and_then(|value| Ok(closed.map(|()| value)?))
     }
 
     /// What operations work with.
@@ -166,6 +195,7 @@ impl Runtime {
     /// Begins the shutdown: from now on the front ends refuse requests that move messages.
     pub fn begin_shutdown(&self) {
         self.core.stopping.store(true, Ordering::Release);
+        self.core.throttle.release();
     }
 
     /// Responds to all held requests, and returns how many they were.

@@ -29,6 +29,7 @@ use crate::pipeline::deduplication::Deduplication;
 use crate::pipeline::firing_log::Firings;
 use crate::pipeline::lite::Lite;
 use crate::pipeline::parsed_properties::BrokerProperties;
+use crate::pipeline::throttle::Throttle;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
 use crate::services::housekeeping::persist_tables;
@@ -44,10 +45,7 @@ pub(super) fn open_core(
     table_writer: &Unparker,
     routes: RouteUpdates,
 ) -> Result<Arc<Driver>, BrokerError> {
-    check_names(&config)?;
-    if let Some(conflict) = config.replication.conflict(config.broker_id, !config.namesrv_addrs.is_empty()) {
-        return Err(BrokerError::Replication(conflict.to_owned()));
-    }
+    check_settings(&config)?;
     // A virtual clock shows what its owner has set, and a jump of it has to act at once.
     let is_compared = config.replication.controller_mode && clocks.messages.instant_at(Duration::ZERO).is_some();
     let cluster_clock = is_compared.then(|| Arc::new(ClusterClock::new(Arc::clone(&clocks.messages))));
@@ -164,6 +162,7 @@ fn assemble(
         clients,
         stats,
         writer,
+        throttle: Arc::new(Throttle::new(Arc::clone(&clocks.connections), Arc::clone(&waiters))),
         waiters,
         stopping: AtomicBool::new(false),
         timers,
@@ -193,10 +192,11 @@ fn assemble(
     Ok(driver)
 }
 
-fn check_names(config: &BrokerConfig) -> Result<(), BrokerError> {
+pub(super) fn check_settings(config: &BrokerConfig) -> Result<(), BrokerError> {
     let named = [("brokerName", &config.broker_name), ("brokerClusterName", &config.broker_cluster_name)];
     for (key, value) in named {
         names::validate_own(value).map_err(|remark| BrokerError::BadName { key, value: value.clone(), remark })?;
     }
-    Ok(())
+    let conflict = config.replication.conflict(config.broker_id, !config.namesrv_addrs.is_empty());
+    conflict.map_or(Ok(()), |conflict| Err(BrokerError::Replication(conflict.to_owned())))
 }

@@ -6,6 +6,7 @@ use rocketmq_codec::Refusal;
 
 use crate::event::BrokerEvent;
 use crate::group::checkpoints::replay_pops_before;
+use crate::meta::creators::Kind;
 use crate::pipeline::change_log::{Change, ChangeSet, read_from};
 use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
@@ -76,7 +77,8 @@ pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
 fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Result<(), Refusal> {
     let Writer { store, meta, .. } = writer;
     match change {
-        Change::Topic { name, config, mapping, is_deleting, cutoff } => {
+        Change::Topic { name, config, mapping, is_deleting, cutoff, creator } => {
+            meta.creators.put(Kind::Topic, &name, creator);
             if cutoff > store.cutoff(&name) {
                 store.raise_cutoffs(&[(name.clone(), cutoff)].into()).map_err(store_error)?;
             }
@@ -89,7 +91,8 @@ fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Resul
             }
             meta.topics.adopt(&name, config, is_deleting);
         }
-        Change::Group { name, config, forbidden } => {
+        Change::Group { name, config, forbidden, creator } => {
+            meta.creators.put(Kind::Group, &name, creator);
             if config.is_none() {
                 meta.request_modes.forget(|mode| mode.consumer_group == name);
             }
@@ -107,7 +110,11 @@ fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Resul
         }
         Change::Purge { topic, position } => store.purge(&topic, position).map_err(store_error)?,
         Change::User { name } => drop(users.insert(name)),
-        Change::Schedule { name, schedule } => meta.schedules.put(&name, schedule),
+        Change::Schedule { name, schedule, creator } => {
+            meta.creators.put(Kind::Schedule, &name, creator);
+            meta.schedules.put(&name, schedule);
+        }
+        Change::Quota { subject, entry } => meta.quotas.put(&subject, entry),
         Change::Version { item, version, value } => {
             apply(writer, *value, users)?;
             meta.versions.set(item, version);

@@ -131,7 +131,7 @@ impl Runtime {
         self.driver.save_tables(WritePolicy::Periodic)
     }
 
-    /// Replaces topics, groups, request modes and schedules by the master's. With a change log they are on disk when this returns, because a
+    /// Replaces topics, groups, request modes, schedules and quotas by the master's. With a change log they are on disk when this returns, because a
     /// replay could not restore them.
     pub fn adopt_tables(&self, tables: Tables) -> Result<(), String> {
         let meta = &self.core.meta;
@@ -143,6 +143,10 @@ impl Runtime {
         meta.request_modes.replace(tables.modes);
         meta.versions.replace(tables.versions);
         tables.schedules.into_iter().for_each(|schedules| meta.schedules.replace(schedules));
+        if let Some((quotas, creators)) = tables.quotas {
+            meta.quotas.replace(quotas);
+            meta.creators.replace(creators);
+        }
         let Some(position) = tables.position else { return Ok(()) };
         meta.checkpoint.adopt(tables.log_id, position);
         self.driver.save_tables(WritePolicy::OnChange)
@@ -169,8 +173,8 @@ impl Runtime {
     }
 
     /// Durably adds an object of the master's archive. Its messages of lite topics are indexed afterwards.
-    pub fn adopt_object(&self, topic: &str, object: IncomingObject<'_>) -> Result<(), String> {
-        let Core { store, writer, .. } = &*self.core;
+    pub fn adopt_object(&self, object: IncomingObject<'_>) -> Result<(), String> {
+        let (Core { store, writer, .. }, topic) = (&*self.core, object.topic().to_owned());
         let before = |parent: &str| (parent == topic).then(|| store.min_physical_offset());
         writer.lite.restoring(before, || object.finish()).map_err(|error| with_causes(&*error))
     }

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::expiry;
 use super::states::{STATES, owner_of, states};
 use crate::context::Core;
+use crate::meta::creators::CreatorTable;
 use crate::meta::progress::{Digests, Progress};
+use crate::meta::quotas::QuotaTable;
 use crate::meta::request_modes::RequestModeFile;
 use crate::meta::schedules::ScheduleTable;
 use crate::meta::versions::{Item, Version};
@@ -23,8 +25,17 @@ pub fn is_part(part: &str) -> bool {
 pub fn build(core: &Core, part: &str, connection: u64, body: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     match part {
-        "tables" => serde_json::to_writer(&mut bytes, &Tables::of(core, connection))?,
+        "tables" => {
+            // Every later change is in the log. Under a controller, the role alone decides that.
+            if !core.config().replication.controller_mode {
+                core.meta.journal.add_follower(connection);
+            }
+            let tables = Tables { log_id: Some(core.meta.checkpoint.name_log()), ..Tables::of(core) };
+            serde_json::to_writer(&mut bytes, &tables)?;
+        }
         "progress" | "progressAndQueues" => {
+            // On an idle link these requests are the most frequent contact.
+            core.writer.replicas.note_contact();
             let known = if body.is_empty() { Digests::new() } else { serde_json::from_slice(body)? };
             serde_json::to_writer(&mut bytes, &progress(core, part != "progress", &known))?;
         }
@@ -58,21 +69,20 @@ pub struct Tables {
     /// `None` from a master of a release without schedules.
     #[serde(default)]
     pub schedules: Option<ScheduleTable>,
+    /// `None` from a master of a release without quotas.
+    #[serde(default)]
+    pub quotas: Option<(QuotaTable, CreatorTable)>,
     /// Whether the master can send its lite topics.
     #[serde(default)]
     pub knows_lite: bool,
 }
 
 impl Tables {
-    /// Reads a master's tables for the slave on this connection. Every later change is in its log.
-    fn of(Core { meta, .. }: &Core, connection: u64) -> Self {
-        // Under a controller, the role alone decides.
-        if !meta.config().replication.controller_mode {
-            meta.journal.add_follower(connection);
-        }
+    /// Reads a master's tables, without the id of its log.
+    pub(super) fn of(Core { meta, .. }: &Core) -> Self {
         Self {
             position: meta.checkpoint.applied(),
-            log_id: Some(meta.checkpoint.name_log()),
+            log_id: None,
             versions: meta.versions.all(),
             topics: meta.topics.snapshot().0,
             unfinished_deletions: meta.topics.unfinished_deletions(),
@@ -80,15 +90,15 @@ impl Tables {
             groups: meta.groups.wrapper(),
             modes: meta.request_modes.snapshot(),
             schedules: Some(meta.schedules.all()),
+            quotas: Some((meta.quotas.all(), meta.creators.all())),
             knows_lite: true,
         }
     }
 }
 
-/// A master's progress for a slave that has the offsets with these digests. On an idle link these requests are the most frequent contact.
-fn progress(core: &Core, with_queue_ends: bool, known: &Digests) -> Progress {
+/// A master's progress for a slave that has the offsets with these digests.
+pub(super) fn progress(core: &Core, with_queue_ends: bool, known: &Digests) -> Progress {
     let (Core { store, writer, .. }, mut progress) = (core, Progress::default());
-    writer.replicas.note_contact();
     states(core).for_each(|(_, state)| state.share(writer, &mut progress));
     progress.leave_out_offsets(known);
     let queues = if with_queue_ends { store.queues() } else { Vec::new() };
@@ -96,6 +106,7 @@ fn progress(core: &Core, with_queue_ends: bool, known: &Digests) -> Progress {
     Progress {
         expiry_ms: expiry::time_for_slaves(core),
         queue_ends: ends.filter(|(.., end)| *end > 0).collect(),
+        replica_groups: core.config().placement.groups.len(),
         is_full: matches!(store.writable(), Err(StoreError::DiskFull { .. })),
         log_start: store.min_physical_offset(),
         log_end: store.max_physical_offset(),

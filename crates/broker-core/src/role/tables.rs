@@ -16,10 +16,13 @@ use crate::pipeline::writer::Writer;
 pub(super) const TOPICS: &str = "config/topics.json";
 const GROUPS: &str = "config/subscriptionGroup.json";
 const SCHEDULES: &str = "config/schedules.json";
+const QUOTAS: &str = "config/quotas.json";
+const CREATORS: &str = "config/creators.json";
 pub(super) const OFFSETS: &str = "config/consumerOffset.json";
 const CUTOFFS: &str = "config/topicCutoffs.json";
 const DELETIONS: &str = "config/deletedTopics.json";
-pub(super) const FILES: [&str; 7] = [TOPICS, GROUPS, SCHEDULES, OFFSETS, CUTOFFS, DELETIONS, "config/changeLog.json"];
+pub(super) const FILES: [&str; 9] =
+    [TOPICS, GROUPS, SCHEDULES, QUOTAS, CREATORS, OFFSETS, CUTOFFS, DELETIONS, "config/changeLog.json"];
 
 /// All that the records of the change log change.
 pub(super) struct ChangeLog;
@@ -45,6 +48,8 @@ impl DerivedState for ChangeLog {
             OFFSETS if is_lost || meta.groups.has_created() => {
                 Some("groups may start as new ones, and repeat or skip messages")
             }
+            QUOTAS if is_lost => Some("quotas have to be set again"),
+            CREATORS if is_lost => Some("existing topics, groups and schedules no longer count against quotas"),
             CUTOFFS if is_lost => Some("purged messages may be readable again until the purge is repeated"),
             DELETIONS if is_lost => Some("the waiting messages and queues of deleted topics may return"),
             _ => None,
@@ -84,6 +89,7 @@ impl DerivedState for ChangeLog {
         progress.offsets = meta.offsets.tables();
         progress.locks = meta.locks.held();
         (progress.deletions, progress.cutoffs) = (store.deletions(), Some(store.cutoffs()));
+        progress.restored_ms = store.restored_ms();
     }
 
     fn adopt(&self, writer: &Writer, progress: &mut Progress, durably: bool) -> Attempt {
@@ -96,6 +102,7 @@ impl DerivedState for ChangeLog {
             }
         }
         store.continue_expired_queues(&progress.queue_ends)?;
+        store.set_restored_ms(progress.restored_ms);
         store.raise_cutoffs(&progress.cutoffs.take().unwrap_or_default())?;
         meta.offsets.replace(take(&mut progress.offsets));
         meta.locks.replace(take(&mut progress.locks));

@@ -11,6 +11,7 @@ pub(crate) mod repair;
 pub(crate) mod replica_groups;
 pub(crate) mod replication;
 mod route_waiters;
+pub(crate) mod site;
 mod slave;
 mod store_identity;
 pub(crate) mod survey;

@@ -34,7 +34,7 @@ const LOST_RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// Starts all of it on an event loop of its own, which may wait for the disk. Dropping the result waits for that to end.
 pub(crate) fn start(node: &Arc<Node>, controller: Option<Arc<ControllerApi>>) -> Result<Tasks, BrokerError> {
     let name = "rocketmq-repair";
-    let own_loop = EventLoops::new(1, name).map_err(|source| BrokerError::Thread { name, source })?;
+    let own_loop = EventLoops::for_blocking_work(name).map_err(|source| BrokerError::Thread { name, source })?;
     let tasks = Tasks::new(own_loop, Arc::clone(&node.core.stats));
     tasks.spawn("repair", repair(Arc::clone(node), controller, Attendance::begin(&node.core.store)));
     tasks.spawn("scrub", scrub(Arc::clone(node)));

@@ -42,7 +42,7 @@ impl Replication {
         registered_master: watch::Receiver<Option<String>>,
     ) -> Result<Self, BrokerError> {
         let name = "rocketmq-replica";
-        let own_loop = EventLoops::new(1, name).map_err(|source| BrokerError::Thread { name, source })?;
+        let own_loop = EventLoops::for_blocking_work(name).map_err(|source| BrokerError::Thread { name, source })?;
         let role = node.config.fixed_role();
         let listener = if role == Some(BrokerRole::Slave) { None } else { listen(&node, &own_loop)? };
         let tasks = Tasks::new(own_loop, Arc::clone(&node.core.stats));

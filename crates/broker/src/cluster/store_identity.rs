@@ -9,7 +9,7 @@ use rocketmq_store::config_file::ConfigFile;
 
 use super::node::{Attempt, Node};
 
-const CLUSTER_FILE: &str = "clusterIdentity";
+pub(super) const CLUSTER_FILE: &str = "clusterIdentity";
 pub(super) const REPLICA_FILE: &str = "brokerIdentity";
 const MAX_CLUSTER_ID_BYTES: usize = 64;
 

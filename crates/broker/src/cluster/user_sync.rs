@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use rocketmq_auth::{AccessControl, AuditKind, AuditLog, Selection, User};
+use rocketmq_auth::{AccessControl, AuditKind, AuditLine, AuditLog, Selection, User};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::role::{CoreParts, Runtime};
@@ -134,7 +134,9 @@ impl UserSync {
         match adopted.inspect_err(|cause| tracing::warn!(%cause, "the master's users cannot be adopted"))? {
             Some(true) => {
                 enforce_revocations(&self.core);
-                let line = || format!("copied the users and policies of the master from {source}");
+                let line = || {
+                    AuditLine::new("copy users", format!("copied the users and policies of the master from {source}"))
+                };
                 self.audit.record(AuditKind::Change, line);
             }
             Some(false) => {}

@@ -71,7 +71,7 @@ pub(super) fn query_consume_time_span(Call { core, request, out, .. }: Call<'_>)
 pub(super) fn query_correction_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let topic = field(request, "topic")?;
     let [left_out, compared] = ["filterGroups", "compareGroup"].map(|name| request.ext.get(name).unwrap_or_default());
-    let correction_offsets = correction_offsets(core, topic, &Vec::from_iter(left_out.split(',')), compared)?;
+    let correction_offsets = correction_offsets(core, topic, left_out, compared)?;
     succeed_with_json(request, out, &QueryCorrectionOffsetBody { correction_offsets })
 }
 

@@ -17,12 +17,16 @@ fn before(request: &Command<'_>) -> Result<Option<i64>, Refusal> {
     request.ext.get("before").map(str::parse).transpose().map_err(invalid)
 }
 
-/// With `waiting` it also counts the delayed messages and retries from before that time.
+/// With `waiting` it also counts the delayed messages and retries from before that time. With `expiry` it counts what a retention that
+/// ends there would drop, and not a purge.
 pub(super) fn get_topic_storage(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
     let topic = field(request, "topic")?;
     match before(request)? {
         Some(before) if is_waiting_included(request) => {
             retention::preview_purge(core, topic, before, respond(connection, request))
+        }
+        Some(before) if request.ext.get("expiry") == Some("true") => {
+            succeed_with_json(request, out, &retention::preview_expiry(core, topic, before)?)
         }
         before => succeed_with_json(request, out, &retention::storage(core, topic, before)?),
     }

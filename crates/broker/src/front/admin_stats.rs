@@ -53,8 +53,13 @@ pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'
     succeed_with_json(request, out, &GroupList { group_list })
 }
 
-pub(super) fn get_broker_runtime_info(Call { core, request, out, .. }: Call<'_>) -> Handled {
-    succeed_with_json(request, out, &KVTable { table: runtime_info(core)? })
+pub(super) fn get_broker_runtime_info(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
+    let mut table = runtime_info(core)?;
+    if let Some((file, seconds)) = front.certificates.expiries().into_iter().min_by_key(|(_, seconds)| *seconds) {
+        table.insert("certificateFile".to_owned(), file);
+        table.insert("certificateExpiryTimestamp".to_owned(), (seconds * 1_000).to_string());
+    }
+    succeed_with_json(request, out, &KVTable { table })
 }
 
 /// It is meant for slaves; Apache's master does nothing either.

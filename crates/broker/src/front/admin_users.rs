@@ -1,4 +1,4 @@
-//! Users and policies: 3001 to 3010 (`broker/processor/AdminBrokerProcessor.java`). Unlike Apache's, no response has a password.
+//! Users and policies: 3001 to 3010 and 21052 (`broker/processor/AdminBrokerProcessor.java`).
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::context::{Call, Front};
 use super::deferred::respond_when_written;
 use super::master_users;
-use super::user_relay::{BY_SUPER_USER, pass_on};
+use super::user_relay::{BY_SUPER_USER, pass_on, resource_of};
 use crate::cluster::user_sync;
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
@@ -28,8 +28,29 @@ pub(super) fn delete_user(call: Call<'_>) -> Handled {
     apply(&call, Change::DeleteUser(field(call.request, "username")?.to_owned()))
 }
 
-pub(super) fn get_user(Call { front, request, out, .. }: Call<'_>) -> Handled {
-    succeed_with_optional(request, out, front.access.users().get(field(request, "username")?).map(|user| user.info()))
+/// Apache's proxy checks the signatures of its clients with the password in this response.
+pub(super) fn get_user(call: Call<'_>) -> Handled {
+    let Call { front, request, user: caller, .. } = call;
+    let info_of = |user: &User| caller.map_or_else(|| user.info(), |by| user.info_for(by, front.access.config()));
+    let info = front.access.users().get(field(request, "username")?).map(|user| info_of(user));
+    if let Some(UserInfo { username, password: Some(_), .. }) = &info {
+        let (caller, resource) = (call.caller(), format!("User:{username}"));
+        let text = format!("{caller} read the password of {resource}");
+        front.audit.record(AuditKind::Change, || caller.line(resource, text));
+    }
+    succeed_with_optional(request, call.out, info)
+}
+
+/// Not Apache's. Only a caller that may replace the password learns whether it is this one.
+pub(super) fn check_password(Call { front, request, out, user: caller, .. }: Call<'_>) -> Handled {
+    let (UserInfo { username, password, .. }, users) = (user_info(request)?, front.access.users());
+    let by_super_user = !front.access.config().authentication_enabled || caller.is_some_and(|it| it.is_super());
+    let matches = users
+        .get(&username)
+        .zip(password)
+        .map_or(Ok(false), |(user, password)| user.has_password(&password, by_super_user))
+        .map_err(|error| Refusal::new(response_code::NO_PERMISSION, error.to_string()))?;
+    succeed_with_json(request, out, &serde_json::json!({ "matches": matches }))
 }
 
 pub(super) fn list_users(call: Call<'_>) -> Handled {
@@ -107,7 +128,7 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
         Ok(name) => {
             first.inspect(|first| first.shared_users.applied(&change, core.connection_clock().uptime()));
             enforce_revocations(&core);
-            audit.record(AuditKind::Change, || format!("{caller} {change}"));
+            audit.record(AuditKind::Change, || caller.line(resource_of(&change), format!("{caller} {change}")));
             accepted.confirm(name, respond);
         }
         // The first of the requests may still wait for its confirmation.
@@ -119,7 +140,9 @@ fn apply(call: &Call<'_>, change: Change) -> Handled {
         // The master, which gets the same request, says whether the change is valid.
         Err(ChangeError::Invalid(_)) if accepted.may_have_copied() && is_in_effect(&access, &change) => respond(Ok(())),
         Err(error) => {
-            audit.record(AuditKind::Refusal, || format!("refused a change of users by {caller}: {error}"));
+            audit.record(AuditKind::Refusal, || {
+                caller.line(resource_of(&change), format!("refused a change of users by {caller}: {error}"))
+            });
             let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));
             let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::SYSTEM_ERROR };
             responder.refuse(&Refusal::new(code, error.to_string()));

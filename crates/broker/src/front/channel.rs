@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 
-use rocketmq_auth::{Actions, Resource};
-use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
+use rocketmq_auth::{Actions, Holder, Resource};
+use rocketmq_broker_core::clients::channel::{CONGESTED_BYTES, ClientChannel, Notification};
+use rocketmq_broker_core::quota::Account;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::{NotifyConsumerIdsChangedRequestHeader, ResetOffsetRequestHeader};
 use rocketmq_codec::{EncodeHeader, FLAG_ONEWAY, FrameWriter, Head, Refusal, SerializeType, json, request_code};
@@ -61,12 +62,20 @@ impl ClientChannel for RemotingChannel {
         self.connection.peer()
     }
 
+    fn holder(&self) -> Holder {
+        self.connection.holder()
+    }
+
     fn is_open(&self) -> bool {
         self.connection.is_open()
     }
 
     fn outbound_bytes(&self) -> usize {
         self.connection.outbound_bytes()
+    }
+
+    fn is_congested(&self) -> bool {
+        self.outbound_bytes() > CONGESTED_BYTES || self.connection.exceeds_share()
     }
 
     fn close(&self, reason: &str) {
@@ -83,6 +92,10 @@ impl ClientChannel for RemotingChannel {
 
     fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
         self.identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, self.peer().ip())?))
+    }
+
+    fn account(&self) -> Option<&Arc<Account>> {
+        self.identity.as_ref()?.account.as_ref()
     }
 
     fn may_stay_in(&self, group: &str) -> bool {

@@ -1,13 +1,16 @@
 //! What a handler gets.
 
+use std::fmt;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
-use rocketmq_auth::{AccessControl, AuditLog, User};
+use rocketmq_auth::{AccessControl, AuditLine, AuditLog, User};
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
 use rocketmq_broker_core::ops::traffic::Served;
-use rocketmq_codec::{Command, SerializeType};
+use rocketmq_codec::{Command, SerializeType, request_code};
 use rocketmq_remoting::{Client, Connection};
 use tokio::sync::{Notify, Semaphore};
 
@@ -16,12 +19,14 @@ use super::client_calls::ClientCalls;
 use super::link::Link;
 use super::oneways::RefusedOneways;
 use super::serial_queue::SerialQueue;
+use super::session_quotas::{SessionQuotas, SlowedOneways};
 use super::shared_users::SharedUsers;
 use super::snapshots::Snapshots;
 use crate::cluster::master_location::MasterLocation;
 use crate::cluster::user_sync::UserSync;
 use crate::identity::Identity;
 use crate::outgoing::Outgoing;
+use crate::security::Certificates;
 
 /// Each check in flight has requests at all controllers.
 pub(super) const MAX_READINESS_CHECKS: usize = 16;
@@ -40,12 +45,16 @@ pub(crate) struct Front {
     /// Set once the broker has started. Only the first replica group's is used.
     pub(crate) user_sync: OnceLock<Arc<UserSync>>,
     pub(super) snapshots: Snapshots,
+    /// `takeOver.json`, if this store has one.
+    pub(crate) take_over: OnceLock<Vec<u8>>,
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
     pub(super) client_calls: Arc<ClientCalls>,
     pub(crate) refused_oneways: Arc<RefusedOneways>,
+    pub(crate) slowed_oneways: SlowedOneways,
     pub(crate) master: Arc<MasterLocation>,
     pub(crate) outgoing: Arc<Outgoing>,
+    pub(crate) certificates: Certificates,
     /// Weak, because it owns the event loops whose connections own this front end.
     pub(crate) name_server_client: Weak<Client>,
     pub(super) readiness_checks: Arc<Semaphore>,
@@ -59,6 +68,7 @@ impl Front {
         name_server_client: Weak<Client>,
         master: Arc<MasterLocation>,
         outgoing: Outgoing,
+        certificates: Certificates,
     ) -> Arc<Self> {
         let client_calls = Arc::new(ClientCalls::new(core.connection_clock()));
         let refused_oneways = Arc::new(RefusedOneways::new(core.config().events.clone()));
@@ -72,11 +82,14 @@ impl Front {
             shared_users: SharedUsers::new(),
             user_sync: OnceLock::new(),
             snapshots: Snapshots::new(),
+            take_over: OnceLock::new(),
             role_hint: Arc::default(),
             client_calls,
             refused_oneways,
+            slowed_oneways: SlowedOneways::default(),
             master,
             outgoing: Arc::new(outgoing),
+            certificates,
             name_server_client,
             readiness_checks: Arc::new(Semaphore::new(MAX_READINESS_CHECKS)),
         })
@@ -97,10 +110,8 @@ pub(super) struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// User and address, for the audit log.
-    pub(super) fn caller(&self) -> String {
-        let user = self.user.map_or_else(|| "an anonymous client".to_owned(), |user| format!("User:{}", user.name()));
-        format!("{user} from {}", self.connection.peer())
+    pub(super) fn caller(&self) -> Caller {
+        Caller { user: self.user.cloned(), peer: self.connection.peer(), action: name_of(self.request) }
     }
 
     /// The connection as a channel with the credentials of this request: one connection can carry those of several users.
@@ -112,8 +123,40 @@ impl Call<'_> {
         let needs_permission = access.config().authorizes(self.request.code);
         RemotingChannel::with_identity(
             self.connection,
-            Identity { access: Arc::clone(access), user: self.user.cloned(), needs_permission },
+            Identity {
+                access: Arc::clone(access),
+                user: self.user.cloned(),
+                needs_permission,
+                account: self.session.quotas.account.clone(),
+            },
         )
+    }
+}
+
+pub(super) fn name_of(request: &Command<'_>) -> &'static str {
+    request_code::name(request.code).unwrap_or("an unknown request")
+}
+
+/// Who has made a request, for the audit log. Its text has the user and the address.
+pub(super) struct Caller {
+    user: Option<Arc<User>>,
+    peer: SocketAddr,
+    action: &'static str,
+}
+
+impl Caller {
+    pub(super) fn line(&self, resource: String, text: String) -> AuditLine {
+        let user = self.user.as_ref().map(|user| user.name().to_owned()).unwrap_or_default();
+        AuditLine { user, resource, ..AuditLine::new(self.action, text) }
+    }
+}
+
+impl fmt::Display for Caller {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.user {
+            Some(user) => write!(f, "User:{} from {}", user.name(), self.peer),
+            None => write!(f, "an anonymous client from {}", self.peer),
+        }
     }
 }
 
@@ -132,6 +175,9 @@ pub(crate) struct Session {
     pub(super) served: Vec<Served>,
     /// While this broker forwards its requests.
     pub(super) link: Option<Link>,
+    pub(super) quotas: SessionQuotas,
+    /// Counts it among the clients that a drain waits for.
+    pub(super) poller: Option<Arc<()>>,
 }
 
 /// A send whose response waits for the batch to be stored.
@@ -141,4 +187,6 @@ pub(super) struct PendingSend {
     pub(super) serialize_type: SerializeType,
     pub(super) is_oneway: bool,
     pub(super) added: AddedSend,
+    /// When a rate allows the response.
+    pub(super) due: Option<Duration>,
 }

@@ -1,8 +1,10 @@
 //! Responses that are sent when something is on disk.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::ops::quotas::sends::delay;
 use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
 use rocketmq_codec::{Command, FrameWriter, Head, MAX_FRAME_BYTES, Refusal, frame_length, response_code};
 use rocketmq_remoting::Connection;
@@ -36,15 +38,23 @@ pub(super) fn acknowledge(
     }
     let mut frame = Vec::new();
     succeed(request, &mut frame, fill)?;
-    send_when_acknowledged(core, connection, ticket, frame);
+    send_when_acknowledged(core, connection, (ticket, None), frame);
     Ok(())
 }
 
-/// Sends encoded SUCCESS responses when the ticket allows it, or the same fields with the code of the failure.
-pub(super) fn send_when_acknowledged(core: &Core, connection: &Arc<Connection>, ticket: Ticket, frames: Vec<u8>) {
-    let (connection, bytes) = (Arc::clone(connection), frames.len());
+/// Sends encoded SUCCESS responses when the ticket allows it and a rate does, or the same fields with the code of the failure.
+pub(super) fn send_when_acknowledged(
+    core: &Core,
+    connection: &Arc<Connection>,
+    (ticket, due): (Ticket, Option<Duration>),
+    frames: Vec<u8>,
+) {
+    let (connection, bytes, delay) = (Arc::clone(connection), frames.len(), delay(core, due));
     let send = move |outcome| match outcome {
-        Ok(()) => connection.send(&frames),
+        Ok(()) => match delay {
+            Some(delay) => delay.then(move || connection.send(&frames)),
+            None => connection.send(&frames),
+        },
         Err(Refusal { code, remark, .. }) => {
             connection.send(&with_code(&frames, code, Some(&*remark).filter(|remark| !remark.is_empty())))
         }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use rocketmq_broker_core::ops::lite;
+use rocketmq_broker_core::ops::quotas::sends::release_responses;
 use rocketmq_broker_core::ops::tickets::when_acknowledged;
 use rocketmq_codec::{Command, Refusal, language_code, response_code};
 use rocketmq_remoting::Connection;
@@ -86,6 +87,7 @@ pub(super) fn forward_for_client(Call { connection, request, out, .. }: Call<'_>
 pub(super) fn prepare_hand_over(Call { front, connection, request, .. }: Call<'_>) -> Handled {
     let (responder, drained) = (Responder::of(connection, request), front.master.yield_role());
     let core = Arc::clone(&front.core);
+    release_responses(&core);
     tokio::spawn(async move {
         let is_drained = drained.await;
         // Or the next master would repeat the last acknowledged messages of lite topics.

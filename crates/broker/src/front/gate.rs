@@ -1,6 +1,6 @@
-//! The one gate that every request passes: identity, permission, shutdown, role.
+//! The one gate that every request passes: identity, permission, shutdown, role, quotas.
 
-use rocketmq_auth::{AuditKind, Denied};
+use rocketmq_auth::{AuditKind, AuditLine, Denied};
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::verdict::check_role;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
@@ -8,12 +8,13 @@ use rocketmq_codec::{Command, Refusal, request_code};
 use rocketmq_remoting::reply::Handled;
 use rocketmq_remoting::{Connection, Trust};
 
-use super::context::{Call, Front};
+use super::context::{Call, Front, name_of};
 use super::forward::{Forwarding, forward};
+use super::quotas;
 use super::table::{Class, Row};
 
 /// Checks a request, and forwards it or runs its handler if it passes. A code without a row has no handler.
-pub(super) fn admit(call: Call<'_>, row: Option<&Row>, forwarding: Option<Forwarding<'_>>) -> Handled {
+pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Forwarding<'_>>) -> Handled {
     let Call { front, core, connection, request, .. } = call;
     let config = front.access.config();
     // Controllers do not sign it, and nothing in it is trusted.
@@ -29,10 +30,11 @@ pub(super) fn admit(call: Call<'_>, row: Option<&Row>, forwarding: Option<Forwar
     let refuse = |denied| refusal(front, connection, request, denied);
     let user = users.authenticate(request.access_key(), |key| key.verify(request));
     match &user {
-        Ok(_) => connection.raise_trust(Trust::Authenticated),
+        Ok(user) => connection.authenticated_as(user.name()),
         Err(_) if config.authentication_whitelist.contains(&request.code) => connection.raise_trust(Trust::Anonymous),
         Err(denied) => return Err(refuse(denied.clone())),
     }
+    quotas::admit(&mut call, user.as_deref().ok().map(|user| &**user))?;
     let Some(row) = row else { return handle(call, None) };
     if let Some(forwarding) = forwarding {
         // The master checks the permissions: they may depend on a record that this replica lacks.
@@ -56,19 +58,16 @@ pub(super) fn admit(call: Call<'_>, row: Option<&Row>, forwarding: Option<Forwar
             resources.push(resource.to_string());
             Ok(())
         });
-        format!("{caller} requested {} for {}", name_of(request), resources.join(", "))
+        let resources = resources.join(", ");
+        let text = format!("{caller} requested {} for {resources}", name_of(request));
+        caller.line(resources, text)
     });
     Ok(())
 }
 
-fn name_of(request: &Command<'_>) -> &'static str {
-    request_code::name(request.code).unwrap_or("an unknown request")
-}
-
 fn refusal(front: &Front, connection: &Connection, request: &Command<'_>, denied: Denied) -> Refusal {
     let redacted = || denied.redacted(|name| front.access.users().may_log(name));
-    let line = || format!("refused {} from {}: {}", name_of(request), connection.peer(), redacted());
-    front.audit.record(AuditKind::Refusal, line);
+    front.audit.record(AuditKind::Refusal, || AuditLine::denied(name_of(request), connection.peer(), &redacted()));
     // The refusal of a one-way request goes to the log instead of the client.
     Refusal::from(if request.is_oneway() { redacted() } else { denied })
 }
@@ -86,5 +85,5 @@ fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
             check_role(call.core)?;
         }
     }
-    (row.handler)(call)
+    quotas::handle(call, row)
 }

@@ -158,7 +158,7 @@ impl Shared {
 
     async fn connect(&self, outgoing: &Outgoing) -> Attempt<ByteStream> {
         let mut stream = ByteStream::connect_checked(&self.address, outgoing.tls.as_ref()).await?;
-        stream.takes_a_file().map_or(Ok(()), Err)?;
+        stream.charge_to(&self.client)?;
         let head = Head::request(request_code::FORWARD_FOR_CLIENT, 0);
         let mut greeting = FrameWriter::begin(&mut stream.output, SerializeType::Json, head);
         if let Some(signer) = &outgoing.signer {
@@ -197,7 +197,7 @@ impl Shared {
                 }
                 mem::swap(&mut state.unsent, &mut stream.output);
             }
-            while self.client.outbound_bytes() > MAX_BYTES && self.client.is_open() {
+            while (self.client.outbound_bytes() > MAX_BYTES || self.client.exceeds_share()) && self.client.is_open() {
                 self.master.pause().await;
             }
             tokio::select! {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rocketmq_broker_core::meta::lite::MemberId;
 use rocketmq_broker_core::metrics::lite::{self, Listing};
+use rocketmq_broker_core::ops::backlog::check_may_block;
 use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, dispatch_again, subscribe};
 use rocketmq_broker_core::ops::lite::pop::{Popper, pop_or_hold};
 use rocketmq_broker_core::ops::pop::hold::OnPopped;
@@ -72,8 +73,9 @@ pub(super) fn lite_subscription_ctl(mut call: Call<'_>) -> Handled {
     let body = (!call.request.body.is_empty()).then(|| json_body::<Subscriptions>(call.request)).transpose()?;
     let subscriptions = body.map(|body| body.subscription_set).filter(|all| !all.is_empty());
     let empty = || Refusal::new(response_code::ILLEGAL_OPERATION, "LiteSubscriptionCtlRequestBody is empty.");
-    for each in subscriptions.ok_or_else(empty)? {
-        let subscribing = Subscribing {
+    let (subscriptions, mut changes) = (subscriptions.ok_or_else(empty)?, Vec::new());
+    for each in &subscriptions {
+        changes.push(Subscribing {
             channel: &channel,
             parent: &each.topic,
             group: &each.group,
@@ -81,8 +83,14 @@ pub(super) fn lite_subscription_ctl(mut call: Call<'_>) -> Handled {
             action: each.action,
             names: each.lite_topic_set.as_deref().unwrap_or_default(),
             start: each.offset_option.as_ref().map_or(Ok(Start::Current), OffsetOption::start)?,
-        };
-        ticket = ticket.and(subscribe(call.core, &subscribing)?);
+        });
+    }
+    // Before the first change, so that none is repeated.
+    if changes.iter().any(Subscribing::searches) {
+        check_may_block()?;
+    }
+    for change in &changes {
+        ticket = ticket.and(subscribe(call.core, change)?);
     }
     acknowledge(call, ticket, |_| {})
 }
@@ -171,11 +179,12 @@ pub(super) fn get_parent_topic_info(Call { core, request, out, .. }: Call<'_>) -
     succeed_with_json(request, out, &lite::of_parent(core, field(request, "topic")?)?)
 }
 
-pub(super) fn get_lite_topic_info(Call { core, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn get_lite_topic_info(mut call: Call<'_>) -> Handled {
+    let (channel, Call { core, request, out, .. }) = (call.channel(), call);
     succeed_with_json(
         request,
         out,
-        &lite::of_topic(core, field(request, "parentTopic")?, field(request, "liteTopic")?)?,
+        &lite::of_topic(core, &*channel, field(request, "parentTopic")?, field(request, "liteTopic")?)?,
     )
 }
 
@@ -196,7 +205,8 @@ pub(super) fn trigger_lite_dispatch(Call { core, request, out, .. }: Call<'_>) -
     succeed_empty(request, out)
 }
 
-pub(super) fn list_lite_topics(Call { core, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn list_lite_topics(mut call: Call<'_>) -> Handled {
+    let (channel, Call { core, request, out, .. }) = (call.channel(), call);
     let listing = Listing {
         prefix: given(request, "prefix").unwrap_or_default(),
         after: given(request, "after").unwrap_or_default(),
@@ -204,5 +214,5 @@ pub(super) fn list_lite_topics(Call { core, request, out, .. }: Call<'_>) -> Han
         by_lag: parsed(request, "byLag", false)?,
         count: parsed(request, "maxCount", 100)?,
     };
-    succeed_with_json(request, out, &lite::list(core, field(request, "topic")?, &listing)?)
+    succeed_with_json(request, out, &lite::list(core, &*channel, field(request, "topic")?, &listing)?)
 }

@@ -5,7 +5,8 @@
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::request_modes::RequestMode;
-use rocketmq_broker_core::metrics::consume_stats::topics_of;
+use rocketmq_broker_core::meta::schedules::Definition;
+use rocketmq_broker_core::metrics::consume_stats::{groups_in_correction, topics_of};
 use rocketmq_broker_core::metrics::lite::parent_of;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::{Visit, is_internal, visit_origins, visit_record, visit_topic};
@@ -42,8 +43,12 @@ pub(super) enum Target {
     RecordAt(&'static str),
     /// The same by an offset message id.
     RecordOf(&'static str),
+    /// The topic whose oldest messages a quota would drop, which needs Delete.
+    DroppedTopic,
     /// Resources that a function finds.
     Each(fn(&Core, &Command<'_>, Visit<'_>) -> Handled),
+    /// Resources that need one of these actions instead of the row's.
+    With(Actions, &'static Target),
 }
 
 impl Target {
@@ -90,7 +95,10 @@ impl Target {
                 let (_, offset) = decode_offset_id(field(request, key)?).map_err(Refusal::system_error)?;
                 visit_record(core, offset, actions, &mut |resource| visit(resource, actions))
             }
+            Self::DroppedTopic => super::admin_quotas::dropped_topic(core, request)?
+                .map_or(Ok(()), |topic| visit(Resource::topic(&topic), Actions::DELETE)),
             Self::Each(find) => find(core, request, &mut |resource| visit(resource, actions)),
+            Self::With(actions, target) => target.visit(actions, core, request, visit),
         }
     }
 }
@@ -151,9 +159,14 @@ pub(super) fn scheduled_topic(core: &Core, request: &Command<'_>, visit: Visit<'
     stored.as_deref().or(request.ext.get("topic")).map_or(Ok(()), |topic| visit(Resource::topic(topic)))
 }
 
-pub(super) fn topic_configs(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+/// A schedule that waits for a group shows when that has finished a message.
+pub(super) fn awaited_group(_: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    json_body::<Definition>(request)?.wait_for.map_or(Ok(()), |group| visit(Resource::group(&group)))
+}
+
+pub(super) fn topic_configs(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
     let body: CreateTopicListRequestBody = json_body(request)?;
-    body.topic_config_list.iter().try_for_each(|config| visit(Resource::topic(&config.topic_name)))
+    body.topic_config_list.iter().try_for_each(|config| visit_topic(core, &config.topic_name, visit))
 }
 
 pub(super) fn deleted_topics(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
@@ -173,11 +186,20 @@ pub(super) fn group_configs(_: &Core, request: &Command<'_>, visit: Visit<'_>) -
     body.group_config_list.iter().try_for_each(|config| visit(Resource::group(&config.group_name)))
 }
 
+fn topics_in<'r>(request: &'r Command<'_>) -> impl Iterator<Item = &'r str> {
+    let listed = request.ext.get("topicList").unwrap_or_default().split(';');
+    listed.chain(request.ext.get("topic")).filter(|topic| !topic.trim().is_empty())
+}
+
 /// Without any, the response has the group's own progress, which Get on the group covers.
 pub(super) fn named_topics(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
-    let listed = request.ext.get("topicList").unwrap_or_default().split(';');
-    let mut topics = listed.chain(request.ext.get("topic")).filter(|topic| !topic.trim().is_empty());
-    topics.try_for_each(|topic| visit_topic(core, topic, visit))
+    topics_in(request).try_for_each(|topic| visit_topic(core, topic, visit))
+}
+
+/// A lite group has a lag in its parent without ever having been allowed to read it, because any group can be bound to any parent.
+pub(super) fn unnamed_parent(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let parent = parent_of(core, request.ext.get("consumerGroup").unwrap_or_default()).ok();
+    parent.filter(|_| topics_in(request).next().is_none()).map_or(Ok(()), |parent| visit(Resource::topic(&parent)))
 }
 
 /// Without a topic, the offsets of all topics of the source group are copied.
@@ -185,5 +207,13 @@ pub(super) fn cloned_offsets(core: &Core, request: &Command<'_>, visit: Visit<'_
     let source = field(request, "srcGroup")?;
     let topic = request.ext.get("topic").filter(|topic| !topic.trim().is_empty());
     visit(Resource::group(field(request, "destGroup")?))?;
-    group_and_topics(source, &topic.map_or_else(|| topics_of(core, source), |topic| vec![topic.to_owned()]), visit)
+    visit(Resource::group(source))?;
+    let topics = topic.map_or_else(|| topics_of(core, source), |topic| vec![topic.to_owned()]);
+    topics.iter().try_for_each(|topic| visit_topic(core, topic, visit))
+}
+
+/// The response has the offsets of the slowest of them, and a filter can leave any single one.
+pub(super) fn corrected_groups(core: &Core, request: &Command<'_>, visit: Visit<'_>) -> Handled {
+    let [topic, left_out] = ["topic", "filterGroups"].map(|key| request.ext.get(key).unwrap_or_default());
+    groups_in_correction(core, topic, left_out).try_for_each(|group| visit(Resource::group(&group)))
 }

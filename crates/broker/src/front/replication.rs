@@ -1,16 +1,30 @@
-//! Requests of slaves, controllers and tools about replication: 60, 906, 907, 1007, 1008.
+//! Requests of slaves, controllers and tools about replication: 60, 906, 907, 1007, 1008, 21007.
 
 use rocketmq_broker_core::metrics::replica::{self, MasterInfo};
 use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::repair::RepairRequest;
 use rocketmq_broker_core::role::snapshot;
+use rocketmq_codec::header::CLUSTER_ID_FIELD;
 use rocketmq_codec::{Refusal, json, response_code};
-use rocketmq_remoting::reply::{Handled, succeed, succeed_empty, succeed_with_body, succeed_with_json};
+use rocketmq_env::panics::FaultDomain;
+use rocketmq_remoting::reply::{Handled, field, succeed, succeed_empty, succeed_with_body, succeed_with_json};
 
 use super::context::Call;
 
 pub(super) fn get_broker_ha_status(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_with_json(request, out, &replica::ha_status(core))
+}
+
+/// A second site has taken a cluster over. Without its controllers, a broker of it does not become a master again.
+pub(super) fn supersede(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let (cluster_id, successor) = (field(request, CLUSTER_ID_FIELD)?, field(request, "successor")?);
+    // A controller is told itself, and has to record that before its process stops.
+    if replica::belongs_to(core, cluster_id) && !core.config().placement.has_name_server {
+        FaultDomain::current().fail(format!(
+            "the site at {successor:.1024} has taken this cluster over. The data is unchanged; run `rocketmq-native site rejoin` on it"
+        ));
+    }
+    succeed_empty(request, out)
 }
 
 /// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion` and the parts that are
@@ -28,6 +42,9 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
     if request.ext.get("part") == Some("repair") {
         may_copy_messages()?;
         return front.snapshots.read_store(core, connection, request, RepairRequest::serve);
+    }
+    if request.ext.get("part") == Some("takeOver") {
+        return succeed_with_body(request, out, front.take_over.get().map_or(&[], Vec::as_slice));
     }
     if !core.is_master() {
         return Err(core.not_master());

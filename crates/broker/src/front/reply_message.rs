@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use rocketmq_broker_core::metrics::clients::producer;
+use rocketmq_broker_core::ops::quotas::sends::SendQuotas;
 use rocketmq_broker_core::ops::send::SendRequest;
 use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader};
 use rocketmq_codec::message::message_id::offset_id;
@@ -20,8 +21,12 @@ use super::send::{send_header, send_request, write_broker_fields};
 /// acknowledged it.
 pub(super) fn send_reply_message(Call { front, core, connection, session, request, .. }: Call<'_>) -> Handled {
     let header = send_header(request)?;
-    let reply = send_request(&header, request.body, connection);
+    let mut reply = send_request(&header, request.body, connection);
+    reply.options.account = session.quotas.account.as_ref();
+    let quotas = SendQuotas::of(core, reply.options.account, reply.topic, None);
+    quotas.iter().try_for_each(|quotas| quotas.check(core))?;
     let (queue_id, stored) = session.batch.store_reply(core, &reply)?;
+    let due = quotas.and_then(|quotas| quotas.charge_for_response(1, reply.body.len() + reply.properties.len()));
     let pushed = push_reply(front, &header, &reply);
     let (responder, core, connection) = (Responder::of(connection, request), Arc::clone(core), Arc::clone(connection));
     // Requests are served on an event loop, so a runtime is available.
@@ -48,11 +53,11 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
             });
             write_broker_fields(&core.config(), frame);
         });
-        match stored {
-            Some((_, ticket)) if refusal.is_none() && !responder.is_oneway() => {
-                send_when_acknowledged(&core, &connection, ticket, frame);
-            }
-            _ => responder.send(&frame),
+        if refusal.is_none() && !responder.is_oneway() {
+            let ticket = stored.map(|(_, ticket)| ticket).unwrap_or_default();
+            send_when_acknowledged(&core, &connection, (ticket, due), frame);
+        } else {
+            responder.send(&frame);
         }
     });
     Ok(())

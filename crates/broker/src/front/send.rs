@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops;
+use rocketmq_broker_core::ops::quotas::sends::SendQuotas;
 use rocketmq_broker_core::ops::send::back::send_back;
 use rocketmq_broker_core::ops::send::recall::{RecallRequest, recall_timer};
 use rocketmq_broker_core::ops::send::transaction::{EndRequest, Resolution};
@@ -81,36 +83,58 @@ pub(super) fn send_message(Call { front, core, connection, session, request, use
     send.options.skips_committed = request.code == request_code::SEND_MESSAGE_ONCE;
     send.options.is_ordinary_user =
         front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super());
+    let quotas = SendQuotas::of(core, session.quotas.account.as_ref(), send.topic, None);
+    if !request.is_oneway() {
+        session.quotas.admit_send(core, quotas.as_ref(), header.series)?;
+    } else if let Some(quotas) = &quotas
+        && !session.quotas.admit_oneway(core, quotas, &front.slowed_oneways)?
+    {
+        return Ok(());
+    }
+    send.options.account = session.quotas.account.as_ref();
     let added = session.batch.add(core, &send)?;
+    let amounts = (added.message_count(), send.body.len() + send.properties.len());
+    let due = quotas.and_then(|quotas| session.quotas.charge_send(&quotas, amounts, request.is_oneway()));
     let (opaque, serialize_type, is_oneway) = (request.opaque, request.serialize_type, request.is_oneway());
-    session.pending_sends.push(PendingSend { opaque, serialize_type, is_oneway, added });
+    session.pending_sends.push(PendingSend { opaque, serialize_type, is_oneway, added, due });
     Ok(())
 }
 
-/// Stores the session's batch and responds to its sends: into `out`, or later if their tickets require it.
-pub(super) fn store_batch(front: &Front, connection: &Arc<Connection>, session: &mut Session, out: &mut Vec<u8>) {
+/// Stores the session's batch and responds to its sends: into `out`, or later if their tickets require it. Returns false, and keeps
+/// the batch, if that takes a thread that may block.
+pub(super) fn store_batch(
+    front: &Front,
+    connection: &Arc<Connection>,
+    session: &mut Session,
+    out: &mut Vec<u8>,
+) -> bool {
     if session.pending_sends.is_empty() {
-        return;
+        return true;
     }
     let (core, batch) = (&*front.core, &mut session.batch);
     let (stored, config) = (batch.store_without_waking(core), core.config());
-    let mut deferred: BTreeMap<Ticket, Vec<u8>> = BTreeMap::new();
+    if ops::backlog::would_block(&stored) {
+        return false;
+    }
+    let mut deferred: BTreeMap<(Ticket, Option<Duration>), Vec<u8>> = BTreeMap::new();
     for send in session.pending_sends.drain(..) {
         match &stored {
             Ok(_) if send.is_oneway => {}
             Ok(ticket) => {
                 let ticket = send.added.ticket(*ticket);
-                let target = if ticket.is_ready() { &mut *out } else { deferred.entry(ticket).or_default() };
+                let is_ready = ticket.is_ready() && send.due.is_none();
+                let target = if is_ready { &mut *out } else { deferred.entry((ticket, send.due)).or_default() };
                 write_send_reply(core, &config, batch, &send, target);
             }
             Err(refusal) if send.is_oneway => front.refused_oneways.note(&batch.topic(&send.added), refusal),
             Err(refusal) => write_send_refusal(&config, refusal, send.serialize_type, send.opaque, out),
         }
     }
-    for (ticket, frames) in deferred {
-        send_when_acknowledged(core, connection, ticket, frames);
+    for (when, frames) in deferred {
+        send_when_acknowledged(core, connection, when, frames);
     }
     batch.clear();
+    true
 }
 
 fn write_send_reply(core: &Core, config: &BrokerConfig, batch: &SendBatch, send: &PendingSend, out: &mut Vec<u8>) {

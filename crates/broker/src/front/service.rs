@@ -1,18 +1,24 @@
 //! Serves the requests of a connection: table, gate, handler.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use rocketmq_auth::AuditKind;
+use rocketmq_auth::{AuditKind, Party};
 use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_broker_core::ops::backlog::would_block;
 use rocketmq_broker_core::ops::clients::heartbeat::forget_clients;
+use rocketmq_broker_core::ops::quotas::sends::delay;
 use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_broker_core::ops::traffic::{self, RequestTimer, ResponseMode, Served};
 use rocketmq_codec::{Command, request_code, response_code};
+use rocketmq_env::sleep_until;
 use rocketmq_remoting::reply::Handled;
 use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Identity, Service, coalescing};
 
+use super::blocking::serve_in_order;
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, Session};
+use super::drain::note_client;
 use super::forward::{Forwarding, Routing, routing};
 use super::gate::admit;
 use super::send::{store_batch, write_send_refusal};
@@ -25,6 +31,7 @@ impl Service for Front {
     fn serve(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
         let core = &self.core;
         let timer = RequestTimer::start(core);
+        let mut blocked = None;
         while let Some(request) = &burst.next_command() {
             if request.is_response() {
                 self.client_calls.answered(connection, request);
@@ -33,8 +40,9 @@ impl Service for Front {
             let row = row_of(request.code);
             let is_send = row.as_ref().is_some_and(|row| row.class == Class::Send);
             // Any other request sees what was sent before it.
-            if !is_send || session.batch.is_full() {
-                store_batch(self, connection, session, burst.reply);
+            if (!is_send || session.batch.is_full()) && !store_batch(self, connection, session, burst.reply) {
+                burst.repeat();
+                break;
             }
             let is_forwardable = || row.as_ref().is_some_and(|row| row.is_forwarded(request.code));
             let forwarding = match routing(self, connection, session, request, is_forwardable) {
@@ -46,7 +54,10 @@ impl Service for Front {
                 }
             };
             let (before, is_local) = (burst.reply.len(), forwarding.is_none());
-            let handled = if !is_send && is_local && is_slow(core, request, burst.last_frame()) {
+            if request.code == request_code::HEART_BEAT || is_forwardable() {
+                note_client(core, connection, session, request, is_local);
+            }
+            let mut handled = if !is_send && is_local && is_slow(core, request) {
                 serve_later(self, connection, burst.last_frame())
             } else {
                 let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
@@ -56,8 +67,16 @@ impl Service for Front {
                 burst.repeat();
                 break;
             }
+            if let Some(until) = session.quotas.pause.take() {
+                burst.defer(sleep_until(core.connection_clock(), until));
+                break;
+            }
             if handled.is_err() || request.is_oneway() {
                 burst.reply.truncate(before);
+            }
+            if would_block(&handled) {
+                (blocked, handled) = (Some(burst.last_frame()), Ok(()));
+                burst.pause();
             }
             if let Err(refusal) = &handled {
                 tracing::debug!(request = request.code, peer = %connection.peer(), code = refusal.code, "request refused");
@@ -65,6 +84,10 @@ impl Service for Front {
                     self.refused_oneways.note_request(request, refusal);
                 } else if is_send {
                     write_send_refusal(&core.config(), refusal, request.serialize_type, request.opaque, burst.reply);
+                    if let Some(delay) = delay(core, session.quotas.refusal_due.take()) {
+                        let (connection, frame) = (Arc::clone(connection), burst.reply.split_off(before));
+                        delay.then(move || connection.send(&frame));
+                    }
                 } else {
                     refusal.write(burst.reply, request.serialize_type, request.opaque);
                 }
@@ -73,7 +96,9 @@ impl Service for Front {
                 session.served.extend(served(request, &handled, burst.reply.get(before..).unwrap_or_default()));
             }
         }
-        store_batch(self, connection, session, burst.reply);
+        if blocked.is_some() || !store_batch(self, connection, session, burst.reply) {
+            burst.wait_for(serve_in_order(self, connection, session, blocked));
+        }
         if let Some(timer) = timer {
             timer.record(&session.served);
             session.served.clear();
@@ -82,6 +107,10 @@ impl Service for Front {
 
     fn after_burst(&self, _: &Arc<Connection>, session: &mut Session) {
         coalescing(|| wake_consumers(&self.core, &mut session.records));
+    }
+
+    fn sender(&self, connection: &Connection, request: &Command<'_>) -> Option<(Party, IpAddr)> {
+        super::sender::sender(self, connection, request)
     }
 
     fn identity(&self) -> Option<Identity> {

@@ -40,7 +40,7 @@ impl Snapshots {
         self.kept.lock().remove(&connection.id());
     }
 
-    /// Responds with the page of `part` that starts at byte `from`, and with the `length` of all pages.
+    /// Responds with a [page](Self::page_of) of `part`.
     pub(super) fn page(
         &self,
         core: &Arc<Core>,
@@ -48,15 +48,29 @@ impl Snapshots {
         request: &Command<'_>,
         part: &str,
     ) -> Handled {
-        let queue = if part == "progress" { &self.progress } else { &self.builder };
-        let (name, part, body) = (field(request, "snapshot")?.to_owned(), part.to_owned(), request.body.to_vec());
+        let (is_poll, part, slave, body) =
+            (part == "progress", part.to_owned(), connection.id(), request.body.to_vec());
+        self.page_of(core, connection, request, is_poll, move |core| build(core, &part, slave, &body))
+    }
+
+    /// Responds with the page that starts at byte `from` of what `build` makes, and with the `length` of all pages.
+    pub(super) fn page_of(
+        &self,
+        core: &Arc<Core>,
+        connection: &Arc<Connection>,
+        request: &Command<'_>,
+        is_poll: bool,
+        build: impl FnOnce(&Core) -> std::io::Result<Vec<u8>> + Send + 'static,
+    ) -> Handled {
+        let queue = if is_poll { &self.progress } else { &self.builder };
+        let name = field(request, "snapshot")?.to_owned();
         let from: usize = field(request, "from")?.parse().map_err(Refusal::system_error)?;
         let (responder, connection) = (Responder::of(connection, request), Arc::clone(connection));
         let (core, kept) = (Arc::clone(core), Arc::clone(&self.kept));
         let page = move |responder: &Responder| {
             let earlier = kept.lock().remove(&connection.id()).filter(|earlier| earlier.name == name);
             let bytes = match earlier {
-                _ if from == 0 => build(&core, &part, connection.id(), &body).map_err(Refusal::system_error)?,
+                _ if from == 0 => build(&core).map_err(Refusal::system_error)?,
                 Some(earlier) => earlier.bytes,
                 None => return Err(Refusal::system_error("the snapshot is gone; start again at its first page")),
             };

@@ -7,14 +7,14 @@ use rocketmq_remoting::reply::Handled;
 
 use super::context::Call;
 use super::permission::{
-    Target, acked_topic, assignment, batch_acks, checked_filter, cloned_offsets, deleted_groups, deleted_topics,
-    group_config, group_configs, lite_subscriptions, locked_queues, named_topics, request_mode, scheduled_topic,
-    subscriptions, topic_configs,
+    Target, acked_topic, assignment, awaited_group, batch_acks, checked_filter, cloned_offsets, corrected_groups,
+    deleted_groups, deleted_topics, group_config, group_configs, lite_subscriptions, locked_queues, named_topics,
+    request_mode, scheduled_topic, subscriptions, topic_configs, unnamed_parent,
 };
 use super::{
-    admin_groups, admin_offsets, admin_retention, admin_schedules, admin_settings, admin_stats, admin_topics,
-    admin_users, call_consumer, clients, consume_stats, forward, lite, message_state, offsets, pop, pop_ack, pull,
-    query, query_assignment, query_queue, replication, reply_message, send,
+    admin_groups, admin_offsets, admin_quotas, admin_retention, admin_schedules, admin_settings, admin_stats,
+    admin_topics, admin_users, call_consumer, clients, consume_stats, forward, lite, message_state, offsets, pop,
+    pop_ack, pull, query, query_assignment, query_queue, replication, reply_message, send,
 };
 
 /// How the gate and the batching treat a request.
@@ -26,7 +26,7 @@ pub(super) enum Class {
     Data,
     /// Served until the connection closes, so that clients can commit offsets and leave.
     Control,
-    /// As `Control`, and written to the audit log. Changes of users write their own, more detailed lines.
+    /// As `Control`, and written to the audit log. Changes of users and quotas write their own, more detailed lines.
     Change,
 }
 
@@ -78,7 +78,9 @@ impl Row {
         use rocketmq_codec::request_code::*;
         match self.class {
             Class::Send | Class::Data => self.needs_master(code),
-            _ => [UPDATE_CONSUMER_OFFSET, LOCK_BATCH_MQ, UNLOCK_BATCH_MQ].contains(&code),
+            // `mqadmin` 4.4 to 4.8 asks every replica, and stops at the first error.
+            Class::Change => [DELETE_TOPIC_IN_BROKER, DELETE_SUBSCRIPTIONGROUP].contains(&code),
+            Class::Control => [UPDATE_CONSUMER_OFFSET, LOCK_BATCH_MQ, UNLOCK_BATCH_MQ].contains(&code),
         }
     }
 
@@ -106,6 +108,8 @@ const PARENT: Target = Target::Topic("parentTopic");
 const GROUP: Target = Target::Group("group");
 const CONSUMERS: Target = Target::Group("consumerGroup");
 const SCHEDULE: Target = Target::Each(scheduled_topic);
+const AWAITED: Target = Target::With(SUB.or(GET), &Target::Each(awaited_group));
+const UNNAMED_PARENT: Target = Target::With(SUB.or(GET), &Target::Each(unnamed_parent));
 
 /// The row of a request code. `scripts/request-codes.mjs` reads the codes from here.
 pub(super) fn row_of(code: i32) -> Option<Row> {
@@ -129,7 +133,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         GET_LITE_CLIENT_INFO => row(Control, GET, &[PARENT, GROUP], lite::get_lite_client_info),
         GET_LITE_GROUP_INFO => row(Control, GET, &[GROUP, Target::ParentOf("group")], lite::get_lite_group_info),
         TRIGGER_LITE_DISPATCH => row(Change, UPDATE, &[GROUP], lite::trigger_lite_dispatch),
-        LIST_LITE_TOPICS => row(Control, GET, &[TOPIC], lite::list_lite_topics),
+        LIST_LITE_TOPICS => row(Control, GET, &[TOPIC, OptionalGroup("group")], lite::list_lite_topics),
         POP_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::pop_message),
         PEEK_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pop::peek_message),
         NOTIFICATION => row(Data, SUB, &[TOPIC, CONSUMERS], pop::notification),
@@ -176,11 +180,13 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         // A purge begins with it.
         GET_TOPIC_STORAGE => row(Control, GET.or(DELETE), &[TOPIC], admin_retention::get_topic_storage),
         PURGE_TOPIC => row(Change, DELETE, &[TOPIC], admin_retention::purge_topic),
-        SET_SCHEDULE => row(Change, PUB, &[TOPIC, SCHEDULE], admin_schedules::set_schedule),
+        SET_SCHEDULE => row(Change, PUB, &[TOPIC, SCHEDULE, AWAITED], admin_schedules::set_schedule),
         GET_SCHEDULE => row(Control, PUB.or(GET), &[SCHEDULE], admin_schedules::get_schedule),
         LIST_SCHEDULES => row(Control, GET.or(LIST), &[Cluster], admin_schedules::list_schedules),
         PAUSE_SCHEDULE => row(Change, PUB, &[SCHEDULE], admin_schedules::pause_schedule),
         DELETE_SCHEDULE => row(Change, PUB, &[SCHEDULE], admin_schedules::delete_schedule),
+        SET_QUOTA => row(Control, UPDATE, &[Cluster, DroppedTopic], admin_quotas::set_quota),
+        GET_QUOTAS => row(Control, GET.or(LIST), &[Cluster], admin_quotas::get_quotas),
         CLEAN_UNUSED_TOPIC => row(Change, UPDATE, &[Cluster], admin_topics::clean_unused_topic),
         CLEAN_EXPIRED_CONSUMEQUEUE => row(Change, UPDATE, &[Cluster], admin_topics::clean_expired_consume_queue),
         DELETE_TOPIC_IN_BROKER_LIST => row(Change, DELETE, &[Each(deleted_topics)], admin_topics::delete_topic_list),
@@ -215,9 +221,12 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
             row(Control, GET, &[TOPIC, GROUP], admin_offsets::query_subscription_by_consumer)
         }
         QUERY_CONSUME_TIME_SPAN => row(Control, GET, &[TOPIC, GROUP], admin_offsets::query_consume_time_span),
-        QUERY_CORRECTION_OFFSET => {
-            row(Control, GET, &[TOPIC, OptionalGroup("compareGroup")], admin_offsets::query_correction_offset)
-        }
+        QUERY_CORRECTION_OFFSET => row(
+            Control,
+            GET,
+            &[TOPIC, OptionalGroup("compareGroup"), Each(corrected_groups)],
+            admin_offsets::query_correction_offset,
+        ),
         CLONE_GROUP_OFFSET => row(Change, UPDATE, &[Each(cloned_offsets)], admin_offsets::clone_group_offset),
         INVOKE_BROKER_TO_RESET_OFFSET => row(Change, UPDATE, &[TOPIC, GROUP], admin_offsets::reset_offset),
         INVOKE_BROKER_TO_GET_CONSUMER_STATUS => row(Control, GET, &[TOPIC, GROUP], call_consumer::get_consumer_status),
@@ -230,6 +239,9 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         GET_BROKER_RUNTIME_INFO => row(Control, GET, &[Cluster], admin_stats::get_broker_runtime_info),
         GET_BROKER_HA_STATUS => row(Control, GET, &[Cluster], replication::get_broker_ha_status),
         GET_BROKER_READINESS => row(Control, GET, &[Cluster], super::readiness::get_broker_readiness),
+        DRAIN_NODE => row(Control, UPDATE, &[Cluster], super::drain::drain_node),
+        CONTROLLER_SUPERSEDE => row(Control, UPDATE, &[Cluster], replication::supersede),
+        READ_BACKUP => row(Control, UPDATE, &[Cluster], super::backup::read_backup),
         EXCHANGE_BROKER_HA_INFO => row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info),
         GET_TIMER_CHECK_POINT => row(Control, GET, &[Cluster], replication::get_timer_check_point),
         GET_BROKER_EPOCH_CACHE => row(Control, GET, &[Cluster], replication::get_broker_epoch_cache),
@@ -238,7 +250,9 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         PREPARE_HAND_OVER => row(Control, UPDATE, &[Cluster], forward::prepare_hand_over),
         RESET_MASTER_FLUSH_OFFSET => row(Change, UPDATE, &[Cluster], admin_stats::reset_master_flush_offset),
         GET_TOPIC_STATS_INFO => row(Control, GET, &[TOPIC], admin_stats::get_topic_stats_info),
-        GET_CONSUME_STATS => row(Control, GET, &[CONSUMERS, Each(named_topics)], consume_stats::get_consume_stats),
+        GET_CONSUME_STATS => {
+            row(Control, GET, &[CONSUMERS, Each(named_topics), UNNAMED_PARENT], consume_stats::get_consume_stats)
+        }
         GET_BROKER_CONSUME_STATS => row(Control, GET, &[Cluster], consume_stats::get_broker_consume_stats),
         VIEW_BROKER_STATS_DATA => row(Control, GET, &[Cluster], admin_stats::view_broker_stats_data),
         GET_TIMER_METRICS => row(Control, GET, &[Cluster], admin_stats::get_timer_metrics),
@@ -253,6 +267,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         AUTH_CREATE_USER => row(Control, UPDATE, &[Cluster], admin_users::create_user),
         AUTH_UPDATE_USER => row(Control, UPDATE, &[Cluster], admin_users::update_user),
         AUTH_DELETE_USER => row(Control, UPDATE, &[Cluster], admin_users::delete_user),
+        CHECK_PASSWORD => row(Control, UPDATE, &[Cluster], admin_users::check_password),
         AUTH_GET_USER => row(Control, GET, &[Cluster], admin_users::get_user),
         AUTH_LIST_USER => row(Control, GET, &[Cluster], admin_users::list_users),
         AUTH_CREATE_ACL | AUTH_UPDATE_ACL => row(Control, UPDATE, &[Cluster], admin_users::put_acl),

@@ -17,6 +17,11 @@ pub(super) const BY_SUPER_USER: &str = "bySuperUser";
 /// Longer than the master waits for its slaves, so that the caller gets the cause.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// What a change concerns, for the audit log.
+pub(super) fn resource_of(change: &Change) -> String {
+    format!("User:{}", change.user_name())
+}
+
 /// Passes a change, which this node has authorized, on to the master of the `first` group, and responds as that does.
 pub(super) fn pass_on(call: &Call<'_>, first: Arc<Front>, change: &Change) -> Handled {
     let Call { connection, request, user, .. } = *call;
@@ -29,7 +34,8 @@ pub(super) fn pass_on(call: &Call<'_>, first: Arc<Front>, change: &Change) -> Ha
     let is_super = user.is_some_and(|user| user.is_super());
     let fields: Vec<_> = own.into_iter().flatten().chain([(BY_SUPER_USER, is_super.to_string())]).collect();
     let (responder, code, body) = (Responder::of(connection, request), request.code, request.body.to_vec());
-    let line = format!("{} {change}", call.caller());
+    let caller = call.caller();
+    let line = caller.line(resource_of(change), format!("{caller} {change}"));
     tokio::spawn(async move {
         let fields: Vec<_> = fields.iter().map(|(key, value)| (*key, value.as_str())).collect();
         match ask_master(&first, code, &fields, &body).await {

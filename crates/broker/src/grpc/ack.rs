@@ -10,12 +10,13 @@ use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
 use smol_str::SmolStr;
 
+use super::blocking::{self, would_block};
 use super::context::Call;
 use super::forward;
 use super::leases::Leases;
 use super::proto::{
     AckMessageEntry, AckMessageRequest, AckMessageResponse, AckMessageResultEntry, ChangeInvisibleDurationRequest,
-    ChangeInvisibleDurationResponse, Code, ForwardMessageToDeadLetterQueueRequest, Status, StatusResponse,
+    ChangeInvisibleDurationResponse, Code, ForwardMessageToDeadLetterQueueRequest, Status, StatusResponse, name_of,
 };
 use super::receive::MAX_INVISIBLE_MS;
 use super::status::{Outcome, ensure};
@@ -76,7 +77,7 @@ impl InFlight<'_> {
     }
 
     /// Acknowledges with one write. If that fails, it acknowledges one by one, so that each handle gets its own result.
-    fn ack_all(&mut self, topic: &str, handles: &[&str]) -> Vec<Outcome<Ticket>> {
+    fn ack_all(&mut self, topic: &str, handles: &[&str]) -> Outcome<Vec<Outcome<Ticket>>> {
         let (core, group) = (self.core, self.group.clone());
         if let [_, _, ..] = handles
             && let Ok((first, current)) =
@@ -84,9 +85,13 @@ impl InFlight<'_> {
             && let Ok(ticket) = ack::ack(core, &group, topic, &current)
         {
             first.iter().for_each(|handle| self.leases.remove(&group, handle));
-            return vec![Ok(ticket); handles.len()];
+            return Ok(vec![Ok(ticket); handles.len()]);
         }
-        handles.iter().map(|text| self.settle(text, |handle| ack::ack(core, &group, topic, &[*handle]))).collect()
+        let ack_one = |text: &&str| match self.settle(text, |handle| ack::ack(core, &group, topic, &[*handle])) {
+            blocked if would_block(&blocked) => blocked.map(Ok),
+            result => Ok(result),
+        };
+        handles.iter().map(ack_one).collect()
     }
 }
 
@@ -105,7 +110,7 @@ async fn broker_of<'a>(call: &'a Call, handle: &'a str) -> &'a str {
 }
 
 pub(super) async fn ack(call: &Call, request: AckMessageRequest) -> Outcome<AckMessageResponse> {
-    let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+    call.topic(&request.topic, Actions::SUB).and_then(|_| call.group(&request.group))?;
     ensure!((1..=MAX_ENTRIES).contains(&request.entries.len()), BadRequest, "an ack has 1 to {MAX_ENTRIES} entries");
     let named = |entry: &'_ AckMessageEntry| {
         ReceiptHandle::parse(&entry.receipt_handle).ok().map(|h| SmolStr::from(h.broker_name))
@@ -119,7 +124,7 @@ pub(super) async fn ack(call: &Call, request: AckMessageRequest) -> Outcome<AckM
     for part in parts.into_values() {
         let (indexes, entries): (Vec<_>, _) = part.into_iter().unzip();
         let part = AckMessageRequest { group: request.group.clone(), topic: request.topic.clone(), entries };
-        let statuses = match ack_at_broker(call, topic, group, &part).await {
+        let statuses = match ack_at_broker(call, &part).await {
             Err(status) if !is_whole => vec![status; indexes.len()],
             statuses => statuses?,
         };
@@ -136,16 +141,19 @@ pub(super) async fn ack(call: &Call, request: AckMessageRequest) -> Outcome<AckM
 }
 
 /// The status of each entry of a request whose handles name one broker.
-async fn ack_at_broker(call: &Call, topic: &str, group: &str, request: &AckMessageRequest) -> Outcome<Vec<Status>> {
-    let handles: Vec<_> = request.entries.iter().map(|entry| &*entry.receipt_handle).collect();
-    let broker = broker_of(call, handles.first().unwrap_or(&"")).await;
+async fn ack_at_broker(call: &Call, request: &AckMessageRequest) -> Outcome<Vec<Status>> {
+    let broker = broker_of(call, request.entries.first().map_or("", |entry| &entry.receipt_handle)).await;
     if let Some(AckMessageResponse { status, entries }) = forward::to_broker(call, broker, request).await? {
-        if entries.len() != handles.len() {
+        if entries.len() != request.entries.len() {
             return Err(status.unwrap_or_default());
         }
         return Ok(entries.into_iter().map(|entry| entry.status.unwrap_or_default()).collect());
     }
-    let results = with_in_flight(call, group, |mut in_flight| in_flight.ack_all(topic, &handles));
+    let results = blocking::run(call, request, |call, AckMessageRequest { group, topic, entries }| {
+        let handles: Vec<_> = entries.iter().map(|entry| &*entry.receipt_handle).collect();
+        with_in_flight(call, name_of(group), |mut in_flight| in_flight.ack_all(name_of(topic), &handles))
+    })
+    .await?;
     call.grpc.acknowledged(results.iter().flatten().copied().max().unwrap_or_default()).await?;
     Ok(results.into_iter().map(|result| result.err().unwrap_or_else(Status::ok)).collect())
 }
@@ -155,7 +163,7 @@ pub(super) async fn change_invisible_duration(
     request: ChangeInvisibleDurationRequest,
 ) -> Outcome<ChangeInvisibleDurationResponse> {
     let changed = async {
-        let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+        call.topic(&request.topic, Actions::SUB).and_then(|_| call.group(&request.group))?;
         let ms = request.invisible_duration.unwrap_or_default().ms();
         ensure!((0..=MAX_INVISIBLE_MS).contains(&ms), IllegalInvisibleTime, "an invisible duration is at most 12 h");
         let broker = broker_of(call, &request.receipt_handle).await;
@@ -165,17 +173,9 @@ pub(super) async fn change_invisible_duration(
             let status = status.unwrap_or_default();
             return if status.code() == Code::Ok { Ok(receipt_handle) } else { Err(status) };
         }
-        let (handle, ticket) = with_in_flight(call, group, |mut in_flight| {
-            // A push consumer leaves renewals to the broker, so it changes the time only to delay a retry.
-            let (core, has_failed) =
-                (in_flight.core, in_flight.is_leased(&request.receipt_handle) && !request.suspend());
-            in_flight.settle(&request.receipt_handle, |handle| match has_failed {
-                true => ack::retry_after(core, group, topic, handle, ms, None),
-                false => ack::change_invisible_time(core, group, topic, handle, ms, request.suspend()),
-            })
-        })?;
+        let (handle, ticket) = blocking::run(call, &request, change_here).await?;
         call.grpc.acknowledged(ticket).await?;
-        Ok(handle.to_string())
+        Ok(handle)
     };
     // Java adopts the response's handle before it checks the status.
     let (status, receipt_handle) = match changed.await {
@@ -185,17 +185,34 @@ pub(super) async fn change_invisible_duration(
     Ok(ChangeInvisibleDurationResponse { status: Some(status), receipt_handle })
 }
 
+fn change_here(call: &Call, request: &ChangeInvisibleDurationRequest) -> Outcome<(String, Ticket)> {
+    let (topic, group) = (name_of(&request.topic), name_of(&request.group));
+    let (core, ms) = (&call.grpc.core, request.invisible_duration.unwrap_or_default().ms());
+    let (handle, ticket) = with_in_flight(call, group, |mut in_flight| {
+        // A push consumer leaves renewals to the broker, so it changes the time only to delay a retry.
+        let has_failed = in_flight.is_leased(&request.receipt_handle) && !request.suspend();
+        in_flight.settle(&request.receipt_handle, |handle| match has_failed {
+            true => ack::retry_after(core, group, topic, handle, ms, None),
+            false => ack::change_invisible_time(core, group, topic, handle, ms, request.suspend()),
+        })
+    })?;
+    Ok((handle.to_string(), ticket))
+}
+
 pub(super) async fn forward_to_dead_letter_queue(
     call: &Call,
     request: ForwardMessageToDeadLetterQueueRequest,
 ) -> Outcome<StatusResponse> {
-    let core = &call.grpc.core;
-    let (topic, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
+    call.topic(&request.topic, Actions::SUB).and_then(|_| call.group(&request.group))?;
     if let Some(response) = forward::to_broker(call, broker_of(call, &request.receipt_handle).await, &request).await? {
         return Ok(response);
     }
-    let forward = |handle: &_| ack::dead_letter(core, group, topic, handle, None);
-    let ticket = with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))?;
+    let ticket = blocking::run(call, &request, |call, request| {
+        let (topic, group) = (name_of(&request.topic), name_of(&request.group));
+        let forward = |handle: &_| ack::dead_letter(&call.grpc.core, group, topic, handle, None);
+        with_in_flight(call, group, |mut in_flight| in_flight.settle(&request.receipt_handle, forward))
+    })
+    .await?;
     call.grpc.acknowledged(ticket).await?;
     Ok(StatusResponse::ok())
 }

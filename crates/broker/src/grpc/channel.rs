@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use rocketmq_auth::{Actions, Resource};
+use rocketmq_auth::{Actions, Holder, Party, Resource};
 use rocketmq_broker_core::clients::channel::{ClientChannel, Notification};
+use rocketmq_broker_core::quota::Account;
 use rocketmq_codec::Refusal;
 
 use super::caller::Caller;
@@ -67,6 +68,11 @@ impl ClientChannel for GrpcChannel {
         self.caller.peer
     }
 
+    fn holder(&self) -> Holder {
+        let (user, address) = (self.caller.identity.as_ref().and_then(|it| it.user.as_deref()), self.peer().ip());
+        Holder { party: Party::of(user.map(|user| user.name()), address), address, connection: self.id() }
+    }
+
     fn is_open(&self) -> bool {
         !self.is_cancelled.load(Ordering::Acquire) && !self.client.is_gone.load(Ordering::Acquire)
     }
@@ -98,6 +104,10 @@ impl ClientChannel for GrpcChannel {
     fn authorize(&self, resource: Resource<'_>, actions: Actions) -> Result<(), Refusal> {
         let Caller { peer, identity } = &self.caller;
         identity.as_ref().map_or(Ok(()), |identity| Ok(identity.authorize(resource, actions, peer.ip())?))
+    }
+
+    fn account(&self) -> Option<&Arc<Account>> {
+        self.caller.identity.as_ref()?.account.as_ref()
     }
 
     fn may_stay_in(&self, group: &str) -> bool {

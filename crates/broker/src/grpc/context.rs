@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use hyper::HeaderMap;
 use parking_lot::Mutex;
-use rocketmq_auth::{AccessControl, Actions, AuditKind, AuditLog, Denied, Resource};
+use rocketmq_auth::{AccessControl, Actions, AuditKind, AuditLine, AuditLog, Denied, Resource};
 use rocketmq_broker_core::context::Core;
-use rocketmq_broker_core::names;
+use rocketmq_broker_core::ops::quotas::connections::ConnectionUsers;
 use rocketmq_broker_core::ops::send::SendBatch;
 use rocketmq_broker_core::ops::tickets::{Ticket, when_acknowledged};
+use rocketmq_broker_core::{names, quota};
 use rocketmq_env::Clock;
-use rocketmq_remoting::Client as RemotingClient;
+use rocketmq_remoting::{Client as RemotingClient, Slot};
 use smol_str::SmolStr;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::client::{ClientKey, Clients};
 use super::directory::{Directory, SCHEME};
@@ -51,6 +52,8 @@ pub(crate) struct Grpc {
     pub(super) responses: Arc<Pool>,
     /// Becomes true when the connections are to end.
     pub(super) closing: watch::Sender<bool>,
+    /// Set before that, while calls are still served.
+    pub(super) leaving: watch::Sender<bool>,
 }
 
 impl Grpc {
@@ -88,13 +91,14 @@ impl Grpc {
             popped: Pool::for_popped_messages(),
             responses: Pool::for_responses(),
             closing: watch::Sender::new(false),
+            leaving: watch::Sender::new(false),
         })
     }
 
     /// Records a refusal in the audit log, and returns it for the client.
     pub(super) fn deny(&self, method: &str, peer: SocketAddr, denied: &Denied) -> Status {
         let redacted = || denied.redacted(|name| self.access.users().may_log(name));
-        self.audit.record(AuditKind::Refusal, || format!("refused {method:.64} from {peer}: {}", redacted()));
+        self.audit.record(AuditKind::Refusal, || AuditLine::denied(method, peer, &redacted()));
         Status::new(Code::Unauthorized, denied.to_string())
     }
 
@@ -131,7 +135,16 @@ pub(super) struct Connection {
     pub(super) responses: Arc<Account>,
     /// Reused by all sends.
     pub(super) batch: Mutex<SendBatch>,
+    /// Held while a send is stored, so that none overtakes one that waits for the disk.
+    pub(super) send_order: tokio::sync::Mutex<()>,
     pub(super) links: Links,
+    /// Those whose quota of connections it counts against.
+    pub(super) users: Mutex<ConnectionUsers>,
+    pub(super) slot: Arc<Slot>,
+    /// Set by the call that shows whose it is.
+    pub(super) is_identified: AtomicBool,
+    /// Notified if the pool has no place for it, or a quota has refused its only user.
+    pub(super) refused: Notify,
 }
 
 impl Connection {
@@ -166,6 +179,11 @@ pub(super) struct Call {
 }
 
 impl Call {
+    /// The account of its user, if quotas can apply to that.
+    pub(super) fn account(&self) -> Option<&Arc<quota::Account>> {
+        self.identity.as_ref()?.account.as_ref()
+    }
+
     pub(super) fn time_left(&self) -> Option<Duration> {
         self.deadline.map(|deadline| deadline.saturating_sub(self.grpc.connection_clock.uptime()))
     }

@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use rocketmq_env::{Clock, sleep};
 use rocketmq_log::with_causes;
-use rocketmq_remoting::Http2Stream;
+use rocketmq_remoting::{Http2Stream, Slot};
 use smol_str::SmolStr;
 use tokio::sync::watch;
 use tonic::body::Body;
@@ -27,9 +27,14 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 type Connecting = Shared<BoxFuture<'static, Result<SendRequest<Body>, String>>>;
 
-/// The links of one client connection: by broker name, with the master's address.
-#[derive(Debug, Default)]
-pub(super) struct Links(Mutex<HashMap<SmolStr, (SmolStr, Connecting)>>);
+/// The links of one client connection.
+#[derive(Debug)]
+pub(super) struct Links {
+    /// By broker name, with the master's address.
+    links: Mutex<HashMap<SmolStr, (SmolStr, Connecting)>>,
+    client: Arc<Slot>,
+    is_closed: watch::Sender<bool>,
+}
 
 /// What a link needs of its broker.
 #[derive(Clone)]
@@ -40,25 +45,41 @@ pub(super) struct Dialer {
 }
 
 impl Links {
+    pub(super) fn new(client: Arc<Slot>) -> Self {
+        Self { links: Mutex::default(), client, is_closed: watch::Sender::new(false) }
+    }
+
+    /// Closes them with the client's connection. A copy of its telemetry stream would keep them until the client expires.
+    pub(super) fn close(&self) {
+        self.is_closed.send_replace(true);
+    }
+
     /// Calls that come together share one attempt to connect.
     pub(super) fn get(&self, dialer: &Dialer, broker: &SmolStr, address: &SmolStr) -> Connecting {
         let is_usable =
             |link: &Connecting| link.peek().is_none_or(|sender| sender.as_ref().is_ok_and(|s| !s.is_closed()));
-        let mut links = self.0.lock();
+        let mut links = self.links.lock();
         if let Some((_, link)) = links.get(broker).filter(|(at, link)| at == address && is_usable(link)) {
             return link.clone();
         }
         // A task, so that its timeout runs even while no call waits for it.
-        let connecting = tokio::spawn(connect(dialer.clone(), broker.clone(), address.clone()));
+        let (client, is_closed) = (Arc::clone(&self.client), self.is_closed.subscribe());
+        let connecting = tokio::spawn(connect(dialer.clone(), broker.clone(), address.clone(), client, is_closed));
         let link = connecting.map(|joined| joined.map_err(|error| error.to_string())?).boxed().shared();
         links.insert(broker.clone(), (address.clone(), link.clone()));
         link
     }
 }
 
-async fn connect(dialer: Dialer, broker: SmolStr, address: SmolStr) -> Result<SendRequest<Body>, String> {
+async fn connect(
+    dialer: Dialer,
+    broker: SmolStr,
+    address: SmolStr,
+    client: Arc<Slot>,
+    mut is_closed: watch::Receiver<bool>,
+) -> Result<SendRequest<Body>, String> {
     let stream = tokio::select! {
-        stream = Http2Stream::connect(&address, dialer.outgoing.tls.as_ref()) => stream.map_err(|error| error.to_string())?,
+        stream = Http2Stream::connect(&address, dialer.outgoing.tls.as_ref(), &client) => stream.map_err(|error| error.to_string())?,
         () = sleep(&dialer.connection_clock, CONNECT_TIMEOUT) => return Err(format!("no connection within {CONNECT_TIMEOUT:?}")),
     };
     let (closing, tasks) = watch::channel(false);
@@ -69,8 +90,10 @@ async fn connect(dialer: Dialer, broker: SmolStr, address: SmolStr) -> Result<Se
     tokio::spawn(async move {
         tokio::select! {
             () = closing.closed() => {}
-            () = replaced(&dialer, &broker, &address) => closing.send_modify(|is_closing| *is_closing = true),
+            () = replaced(&dialer, &broker, &address) => {}
+            _ = is_closed.wait_for(|is_closed| *is_closed) => {}
         }
+        closing.send_replace(true);
     });
     Ok(sender)
 }

@@ -9,16 +9,19 @@ use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::names::validate_lite_topic;
 use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing};
+use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::{Refusal, language_code, response_code};
 use smol_str::SmolStr;
 
+use super::blocking;
 use super::channel::GrpcChannel;
+use super::client::Client;
 use super::context::Call;
 use super::forward::{self, presence};
-use super::lite_groups::check_group;
+use super::lite_groups::{check_group, find_or_create};
 use super::membership::touch;
 use super::proto::{
-    Code, LiteSubscriptionAction, OffsetType, Policy, Status, StatusResponse, SyncLiteSubscriptionRequest,
+    Code, LiteSubscriptionAction, OffsetType, Policy, Status, StatusResponse, SyncLiteSubscriptionRequest, name_of,
 };
 use super::status::Outcome;
 
@@ -27,13 +30,7 @@ pub(super) async fn sync(call: &Call, mut request: SyncLiteSubscriptionRequest) 
     join_characters(call, &mut request);
     let grpc = &call.grpc;
     let (parent, group) = (call.topic(&request.topic, Actions::SUB)?, call.group(&request.group)?);
-    let action = match LiteSubscriptionAction::try_from(request.action) {
-        Ok(LiteSubscriptionAction::PartialAdd) => Action::PartialAdd,
-        Ok(LiteSubscriptionAction::PartialRemove) => Action::PartialRemove,
-        Ok(LiteSubscriptionAction::CompleteAdd) => Action::CompleteAdd,
-        Ok(LiteSubscriptionAction::CompleteRemove) => Action::CompleteRemove,
-        Err(unknown) => return Err(Status::new(Code::BadRequest, unknown.to_string())),
-    };
+    let action = action_of(&request)?;
     let mut added =
         request.lite_topic_set.iter().filter(|_| matches!(action, Action::PartialAdd | Action::CompleteAdd));
     added
@@ -66,18 +63,39 @@ pub(super) async fn sync(call: &Call, mut request: SyncLiteSubscriptionRequest) 
             Some(status.unwrap_or_default()).filter(|it| it.code() != Code::Ok).map_or(Ok(()), Err)
         }
         None => {
-            if let Some(config) = lite::members::find_or_create(&grpc.core, group, parent) {
+            if let Some(config) = find_or_create(call, group, Some(parent))? {
                 check_group(&config, true, Some(parent))?;
             }
-            let channel: Arc<dyn ClientChannel> = GrpcChannel::new(call, &client);
-            let (client, names, start) = (&*client.key.id, &*request.lite_topic_set, start_of(&request)?);
-            let requested = Subscribing { channel: &channel, parent, group, client, action, names, start };
-            grpc.acknowledged(lite::members::subscribe(&grpc.core, &requested).map_err(status_of)?).await
+            grpc.acknowledged(blocking::run(call, &(Arc::clone(&client), request.clone()), subscribe).await?).await
         }
     };
     join_all(brokers.iter().map(at_broker)).await.into_iter().collect::<Outcome<()>>()?;
     client.state.lock().lite_group = Some((group.into(), parent.into()));
     Ok(StatusResponse::ok())
+}
+
+fn subscribe(call: &Call, (client, request): &(Arc<Client>, SyncLiteSubscriptionRequest)) -> Outcome<Ticket> {
+    let channel: Arc<dyn ClientChannel> = GrpcChannel::new(call, client);
+    let requested = Subscribing {
+        channel: &channel,
+        parent: name_of(&request.topic),
+        group: name_of(&request.group),
+        client: &call.client.id,
+        action: action_of(request)?,
+        names: &request.lite_topic_set,
+        start: start_of(request)?,
+    };
+    lite::members::subscribe(&call.grpc.core, &requested).map_err(status_of)
+}
+
+fn action_of(request: &SyncLiteSubscriptionRequest) -> Outcome<Action> {
+    match LiteSubscriptionAction::try_from(request.action) {
+        Ok(LiteSubscriptionAction::PartialAdd) => Ok(Action::PartialAdd),
+        Ok(LiteSubscriptionAction::PartialRemove) => Ok(Action::PartialRemove),
+        Ok(LiteSubscriptionAction::CompleteAdd) => Ok(Action::CompleteAdd),
+        Ok(LiteSubscriptionAction::CompleteRemove) => Ok(Action::CompleteRemove),
+        Err(unknown) => Err(Status::new(Code::BadRequest, unknown.to_string())),
+    }
 }
 
 /// Python 5.1.2 subscribes to one name at a time, and sends each of its characters as a name.

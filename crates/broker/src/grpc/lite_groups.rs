@@ -8,6 +8,7 @@ use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops::admin::groups;
 use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, check_binding};
+use rocketmq_broker_core::ops::quotas::creations::using_groups;
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::language_code;
 
@@ -30,15 +31,27 @@ pub(super) fn group_of_receive(call: &Call, group: &str, topic: &str) -> Outcome
         call.language == language_code::PYTHON
             && tables::topic(core, topic).is_some_and(|own| accepted_types(own.config()) == [MessageType::Lite])
     };
-    let config = match is_lite_caller(call) {
-        true => lite::members::find_or_create(core, group, topic),
-        false if core.config().auto_create_subscription_group && may_be_lite() => return Ok(None),
-        false => groups::find_or_create(core, group),
-    };
-    config.map(Some).ok_or_else(|| {
+    let is_lite = is_lite_caller(call);
+    if !is_lite && core.config().auto_create_subscription_group && may_be_lite() {
+        return Ok(None);
+    }
+    find_or_create(call, group, is_lite.then_some(topic))?.map(Some).ok_or_else(|| {
         let remedy = "create it, or set autoCreateSubscriptionGroup=true";
         Status::new(Code::ConsumerGroupNotFound, format!("consumer group {group} does not exist: {remedy}"))
     })
+}
+
+/// A group, which is created if that is allowed. With a `parent`, it is created as a lite group.
+pub(super) fn find_or_create(
+    call: &Call,
+    group: &str,
+    parent: Option<&str>,
+) -> Outcome<Option<Arc<SubscriptionGroupConfig>>> {
+    let core = &call.grpc.core;
+    Ok(using_groups(core, call.account(), [group], || match parent {
+        Some(parent) => lite::members::find_or_create(core, group, parent),
+        None => groups::find_or_create(core, group),
+    })?)
 }
 
 /// Lite consumers join only lite groups, and only they do. `parent` is the topic of a lite consumer.

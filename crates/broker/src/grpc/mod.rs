@@ -3,6 +3,7 @@
 
 mod ack;
 mod batch;
+mod blocking;
 mod caller;
 pub(crate) mod channel;
 mod client;

@@ -75,7 +75,7 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
     let wait = wait_of(call, &request)?;
     let subscription = subscription_of(core, topic, request.filter_expression.as_ref())?;
     if tables::topic(core, topic).is_none() {
-        own_topic(core, topic, may_create(call, topic))?;
+        own_topic(call, topic, may_create(call, topic))?;
     }
     let Some(config) = group_of_receive(call, group, topic)? else { return Ok(respond(call, not_found(), None)) };
     let is_lite = LiteGroup::of(&config).is_some();

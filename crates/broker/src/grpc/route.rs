@@ -51,8 +51,8 @@ fn endpoints_of(address: &str) -> Option<Endpoints> {
 }
 
 /// A topic of this master. It is created if it is missing and `autoCreateTopicEnable` allows it.
-pub(super) fn own_topic(core: &Core, name: &str, may_create: bool) -> Outcome<Arc<Topic>> {
-    topics::find_or_create(core, name, may_create)?.ok_or_else(|| not_found(name))
+pub(super) fn own_topic(call: &Call, name: &str, may_create: bool) -> Outcome<Arc<Topic>> {
+    topics::find_or_create(&call.grpc.core, name, may_create, call.account())?.ok_or_else(|| not_found(name))
 }
 
 fn not_found(topic: &str) -> Status {
@@ -83,9 +83,13 @@ async fn find_brokers(call: &Call, topic: &str, endpoints: Option<Endpoints>) ->
     let endpoints = access_point(endpoints)?.or_else(|| endpoints_of(&call.grpc.address));
     let mut route = routes.lookup(topic).await;
     if route.is_none() && tables::topic(core, topic).is_none() && may_create(call, topic) {
-        if core.is_master() && own_topic(core, topic, true).is_ok() {
-            published(core).await;
-        } else if !core.is_master() && !Resource::topic(topic).is_group() {
+        if core.is_master() {
+            match own_topic(call, topic, true) {
+                Ok(_) => published(core).await,
+                Err(status) if status.is_of_quota() => return Err(status),
+                Err(_) => {}
+            }
+        } else if !Resource::topic(topic).is_group() {
             // A master creates it on first use.
             route = routes.lookup(names::AUTO_CREATE_TOPIC_KEY_TOPIC).await;
         }

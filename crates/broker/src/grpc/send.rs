@@ -4,11 +4,14 @@ use bytes::{Buf, Bytes};
 use hyper::body::Incoming;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use rocketmq_auth::Actions;
+use rocketmq_broker_core::ops::quotas::sends::{SendQuotas, delay};
 use rocketmq_broker_core::ops::send::recall::{RecallRequest, broker_of_handle, recall_timer};
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendOptions, SendRequest};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::body::perm;
+use tokio::sync::oneshot;
 
+use super::blocking::{self, would_block};
 use super::context::Call;
 use super::forward::{self, Served};
 use super::framing::{MAX_REQUEST_BYTES, decode, read_message};
@@ -60,9 +63,22 @@ pub(super) async fn send(call: &Call, request: SendMessageRequest) -> Outcome<Se
             response
         }
         None => {
-            let (entries, ticket) = store(call, topic, messages, max_bytes(call))?;
+            let in_order = call.connection.send_order.lock().await;
+            let quotas = SendQuotas::of(&grpc.core, call.account(), topic, call.time_left());
+            quotas.iter().try_for_each(|quotas| quotas.check(&grpc.core))?;
+            let Stored { entries, ticket, count, bytes } = blocking::run(call, &request.messages, |call, messages| {
+                store(call, name_of(&messages[0].topic), messages, max_bytes(call))
+            })
+            .await?;
+            let delay = delay(&grpc.core, quotas.and_then(|quotas| quotas.charge_for_response(count, bytes)));
+            drop(in_order);
             drop(request);
             grpc.acknowledged(ticket).await?;
+            if let Some(delay) = delay {
+                let (sender, passed) = oneshot::channel();
+                delay.then(move || drop(sender));
+                let _dropped: Result<(), _> = passed.await;
+            }
             SendMessageResponse { status: Some(Status::of_entries(entries.iter().map(|entry| &entry.status))), entries }
         }
     };
@@ -108,18 +124,36 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     })
 }
 
-/// Stores the valid messages with one append, and returns an entry for each message.
-fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcome<(Vec<SendResultEntry>, Ticket)> {
+#[derive(Default)]
+struct Stored {
+    /// One for each message.
+    entries: Vec<SendResultEntry>,
+    ticket: Ticket,
+    /// The valid messages, and the size of their bodies and properties.
+    count: usize,
+    bytes: usize,
+}
+
+/// Stores the valid messages with one append.
+fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcome<Stored> {
     // It goes back only if it has stayed small, so that an idle connection holds little.
     let mut batch = std::mem::take(&mut *call.connection.batch.lock());
-    let (mut added, mut bytes) = (Vec::with_capacity(messages.len()), 0);
+    let (mut added, mut bytes, mut count, mut added_bytes) = (Vec::with_capacity(messages.len()), 0, 0, 0);
     for message in messages {
         let checked = check(&call.grpc.core, message);
         bytes += checked.as_ref().map_or(0, |checked| checked.body.len());
         ensure!(bytes <= limit, MessageBodyTooLarge, "the bodies of a send may have {limit} bytes when uncompressed");
-        added.push(checked.and_then(|checked| add(call, &mut batch, topic, &checked)));
+        let outcome = checked.and_then(|checked| {
+            let send = add(call, &mut batch, topic, &checked)?;
+            (count, added_bytes) = (count + 1, added_bytes + checked.body.len() + checked.properties.len());
+            Ok(send)
+        });
+        if would_block(&outcome) {
+            return outcome.map(|_| Stored::default());
+        }
+        added.push(outcome);
     }
-    let stored = if added.iter().any(Result::is_ok) { batch.store(&call.grpc.core)? } else { Ticket::default() };
+    let stored = if count > 0 { batch.store(&call.grpc.core)? } else { Ticket::default() };
     let ticket = added.iter().flatten().map(|(send, _)| send.ticket(stored)).max().unwrap_or_default();
     let entries = messages.iter().zip(added).map(|(message, added)| {
         let message_id = message.system_properties.as_ref().map(|system| system.message_id.clone()).unwrap_or_default();
@@ -143,12 +177,12 @@ fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcom
         batch.clear();
         *call.connection.batch.lock() = batch;
     }
-    Ok((entries, ticket))
+    Ok(Stored { entries, ticket, count, bytes: added_bytes })
 }
 
 fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -> Outcome<(AddedSend, MessageType)> {
     let core = &call.grpc.core;
-    let own = own_topic(core, topic, checked.message_type != MessageType::Lite)?;
+    let own = own_topic(call, topic, checked.message_type != MessageType::Lite)?;
     let config = own.config();
     check_type(config, checked.message_type)?;
     let is_writable = config.perm & core.config().broker_permission & perm::WRITE != 0;
@@ -177,15 +211,21 @@ fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -
 }
 
 pub(super) async fn recall(call: &Call, request: RecallMessageRequest) -> Outcome<RecallMessageResponse> {
-    let (core, topic) = (&call.grpc.core, call.topic(&request.topic, Actions::PUB)?);
+    let topic = call.topic(&request.topic, Actions::PUB)?;
     let broker = broker_of_handle(&request.recall_handle);
     let broker = forward::issuer(call, broker.as_deref()).await;
     if let Some(response) = forward::to_broker(call, broker, &request).await? {
         return Ok(response);
     }
-    check_type(own_topic(core, topic, false)?.config(), MessageType::Delay)?;
-    let recall = RecallRequest { topic, handle: &request.recall_handle, producer_group: Some(topic), peer: call.peer };
-    let (message_id, ticket) = recall_timer(core, &recall)?;
+    check_type(own_topic(call, topic, false)?.config(), MessageType::Delay)?;
+    let (message_id, ticket) = blocking::run(call, &request, |call, request| {
+        let (topic, handle) = (name_of(&request.topic), &request.recall_handle);
+        Ok(recall_timer(
+            &call.grpc.core,
+            &RecallRequest { topic, handle, producer_group: Some(topic), peer: call.peer },
+        )?)
+    })
+    .await?;
     call.grpc.acknowledged(ticket).await?;
     Ok(RecallMessageResponse { status: Some(Status::ok()), message_id })
 }

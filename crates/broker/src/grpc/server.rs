@@ -11,20 +11,22 @@ use futures_util::FutureExt;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use rocketmq_auth::AuditKind;
+use rocketmq_auth::{AuditKind, AuditLine, Party, User};
 use rocketmq_broker_core::ops::traffic;
 use rocketmq_env::panics::{contain_async, injection_point};
-use rocketmq_env::{sleep, takes_a_file};
-use rocketmq_remoting::{Admission, EventLoops, Http2Stream};
+use rocketmq_env::{Descriptor, sleep};
+use rocketmq_remoting::{Admission, EventLoops, Http2Stream, Slot};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::context::{Connection, Grpc};
+use super::links::Links;
+use super::proto::{Code, Status};
+use super::status::Outcome;
 use super::{membership, service};
 use crate::listener::Listener;
 use crate::tasks::Tasks;
 
-const MAX_CONNECTIONS: usize = 65_536;
 /// Calls in flight on one connection. Clients queue further ones.
 const MAX_STREAMS: u32 = 4_096;
 const MAX_HEADER_BYTES: u32 = 16 * 1024;
@@ -55,8 +57,21 @@ impl GrpcServer {
     ) -> Self {
         let server = Self { address: listener.address, grpc: Arc::clone(&grpc), connections: watch::Sender::new(()) };
         tasks.spawn("gRPC clients", membership::supervise(Arc::clone(&grpc)));
-        tasks.spawn("gRPC listener", accept(listener, grpc, admission, Arc::clone(loops), server.connections.clone()));
+        let mut leaving = grpc.leaving.subscribe();
+        let accepting = accept(listener, grpc, admission, Arc::clone(loops), server.connections.clone());
+        tasks.spawn("gRPC listener", async move {
+            tokio::select! {
+                () = accepting => {}
+                _ = leaving.wait_for(|leaving| *leaving) => {}
+            }
+        });
         server
+    }
+
+    /// Closes the port, and tells the clients to make their next calls on a new connection. An SDK repeats a refused call at once, so all
+    /// its attempts would otherwise come to this broker while it stops.
+    pub(crate) fn send_clients_away(&self) {
+        self.grpc.leaving.send_replace(true);
     }
 
     /// Lets the calls in flight finish, closes the connections, and returns how many they were.
@@ -83,47 +98,65 @@ async fn accept(
 ) {
     loop {
         let (socket, peer) = listener.accept(&grpc.connection_clock).await;
-        let is_full = connections.receiver_count() >= MAX_CONNECTIONS;
-        let cause = is_full.then(|| format!("{MAX_CONNECTIONS} are open, which is the limit"));
-        if let Some(cause) = cause.or_else(|| takes_a_file(&socket)) {
-            grpc.audit.record(AuditKind::Refusal, || format!("refused the gRPC connection from {peer}: {cause}"));
-            continue;
+        let (close, evicted) = oneshot::channel();
+        let close = move |reason: &str| drop(close.send(reason.to_owned()));
+        let (slot, shortage) =
+            loops.pool().enter(peer.ip(), Descriptor::of(&socket), &grpc.connection_clock, close).await;
+        if let Some(cause) = shortage {
+            grpc.audit.record(AuditKind::Refusal, || {
+                AuditLine::new("connect", format!("the gRPC connection from {peer} may be refused: {cause}"))
+            });
         }
         // It has to be registered with the loop that it will live on. An error means that the peer has gone.
         let Ok(socket) = socket.into_std() else { continue };
         let (grpc, admission, counted) = (Arc::clone(&grpc), Arc::clone(&admission), connections.subscribe());
         loops.next().spawn(async move {
             if let Ok(socket) = TcpStream::from_std(socket) {
-                run_connection(socket, peer, grpc, &admission).await;
+                run_connection(socket, peer, grpc, &admission, Arc::new(slot), evicted).await;
             }
             drop(counted);
         });
     }
 }
 
-async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, admission: &Arc<Admission>) {
+async fn run_connection(
+    socket: TcpStream,
+    peer: SocketAddr,
+    grpc: Arc<Grpc>,
+    admission: &Arc<Admission>,
+    slot: Arc<Slot>,
+    evicted: oneshot::Receiver<String>,
+) {
     let connection = Arc::new(Connection {
         peer,
         is_closed: Arc::default(),
         is_authenticated: Arc::default(),
         is_active: AtomicBool::new(false),
-        requests: grpc.requests.account(),
-        popped: grpc.popped.account(),
-        responses: grpc.responses.account(),
+        requests: grpc.requests.account(slot.holder()),
+        popped: grpc.popped.account(slot.holder()),
+        responses: grpc.responses.account(slot.holder()),
         batch: Default::default(),
-        links: Default::default(),
+        links: Links::new(Arc::clone(&slot)),
+        slot,
+        is_identified: AtomicBool::new(false),
+        refused: Notify::new(),
+        send_order: Default::default(),
+        users: Default::default(),
     });
     traffic::connected(&grpc.core);
     let mut is_idle = false;
     let ending = watch::Sender::new(false);
     let serve = |stream| serve_http2(stream, &grpc, &connection, ending.subscribe());
-    let served =
-        pin!(Http2Stream::admit(socket, admission, grpc.core.connection_clock(), &connection.is_authenticated, serve));
+    let served = async {
+        let (clock, is_authenticated) = (grpc.core.connection_clock(), &connection.is_authenticated);
+        contain_async(pin!(Http2Stream::admit(socket, admission, clock, is_authenticated, serve))).await
+    };
     let cut_off = async {
         let mut closing = grpc.closing.subscribe();
         is_idle = tokio::select! {
             () = idle(&grpc, &connection) => true,
             () = stalled(&grpc, &connection) => false,
+            () = connection.refused.notified() => false,
             _ = closing.wait_for(|closing| *closing) => false,
         };
         ending.send_replace(true);
@@ -131,18 +164,52 @@ async fn run_connection(socket: TcpStream, peer: SocketAddr, grpc: Arc<Grpc>, ad
     };
     let error = tokio::select! {
         biased;
-        served = contain_async(served) => match served {
+        served = served => match served {
             Ok(served) => served.and_then(Result::err),
             Err(panic) => {
-                grpc.audit.record(AuditKind::Refusal, || format!("closed the gRPC connection from {peer}: {panic}"));
+                grpc.audit.record(AuditKind::Refusal, || AuditLine::new("connect", format!("closed the gRPC connection from {peer}: {panic}")));
                 None
             }
         },
+        Ok(reason) = evicted => {
+            grpc.audit.record(AuditKind::Refusal, || AuditLine::new("connect", format!("closed the gRPC connection from {peer}: {reason}")));
+            None
+        }
         () = cut_off => None,
     };
     tracing::debug!(%peer, ?error, is_idle, "gRPC connection closed");
-    connection.is_closed.store(true, Ordering::Release);
+    connection.end();
     traffic::disconnected(&grpc.core, is_idle, error.is_some());
+}
+
+impl Connection {
+    /// Counts it for the sender of its first authenticated call.
+    ///
+    /// # Errors
+    /// If the pool of connections has no place for that sender.
+    pub(super) fn identify(&self, user: Option<&User>, client: SocketAddr) -> Outcome<()> {
+        if self.is_identified.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.slot.admit(Some((Party::of(user.map(User::name), client.ip()), client.ip()))).map_err(|cause| {
+            self.refused.notify_one();
+            Status::new(Code::TooManyRequests, cause)
+        })?;
+        for account in [&self.requests, &self.popped, &self.responses] {
+            account.count_for(self.slot.holder());
+        }
+        self.is_identified.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Ends what it holds once its socket is closed, whoever still refers to it. Its calls are cancelled, which frees their memory.
+    /// Memberships and leases belong to the client, which may come back on another connection.
+    fn end(&self) {
+        self.is_closed.store(true, Ordering::Release);
+        self.links.close();
+        drop(std::mem::take(&mut *self.users.lock()));
+        self.slot.leave();
+    }
 }
 
 async fn stalled(grpc: &Grpc, connection: &Connection) {
@@ -184,6 +251,7 @@ async fn serve_http2(
     connection: &Arc<Connection>,
     mut ending: watch::Receiver<bool>,
 ) -> hyper::Result<()> {
+    let mut leaving = grpc.leaving.subscribe();
     let (grpc, connection) = (Arc::clone(grpc), Arc::clone(connection));
     let service = service_fn(move |request| {
         injection_point("gRPC connection");
@@ -205,6 +273,7 @@ async fn serve_http2(
         biased;
         served = &mut http2 => return served,
         _ = ending.wait_for(|ending| *ending) => {}
+        _ = leaving.wait_for(|leaving| *leaving) => {}
     }
     http2.as_mut().graceful_shutdown();
     http2.await

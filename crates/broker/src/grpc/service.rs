@@ -1,4 +1,4 @@
-//! The method table, and the gate that every call passes: identity, client id, shutdown. Handlers check permissions and find the
+//! The method table, and the gate that every call passes: identity, connections, client id, shutdown. Handlers check permissions and find the
 //! master, because the resources are in the request's message.
 
 use std::sync::Arc;
@@ -76,6 +76,15 @@ const METHODS: &[(&str, Class, Handler)] = &[
     ("Telemetry", Class::Control, |call, _, body| async move { telemetry::open(call, body) }.boxed()),
 ];
 
+/// These finish what a client has begun, so no quota refuses them.
+const FINISHING: [&str; 5] = [
+    "AckMessage",
+    "ChangeInvisibleDuration",
+    "ForwardMessageToDeadLetterQueue",
+    "EndTransaction",
+    "NotifyClientTermination",
+];
+
 static CALLS: AtomicU64 = AtomicU64::new(0);
 
 async fn read<M: prost::Message + Default>(call: &Call, body: Incoming) -> Outcome<M> {
@@ -136,8 +145,13 @@ fn admit(
         let user = users.authenticate(access_key, |key| key.verify_hex(signed, signature));
         let user = user.map_err(|denied| grpc.deny(method, connection.peer, &denied))?;
         connection.is_authenticated.store(true, Ordering::Relaxed);
+        let mut users = connection.users.lock();
+        let account = users.admit(core, user, || FINISHING.contains(&method)).map(Option::<&_>::cloned);
+        if account.is_err() && users.is_empty() {
+            connection.refused.notify_one();
+        }
         let (access, user) = (Arc::clone(&grpc.access), Some(Arc::clone(user)));
-        Some(Identity { access, user, needs_permission: config.authorization_enabled })
+        Some(Identity { access, user, needs_permission: config.authorization_enabled, account: account? })
     } else {
         None
     };
@@ -147,12 +161,14 @@ fn admit(
     ensure!(class != Class::Data || !core.is_stopping(), InternalServerError, "the broker is shutting down");
     let user = identity.as_ref().and_then(|identity| identity.user.as_deref());
     let timeout = header("grpc-timeout").and_then(parse_timeout);
+    let peer = origin::client_address(grpc, &headers, connection.peer, user)?;
+    connection.identify(user, peer)?;
     Ok(Call {
         grpc: Arc::clone(grpc),
         connection: Arc::clone(connection),
         method,
         number: CALLS.fetch_add(1, Ordering::Relaxed),
-        peer: origin::client_address(grpc, &headers, connection.peer, user)?,
+        peer,
         is_forwarded: origin::addressee(&headers).is_some(),
         client: ClientKey { user: user.map_or("", |user| user.name()).into(), id: id.into() },
         language: language_code::from_name(header("x-mq-language").unwrap_or_default()),

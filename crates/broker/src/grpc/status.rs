@@ -16,6 +16,11 @@ impl Status {
         Self::new(Code::Ok, "OK")
     }
 
+    /// Whether a quota has refused the call.
+    pub(super) fn is_of_quota(&self) -> bool {
+        self.message.starts_with("[QUOTA ")
+    }
+
     /// The status of a request with several entries: theirs if they agree.
     pub(super) fn of_entries<'a>(entries: impl Iterator<Item = &'a Option<Self>>) -> Self {
         let mut statuses = entries.flatten();

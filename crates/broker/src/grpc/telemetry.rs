@@ -10,9 +10,7 @@ use prost::Message as _;
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::meta::lite::{DEFAULT_QUOTA, LiteGroup};
 use rocketmq_broker_core::names::LITE_TOPIC_MAX_LENGTH;
-use rocketmq_broker_core::ops::admin::groups::find_or_create;
 use rocketmq_broker_core::ops::clients::heartbeat::forget_producers;
-use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::pop::MAX_MESSAGES;
 use rocketmq_codec::body::{GroupRetryPolicyType, SubscriptionGroupConfig};
 use tokio::sync::mpsc;
@@ -25,7 +23,7 @@ use super::client::Client;
 use super::context::Call;
 use super::forward::presence;
 use super::framing::{MAX_REQUEST_BYTES, Response, streaming};
-use super::lite_groups::check_group;
+use super::lite_groups::{check_group, find_or_create};
 use super::membership::{MAX_TOPICS, register_client, touch};
 use super::proto::{
     Code, Command, CustomizedBackoff, Duration, ExponentialBackoff, Language, Metric, PubSub, Publishing, Resource,
@@ -129,7 +127,7 @@ impl Telemetry {
             (state.client_type, state.settings) = (Some(settings.client_type()), Some(settings.clone()));
             state.mirrors.clear();
         }
-        register_client(&self.call, self.client.insert(Arc::clone(&client)))?;
+        unless_over_quota(register_client(&self.call, self.client.insert(Arc::clone(&client))))?;
         presence::announce(&self.call, client, None);
         (settings.backoff_policy, settings.metric) = (Some(backoff), Some(Metric::default()));
         Ok(settings)
@@ -162,6 +160,11 @@ fn end_of_stream(refusal: &Status) -> tonic::Status {
         _ => tonic::Code::FailedPrecondition,
     };
     tonic::Status::new(code, &*refusal.message)
+}
+
+/// Java's SDK hides the status of refused settings, and shows that of the receive which follows.
+fn unless_over_quota<T: Default>(outcome: Outcome<T>) -> Outcome<T> {
+    outcome.or_else(|status| if status.is_of_quota() { Ok(T::default()) } else { Err(status) })
 }
 
 fn join_as_producer(call: &Call, publishing: &mut Publishing) -> Outcome<(Arc<Client>, RetryPolicy)> {
@@ -205,10 +208,7 @@ fn join_as_consumer(
     }
     // The same goes for a group that does not exist.
     let parent = subscription.subscriptions.first().map(|entry| name_of(&entry.topic));
-    let config = match parent.filter(|_| is_lite) {
-        Some(parent) => lite::members::find_or_create(core, &group, parent),
-        None => find_or_create(core, &group),
-    };
+    let config = unless_over_quota(find_or_create(call, &group, parent.filter(|_| is_lite)))?;
     config.iter().try_for_each(|config| check_group(config, is_lite, parent))?;
     // Another broker may have it. An SDK keeps the order of a name only in an orderly group.
     let unknown = || SubscriptionGroupConfig { consume_message_orderly: is_lite, ..Default::default() };

@@ -4,11 +4,15 @@ use std::sync::Arc;
 
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::ops::send::transaction::{self, EndRequest, Resolution};
+use rocketmq_broker_core::ops::tickets::Ticket;
 
+use super::blocking;
 use super::context::Call;
 use super::forward::{self, presence};
 use super::membership::{MAX_TOPICS, register_client};
-use super::proto::{Code, EndTransactionRequest, Status, StatusResponse, TransactionResolution, TransactionSource};
+use super::proto::{
+    Code, EndTransactionRequest, Status, StatusResponse, TransactionResolution, TransactionSource, name_of,
+};
 use super::status::Outcome;
 
 /// Registers the caller for a topic's transaction checks, even if its settings omit the topic.
@@ -27,7 +31,7 @@ pub(super) fn accept_checks(call: &Call, topic: &str) -> Outcome<()> {
 }
 
 pub(super) async fn end(call: &Call, mut request: EndTransactionRequest) -> Outcome<StatusResponse> {
-    let (core, topic) = (&call.grpc.core, call.topic(&request.topic, Actions::PUB)?);
+    call.topic(&request.topic, Actions::PUB)?;
     let given = std::mem::take(&mut request.transaction_id);
     let (id, broker) = given.split_once('@').unzip();
     let id = id.unwrap_or(&given);
@@ -35,6 +39,12 @@ pub(super) async fn end(call: &Call, mut request: EndTransactionRequest) -> Outc
     if let Some(response) = forward::to_broker(call, forward::issuer(call, broker).await, &request).await? {
         return Ok(response);
     }
+    call.grpc.acknowledged(blocking::run(call, &request, end_here).await?).await?;
+    Ok(StatusResponse::ok())
+}
+
+fn end_here(call: &Call, request: &EndTransactionRequest) -> Outcome<Ticket> {
+    let (core, topic) = (&call.grpc.core, name_of(&request.topic));
     let invalid = || {
         let message = format!("this broker has no transaction with this id for that message of topic {topic}");
         Status::new(Code::InvalidTransactionId, message)
@@ -52,7 +62,5 @@ pub(super) async fn end(call: &Call, mut request: EndTransactionRequest) -> Outc
         },
         is_from_check: request.source() == TransactionSource::ServerCheck,
     };
-    let ticket = transaction::end(core, &end)?;
-    call.grpc.acknowledged(ticket).await?;
-    Ok(StatusResponse::ok())
+    Ok(transaction::end(core, &end)?)
 }

@@ -10,6 +10,7 @@ mod delays;
 mod deletion;
 mod documented_settings;
 mod faults;
+mod index_files;
 mod left_over;
 mod limits;
 mod long_polling;
@@ -20,6 +21,7 @@ mod pop;
 #[path = "../../../testkit/shared/ports.rs"]
 mod ports;
 mod query;
+mod quotas;
 mod read_only;
 mod registration;
 mod replication;

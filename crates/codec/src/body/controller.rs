@@ -104,6 +104,12 @@ pub struct ReplicaIdentity {
     /// Not Apache's: it is alive, and the master role belongs on its node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub preferred: bool,
+    /// Not Apache's: it is alive, and its node is about to stop.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub draining: bool,
+    /// Not Apache's: by its last heartbeat, it never joins the in-sync set.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
 }
 
 /// Response body of GET_BROKER_EPOCH_CACHE (1007).

@@ -100,6 +100,10 @@ headers! {
         impairment: Option<super::Impairment> = "impairment",
         /// Not Apache's: it should be the master, so that the masters of several groups are on different nodes.
         is_preferred: Option<bool> = "preferredMaster",
+        /// Not Apache's: its node is about to stop, so another replica should be the master.
+        is_draining: Option<bool> = "draining",
+        /// Not Apache's: it never joins the in-sync set.
+        is_standby: Option<bool> = "standby",
     }
 
     /// Request header of GET_TOPICS_BY_CLUSTER (224), `GetTopicsByClusterRequestHeader.java`.

@@ -70,6 +70,8 @@ headers! {
         retry_age: Option<i64> = "retryAge",
         /// An extension: the same in all requests for one retry or dead letter.
         copy_id: Option<Cow<'a, str>> = "copyId",
+        /// An extension: once a quota has refused a send, the later ones on the connection with the same number are refused too.
+        series: Option<i32> = "series",
     }
 
     /// Response header of 10, 310 and 320, `SendMessageResponseHeader.java`. The Java client also reads the ext fields `MSG_REGION`
@@ -153,6 +155,7 @@ impl<'a> From<SendMessageRequestHeader<'a>> for SendMessageRequestHeaderV2<'a> {
             broker_name: None,
             retry_age: None,
             copy_id: None,
+            series: None,
         }
     }
 }

@@ -104,7 +104,7 @@ impl World {
         if let Some(id) = self.election().successor().filter(|_| self.proposed.is_empty()) {
             self.propose(self.election().elect(id, Chooser::Controller), None, Reason::Need);
         }
-        if let Some(id) = self.election().preferred_successor().filter(|_| self.proposed.is_empty()) {
+        if let Some(id) = self.election().planned_successor().filter(|_| self.proposed.is_empty()) {
             self.propose(self.election().elect(id, Chooser::Controller), None, Reason::Preference);
         }
     }

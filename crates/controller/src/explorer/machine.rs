@@ -186,6 +186,8 @@ impl World {
             idle_epoch: Some(process.standing.idle_epoch()),
             impairment: process.standing.impairment(!is_full, self.now),
             is_preferred: Some(self.preferred == Some(index)),
+            is_draining: None,
+            is_standby: None,
         };
         if process.sends_heartbeats {
             self.post(index, process.pid, Body::Heartbeat(header));

@@ -276,5 +276,8 @@ pub(crate) enum Store {
         was_replica: bool,
         replica_id: Option<i64>,
         log_end: i64,
+        /// The log ends of the node's other replica groups that were no replicas, by broker name.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        further_ends: BTreeMap<String, i64>,
     },
 }

@@ -164,8 +164,9 @@ impl Candidate<'_> {
         let (founders, mut seeds) =
             (|| self.peers.iter().filter_map(|address| self.greeting(address)), BTreeMap::new());
         for peer in founders() {
-            if let Store::Open { broker_name, log_end: log_end @ 1.., .. } = &peer.store {
-                let longest = seeds.entry(broker_name.clone()).or_default();
+            let Store::Open { broker_name, log_end, further_ends, .. } = &peer.store else { continue };
+            for (name, log_end) in further_ends.iter().chain([(broker_name, log_end)]).filter(|(_, end)| **end > 0) {
+                let longest = seeds.entry(name.clone()).or_default();
                 *longest = (*log_end).max(*longest);
             }
         }

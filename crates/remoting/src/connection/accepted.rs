@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use rocketmq_env::panics::contain_async;
 use rocketmq_env::sleep_until;
+use tokio::net::TcpStream;
 
 use super::{CloseKind, Connection, Limits, Service};
 use crate::admission::{Admission, Reservation};
@@ -40,15 +41,16 @@ impl Connection {
         admission: &Admission,
         reservation: Option<Reservation>,
     ) {
+        let Some(socket) = self.socket() else { return };
         service.connected(&self);
         let pre_auth = reservation
             .map(|reservation| PreAuth { reservation, ends_with_handshake: !admission.requires_authentication });
         let serve = pin!(async {
-            self.detect_tls(admission).await;
+            self.detect_tls(&socket.stream, admission).await;
             tokio::select! {
                 biased;
                 never = self.handshake_deadline(admission) => match never {},
-                reason = self.serve(&*service, limits, pre_auth) => reason,
+                reason = self.serve(&socket.stream, &*service, limits, pre_auth) => reason,
             }
         });
         let reason = tokio::select! {
@@ -68,10 +70,10 @@ impl Connection {
 
     /// Waits for the first byte and leaves it in the socket (`NettyRemotingServer.HandshakeHandler`). Returns with the connection
     /// closed unless its kind is allowed.
-    async fn detect_tls(&self, admission: &Admission) {
+    async fn detect_tls(&self, stream: &TcpStream, admission: &Admission) {
         let detect = async {
             let mut first = [0];
-            match self.stream.peek(&mut first).await {
+            match stream.peek(&mut first).await {
                 Ok(0) => self.close(super::PEER_CLOSED_UNHEARD),
                 Err(error) => self.close_as(CloseKind::IoError, &format!("read failed: {error}")),
                 Ok(_) => match admission.tls.accept(first[0]).await {
@@ -81,7 +83,7 @@ impl Connection {
                     }
                     Err(cause) => {
                         // Closing with unread bytes would reset the connection, which clients report as a network failure.
-                        let _ = self.stream.try_read(&mut vec![0; 64 * 1024]);
+                        let _ = stream.try_read(&mut vec![0; 64 * 1024]);
                         self.close_as(CloseKind::Refused, &cause);
                     }
                 },

@@ -6,58 +6,66 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use tokio::io::Interest;
+use tokio::net::TcpStream;
 
 use super::accepted::PreAuth;
 use super::{Connection, Limits, PEER_CLOSED_UNHEARD, Service, WRITE_FAILED, Writing, uptime_ms};
 use crate::burst::Burst;
 use crate::close::{CloseKind, CloseReason};
 use crate::input::{Input, KEEP_BYTES, PEER_CLOSED};
+use crate::pool::{Slot, UNREAD_UNIT_BYTES};
 use crate::tls::TlsSession;
 
 /// A small read, for [`Limits::busy_poll`]: a few requests from a peer that waits for its responses. A pipelining peer
 /// sends more at a time.
 const LITTLE_BYTES: usize = 1024;
+/// After a burst of this size the other connections get their turn. The runtime alone would allow 128 in a row, which takes hundreds
+/// of milliseconds.
+const LARGE_BYTES: usize = 32 * 1024;
 
 impl Connection {
     /// Reads and serves until the connection ends, then notifies the service.
     pub(crate) async fn run<S: Service>(self: Arc<Self>, service: Arc<S>, limits: Limits) {
+        let Some(socket) = self.socket() else { return };
         service.connected(&self);
-        let reason = self.serve(&*service, limits, None).await;
+        let reason = self.serve(&socket.stream, &*service, limits, None).await;
         service.disconnected(&self, &reason);
     }
 
     /// Returns why the connection ended.
     pub(super) async fn serve<S: Service>(
         self: &Arc<Self>,
+        stream: &TcpStream,
         service: &S,
         limits: Limits,
         pre_auth: Option<PreAuth>,
     ) -> String {
         let mut writing = Writing::default();
-        let reason = match self.drive(service, limits, &mut writing, pre_auth).await {
+        let reason = match self.drive(stream, service, limits, &mut writing, pre_auth).await {
             Ok(()) => self.close_reason.lock().get_or_insert_with(|| CloseKind::Normal.because("closed")).clone(),
             Err(reason) => self.close_reason.lock().insert(reason).clone(),
         };
-        let text = self.end(reason, &mut writing);
+        let text = self.end(stream, reason, &mut writing);
         self.closed.store(true, Ordering::Release);
         text
     }
 
     /// Flushes what is buffered, because the sender of a oneway request cannot wait for a response, and ends the TLS session.
     /// After an I/O error, an alert from the peer is the better explanation.
-    fn end(&self, reason: CloseReason, writing: &mut Writing) -> String {
+    fn end(&self, stream: &TcpStream, reason: CloseReason, writing: &mut Writing) -> String {
         if self.is_encrypted() && reason.kind == CloseKind::IoError {
-            let alert = self.outbound.lock().tls.as_mut().and_then(|tls| tls.last_words(&self.stream));
+            let alert = self.outbound.lock().tls.as_mut().and_then(|tls| tls.last_words(stream));
             return alert.unwrap_or(reason.text);
         }
         // Best effort: the connection ends either way.
-        let _ = self.flush(writing);
+        let _ = self.flush(stream, writing);
         let _ = self.encrypt_and_write(TlsSession::end);
         reason.text
     }
 
     async fn drive<S: Service>(
         self: &Arc<Self>,
+        stream: &TcpStream,
         service: &S,
         limits: Limits,
         writing: &mut Writing,
@@ -76,27 +84,31 @@ impl Connection {
                     .check(self, input.footprint() + waiting)
                     .map_err(|cause| CloseKind::Refused.because(cause))?;
             }
+            self.slot().inspect(|slot| slot.set_unread(waiting));
             let finishing = self.finishing.load(Ordering::Acquire);
             // Back-pressure: a peer that does not read its responses gets no more requests served.
             let interest = match waiting {
                 0 if finishing => return Ok(()),
                 0 => Interest::READABLE,
-                n if finishing || n > limits.max_outbound_bytes => Interest::WRITABLE,
+                n if finishing || n > limits.max_outbound_bytes || self.exceeds_share() => Interest::WRITABLE,
                 _ => Interest::READABLE | Interest::WRITABLE,
             };
             if has_backlog && interest.is_readable() {
                 tokio::task::yield_now().await;
-            } else if !self.wait_for_socket(interest, writing).await? {
+            } else if !self.wait_for_socket(stream, interest, writing).await? {
                 continue;
-            } else if !self.read(&mut input, limits, heard)? {
+            } else if !self.read(stream, &mut input, limits, heard)? {
                 if std::mem::take(&mut little_came) && !limits.busy_poll.is_zero() {
-                    self.poll_busily(limits.busy_poll).await;
+                    self.poll_busily(stream, limits.busy_poll).await;
                 }
                 continue;
             }
             heard = true;
             self.last_read_ms.store(uptime_ms(&self.clock), Ordering::Relaxed);
-            let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, limits.max_outbound_bytes, &mut reply);
+            // Short bursts, so that one read cannot take a holder far beyond its share.
+            let is_short = self.slot().is_some_and(Slot::is_short_of_memory);
+            let max_reply_bytes = if is_short { UNREAD_UNIT_BYTES } else { limits.max_outbound_bytes };
+            let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, max_reply_bytes, &mut reply);
             service.serve(self, &mut session, &mut burst);
             has_backlog = burst.has_backlog();
             let (consumed, deferral, error) = burst.finish();
@@ -108,43 +120,61 @@ impl Connection {
                 reply = Vec::new();
             }
             service.after_burst(self, &mut session);
+            if let Some(wait) = deferral {
+                self.wait_unless_closed(wait).await;
+                self.flush(stream, writing).map_err(write_failed)?;
+            }
             if let Some(error) = error {
                 return Err(CloseKind::MalformedFrame.because(format!("malformed frame: {error}")));
             }
-            if let Some(wait) = deferral {
-                wait.await;
-                self.flush(writing).map_err(write_failed)?;
-            }
             if input.ended && !has_backlog {
                 return Err(CloseKind::Normal.because(PEER_CLOSED));
+            }
+            if consumed >= LARGE_BYTES && !has_backlog {
+                tokio::task::yield_now().await;
             }
         }
         Ok(())
     }
 
+    /// A full pool waits for the connections that it closes, so a deferral must not delay that.
+    async fn wait_unless_closed(&self, mut wait: impl Future<Output = ()> + Unpin) {
+        while self.is_open() {
+            self.slot().inspect(|slot| slot.set_unread(self.outbound_bytes()));
+            tokio::select! {
+                biased;
+                () = &mut wait => return,
+                () = self.changed.notified() => {}
+            }
+        }
+    }
+
     /// Waits for the socket or a notification, and writes what the socket takes. Returns whether to read.
-    async fn wait_for_socket(&self, interest: Interest, writing: &mut Writing) -> Result<bool, CloseReason> {
+    async fn wait_for_socket(
+        &self,
+        stream: &TcpStream,
+        interest: Interest,
+        writing: &mut Writing,
+    ) -> Result<bool, CloseReason> {
         // `ready` never yields while there are bytes, so a peer that keeps sending would starve the event loop.
         tokio::task::coop::consume_budget().await;
         let ready = tokio::select! {
             biased;
             () = self.changed.notified() => return Ok(false),
-            ready = self.stream.ready(interest) => ready,
+            ready = stream.ready(interest) => ready,
         };
         let ready = ready.map_err(|error| CloseKind::IoError.because(format!("socket failed: {error}")))?;
         if interest.is_writable() && ready.is_writable() {
-            self.flush(writing).map_err(write_failed)?;
+            self.flush(stream, writing).map_err(write_failed)?;
         }
         Ok(interest.is_readable() && ready.is_readable())
     }
 
     /// One read. Returns whether it brought anything to serve.
-    fn read(&self, input: &mut Input, limits: Limits, heard: bool) -> Result<bool, CloseReason> {
+    fn read(&self, stream: &TcpStream, input: &mut Input, limits: Limits, heard: bool) -> Result<bool, CloseReason> {
         let read = match self.is_encrypted() {
-            false => input.read(&self.stream, limits.max_frame_bytes),
-            true => {
-                input.read_encrypted(&self.stream, limits.max_frame_bytes, |cipher, plain| self.decrypt(cipher, plain))
-            }
+            false => input.read(stream, limits.max_frame_bytes),
+            true => input.read_encrypted(stream, limits.max_frame_bytes, |cipher, plain| self.decrypt(cipher, plain)),
         };
         read.map_err(|reason| match reason.kind {
             CloseKind::Normal if !heard => CloseKind::Normal.because(PEER_CLOSED_UNHEARD),
@@ -154,10 +184,10 @@ impl Connection {
 
     /// Busy-polls for input for at most `time`, keeping the event loop awake. (This would save nothing under a virtual
     /// clock.)
-    async fn poll_busily(&self, time: Duration) {
+    async fn poll_busily(&self, stream: &TcpStream, time: Duration) {
         let end = Instant::now() + time;
         std::future::poll_fn(|context| {
-            if self.stream.poll_read_ready(context).is_ready() || Instant::now() >= end {
+            if stream.poll_read_ready(context).is_ready() || Instant::now() >= end {
                 return Poll::Ready(());
             }
             context.waker().wake_by_ref();

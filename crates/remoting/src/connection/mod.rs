@@ -3,15 +3,18 @@
 mod accepted;
 mod coalesce;
 mod drive;
+mod share;
+mod socket;
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_codec::MAX_FRAME_BYTES;
+use rocketmq_auth::Party;
+use rocketmq_codec::{Command, MAX_FRAME_BYTES};
 use rocketmq_env::Clock;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -21,6 +24,7 @@ use crate::burst::Burst;
 use crate::close::{CloseKind, CloseReason};
 use crate::identity::Identity;
 use crate::input::KEEP_BYTES;
+use crate::pool::Slot;
 use crate::tls::TlsSession;
 pub use accepted::Trust;
 pub use coalesce::coalescing;
@@ -58,7 +62,8 @@ pub trait Service: Send + Sync + 'static {
         let _ = (connection, session);
     }
 
-    /// Called once for a new connection, before any other callback for it.
+    /// Called once for a new connection, before any other callback for it but [`sender`](Self::sender). One that a full pool
+    /// refuses causes no further callback.
     fn connected(&self, connection: &Arc<Connection>) {
         let _ = connection;
     }
@@ -66,6 +71,12 @@ pub trait Service: Send + Sync + 'static {
     /// The connection is gone. Called once; `reason` is a short description.
     fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
         let _ = (connection, reason);
+    }
+
+    /// Whose an accepted connection is, by its first request, which is not served yet: see [`Slot::admit`].
+    fn sender(&self, connection: &Connection, request: &Command<'_>) -> Option<(Party, IpAddr)> {
+        let (_, address) = (request, connection.peer().ip());
+        Some((Party::Address(address), address))
     }
 
     /// The names of this server, for a peer that has connected to a host name. Without any, every name is accepted.
@@ -84,9 +95,11 @@ const WRITE_FAILED: &str = "write failed";
 /// The close reason when the peer closed before sending any bytes.
 pub(crate) const PEER_CLOSED_UNHEARD: &str = "the peer closed the connection before it sent anything";
 
-/// Unwritten bytes and the TLS session that encrypts them.
+/// Unwritten bytes, the TLS session that encrypts them, and the socket.
 #[derive(Debug, Default)]
 struct Outbound {
+    /// `None` once the connection has ended.
+    stream: Option<Arc<TcpStream>>,
     /// Queued after those that the event loop took.
     bytes: Vec<u8>,
     /// The event loop is writing bytes that it took from here, without the lock, so that senders do not wait for the
@@ -116,7 +129,7 @@ pub struct Connection {
     peer: SocketAddr,
     forwarded_for: OnceLock<SocketAddr>,
     local: SocketAddr,
-    stream: TcpStream,
+    slot: OnceLock<Slot>,
     /// On an accepted connection it is set when the first byte arrives.
     encrypted: AtomicBool,
     /// A [`Trust`], or 0.
@@ -147,10 +160,14 @@ impl Connection {
             peer: stream.peer_addr()?,
             forwarded_for: OnceLock::new(),
             local: stream.local_addr()?,
-            stream,
+            slot: OnceLock::new(),
             encrypted: AtomicBool::new(tls.is_some()),
             trust: AtomicU8::new(0),
-            outbound: Mutex::new(Outbound { tls: tls.map(Box::new), ..Outbound::default() }),
+            outbound: Mutex::new(Outbound {
+                stream: Some(Arc::new(stream)),
+                tls: tls.map(Box::new),
+                ..Outbound::default()
+            }),
             outbound_bytes: AtomicUsize::new(0),
             changed: Notify::new(),
             closed: Arc::default(),
@@ -174,7 +191,11 @@ impl Connection {
 
     /// Records that the other end only passes on the requests of `client`. Returns false if that was recorded before.
     pub fn forward_for(&self, client: SocketAddr) -> bool {
-        self.forwarded_for.set(client).is_ok()
+        let is_new = self.forwarded_for.set(client).is_ok();
+        if let Some(slot) = self.slot().filter(|_| is_new) {
+            slot.count_for(Party::Address(client.ip()), client.ip());
+        }
+        is_new
     }
 
     /// Whether the other end [stands for](Self::forward_for) a client.
@@ -216,7 +237,7 @@ impl Connection {
         self.last_read_ms().max(self.last_write_ms.load(Ordering::Relaxed))
     }
 
-    /// Set once it is closed. Unlike a reference to the connection, it does not keep the socket open.
+    /// Set once it is closed.
     pub fn closed_flag(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.closed)
     }
@@ -231,9 +252,10 @@ impl Connection {
             return self.send_encrypted(frames);
         }
         let mut outbound = self.outbound.lock();
+        let Some(stream) = &outbound.stream else { return };
         let mut written = 0;
         if outbound.bytes.is_empty() && !outbound.taken {
-            match self.write_some(frames) {
+            match self.write_some(stream, frames) {
                 Ok(count) => written = count,
                 Err(error) => {
                     drop(outbound);
@@ -299,9 +321,9 @@ impl Connection {
 
     /// Writes as many queued bytes as the socket accepts, unless the event loop is writing. Returns whether everything
     /// was written.
-    fn write_outbound(&self, Outbound { bytes, taken, .. }: &mut Outbound) -> io::Result<bool> {
-        if !*taken {
-            let written = self.write_some(bytes)?;
+    fn write_outbound(&self, Outbound { stream, bytes, taken, .. }: &mut Outbound) -> io::Result<bool> {
+        if let Some(stream) = stream.as_ref().filter(|_| !*taken) {
+            let written = self.write_some(stream, bytes)?;
             bytes.drain(..written);
             self.outbound_bytes.fetch_sub(written, Ordering::AcqRel);
         }
@@ -328,10 +350,10 @@ impl Connection {
     }
 
     /// Writes until the socket takes no more. Returns the bytes taken.
-    fn write_some(&self, bytes: &[u8]) -> io::Result<usize> {
+    fn write_some(&self, stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
         let mut written = 0;
         while let Some(rest) = bytes.get(written..).filter(|rest| !rest.is_empty()) {
-            match self.stream.try_write(rest) {
+            match stream.try_write(rest) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => written += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
@@ -346,12 +368,12 @@ impl Connection {
     }
 
     /// Writes as many queued bytes as the socket accepts, then once more for any added meanwhile.
-    fn flush(&self, writing: &mut Writing) -> io::Result<()> {
+    fn flush(&self, stream: &TcpStream, writing: &mut Writing) -> io::Result<()> {
         for _ in 0..2 {
             if writing.rest().is_empty() && !self.take_outbound(writing) {
                 return Ok(());
             }
-            let written = self.write_some(writing.rest())?;
+            let written = self.write_some(stream, writing.rest())?;
             writing.sent += written;
             self.outbound_bytes.fetch_sub(written, Ordering::AcqRel);
             if !writing.rest().is_empty() {

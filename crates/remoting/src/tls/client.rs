@@ -11,6 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, Serve
 use rustls::{ClientConfig, RootCertStore};
 
 use super::configure::client_config;
+use super::expiry::Expiries;
 use super::reload::Reloading;
 use super::verifier::Verifier;
 
@@ -134,6 +135,19 @@ impl TlsClient {
         let (files, config) = (config.client.clone(), config.clone());
         let files = Reloading::load(files, fs, audit, Box::new(move |files| client_config(&config, files)))?;
         Ok(Some(Self { config: ConfigSource::Files(files), server_name: None }))
+    }
+
+    /// Loads its files if they have changed, as a new connection does.
+    pub async fn reload(&self) {
+        self.config().await;
+    }
+
+    /// When the certificates that it has loaded from files expire.
+    pub fn expiries(&self) -> Expiries {
+        match &self.config {
+            ConfigSource::Fixed(_) => Expiries::new(),
+            ConfigSource::Files(files) => files.expiries(),
+        }
     }
 
     pub(crate) async fn config(&self) -> Arc<ClientConfig> {

@@ -5,6 +5,7 @@
 
 mod client;
 mod configure;
+mod expiry;
 mod explain;
 mod pem_files;
 mod reload;
@@ -14,6 +15,7 @@ mod session;
 mod verifier;
 
 pub use client::{TlsClient, TlsClientOptions, TlsError, Verification};
+pub use expiry::Expiries;
 pub(crate) use explain::explain_to_server;
 pub use self_signed::SelfSigned;
 pub(crate) use server::TlsServer;

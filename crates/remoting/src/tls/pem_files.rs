@@ -12,6 +12,8 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
 
+use super::expiry::{Expiries, not_after};
+
 #[derive(PartialEq, Eq)]
 struct PemFile {
     path: PathBuf,
@@ -54,6 +56,14 @@ impl PemFiles {
             );
         }
         Ok(Some(Arc::new(CertifiedKey::new(chain, signing_key))))
+    }
+
+    /// A chain ends with its first certificate to expire. A list of CAs ends with its last, because it may keep replaced ones.
+    pub(super) fn expiries(&self) -> Expiries {
+        let ends = |file: &PemFile| file.certificates().into_iter().flatten().filter_map(|it| not_after(&it));
+        let chain = self.certificate.iter().filter_map(|file| Some((file, ends(file).min()?)));
+        let authorities = self.authorities.iter().filter_map(|file| Some((file, ends(file).max()?)));
+        authorities.chain(chain).map(|(file, end)| (file.path.display().to_string(), end)).collect()
     }
 
     /// The trusted certificates; none if no file is configured.

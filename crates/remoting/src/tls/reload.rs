@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rocketmq_auth::{AuditKind, AuditLog, SecurityError, TlsFiles};
+use rocketmq_auth::{AuditKind, AuditLine, AuditLog, SecurityError, TlsFiles};
 use rocketmq_env::Fs;
 
+use super::expiry::Expiries;
 use super::pem_files::PemFiles;
 
 type Build<T> = Box<dyn Fn(&PemFiles) -> Result<T, SecurityError> + Send + Sync>;
@@ -13,7 +14,7 @@ type Build<T> = Box<dyn Fn(&PemFiles) -> Result<T, SecurityError> + Send + Sync>
 /// The files are compared by content before a handshake. That costs less than the handshake, needs no timer, and also notices
 /// the symbolic links that Kubernetes and certbot swap.
 pub(super) struct Reloading<T> {
-    current: Mutex<Arc<T>>,
+    current: Mutex<(Arc<T>, Expiries)>,
     /// What was read last. Locked while the files are checked.
     seen: Arc<tokio::sync::Mutex<Result<PemFiles, SecurityError>>>,
     files: TlsFiles,
@@ -30,7 +31,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         build: Build<T>,
     ) -> Result<Arc<Self>, SecurityError> {
         let content = PemFiles::read(&**fs, &files)?;
-        let current = Mutex::new(Arc::new(build(&content)?));
+        let current = Mutex::new((Arc::new(build(&content)?), content.expiries()));
         let seen = Arc::new(tokio::sync::Mutex::new(Ok(content)));
         Ok(Arc::new(Self { current, seen, files, build, fs: Arc::clone(fs), audit: Arc::clone(audit) }))
     }
@@ -43,7 +44,12 @@ impl<T: Send + Sync + 'static> Reloading<T> {
             // It fails only when the event loop stops.
             let _ = tokio::task::spawn_blocking(move || this.check(&mut seen)).await;
         }
-        Arc::clone(&self.current.lock())
+        Arc::clone(&self.current.lock().0)
+    }
+
+    /// Those of the certificates in use, which are not those in the files if these could not be loaded.
+    pub(super) fn expiries(&self) -> Expiries {
+        self.current.lock().1.clone()
     }
 
     fn check(&self, seen: &mut Result<PemFiles, SecurityError>) {
@@ -51,14 +57,17 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         if content == *seen {
             return;
         }
-        match content.as_ref().map_err(Clone::clone).and_then(&self.build) {
-            Ok(config) => {
-                *self.current.lock() = Arc::new(config);
-                self.audit.record(AuditKind::Change, || "reloaded the TLS certificates".to_owned());
+        let build = |files| Ok((Arc::new((self.build)(files)?), files.expiries()));
+        match content.as_ref().map_err(Clone::clone).and_then(build) {
+            Ok(loaded) => {
+                *self.current.lock() = loaded;
+                self.audit.record(AuditKind::Change, || {
+                    AuditLine::new("reload certificates", "reloaded the TLS certificates".to_owned())
+                });
             }
-            Err(error) => {
-                self.audit.record(AuditKind::Failure, || format!("{error}; the previous certificates stay in use"))
-            }
+            Err(error) => self.audit.record(AuditKind::Failure, || {
+                AuditLine::new("reload certificates", format!("{error}; the previous certificates stay in use"))
+            }),
         }
         *seen = content;
     }

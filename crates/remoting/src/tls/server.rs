@@ -7,6 +7,7 @@ use rocketmq_env::Fs;
 use rustls::ServerConfig;
 
 use super::configure::server_config;
+use super::expiry::Expiries;
 use super::reload::Reloading;
 use super::session::TlsSession;
 
@@ -30,6 +31,16 @@ impl TlsServer {
         };
         let loaded = (config.mode != TlsMode::Disabled).then(load).transpose()?;
         Ok(Self { config: loaded, is_enforcing: config.mode == TlsMode::Enforcing })
+    }
+
+    pub(crate) async fn reload(&self) {
+        if let Some(config) = &self.config {
+            config.get().await;
+        }
+    }
+
+    pub(crate) fn expiries(&self) -> Expiries {
+        self.config.as_ref().map(|config| config.expiries()).unwrap_or_default()
     }
 
     /// The session for a connection that starts with `first_byte`; `None` for a plain one. The error says why it is refused.

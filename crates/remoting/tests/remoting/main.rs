@@ -5,6 +5,7 @@ mod client;
 // Other systems have only one loopback address.
 #[cfg(target_os = "linux")]
 mod names;
+mod pool;
 #[path = "../../../testkit/shared/ports.rs"]
 mod ports;
 mod pre_auth;

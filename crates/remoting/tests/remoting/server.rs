@@ -16,6 +16,9 @@ use rocketmq_remoting::{Admission, Burst, Connection, EventLoops, Limits, Server
 #[derive(Default)]
 struct Echo {
     served: AtomicUsize,
+    bursts: AtomicUsize,
+    /// The number of the last burst with the body `mark`.
+    marked_burst: AtomicUsize,
     disconnected: AtomicUsize,
 }
 
@@ -23,8 +26,12 @@ impl Service for Echo {
     type Session = ();
 
     fn serve(&self, connection: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
+        let number = self.bursts.fetch_add(1, Ordering::SeqCst);
         while let Some(command) = burst.next_command() {
             self.served.fetch_add(1, Ordering::SeqCst);
+            if command.body == b"mark" {
+                self.marked_burst.store(number, Ordering::SeqCst);
+            }
             if command.body == b"login" {
                 connection.raise_trust(Trust::Authenticated);
             }
@@ -65,7 +72,7 @@ impl Secured {
     pub fn start(settings: &str) -> Result<Self, SecurityError> {
         let (clock, log) = (Arc::new(VirtualClock::new(0)), Arc::new(Mutex::new(String::new())));
         let sink = Arc::clone(&log);
-        let audit = Arc::new(AuditLog::new(clock.clone(), move |_, line| *sink.lock() += &(line + "\n")));
+        let audit = Arc::new(AuditLog::new(clock.clone(), move |_, line| *sink.lock() += &(line.text + "\n")));
         let fs: Arc<dyn Fs> = Arc::new(OsFs);
         let config = SecurityConfig::parse(&settings.replace('\\', "/"), &mut Vec::new())
             .unwrap()
@@ -261,19 +268,6 @@ fn shutdown_delivers_replies_that_wait_then_closes_everything() {
 }
 
 #[test]
-fn connections_beyond_the_limit_are_closed_at_once() {
-    let options = ServerOptions { max_connections: 1, ..ServerOptions::default() };
-    let fixture = start(options, Arc::new(SystemClock::new()));
-    let mut first = fixture.connect();
-    first.write_all(&request(1, 1, b"a")).unwrap();
-    read_frame(&mut first);
-    let mut second = fixture.connect();
-    assert_eq!(second.read(&mut [0]).unwrap_or(0), 0);
-    first.write_all(&request(1, 2, b"b")).unwrap();
-    assert_eq!(read_frame(&mut first).0, 2);
-}
-
-#[test]
 fn small_requests_with_large_responses_are_served_as_the_peer_reads() {
     let fixture = started();
     let mut stream = fixture.connect();
@@ -284,4 +278,25 @@ fn small_requests_with_large_responses_are_served_as_the_peer_reads() {
     for frame in 1..100_000 {
         assert_eq!(read_frame(&mut stream).0, frame / 2_000);
     }
+}
+
+#[test]
+fn a_flood_lets_another_connection_of_its_loop_be_served_within_a_few_bursts() {
+    let fixture = started();
+    // Connections take the two loops in turn.
+    let [mut flood, _other, mut quiet] = [(); 3].map(|()| fixture.connect());
+    let requests = request(0, 0, b"").repeat(10_000);
+    let flooding = std::thread::spawn(move || while flood.write_all(&requests).is_ok() {});
+    let bursts = || fixture.echo.bursts.load(Ordering::SeqCst);
+    for round in 1..=5 {
+        let began = bursts();
+        eventually("the flood runs", || bursts() > began + 2);
+        quiet.write_all(&request(1, round, b"mark")).unwrap();
+        let written = bursts();
+        read_frame(&mut quiet);
+        let waited = fixture.echo.marked_burst.load(Ordering::SeqCst).saturating_sub(written);
+        assert!(waited <= 8, "it waited for {waited} bursts");
+    }
+    fixture.shutdown();
+    flooding.join().unwrap();
 }

@@ -113,6 +113,14 @@ impl Kernel {
         FIRST_FD + count as Fd
     }
 
+    /// A socket with another address of this machine.
+    pub(crate) fn open_as(&mut self, host: Host) -> Fd {
+        let fd = self.open();
+        let own = &mut self.network.file(fd).address;
+        *own = address(host, own.port());
+        fd
+    }
+
     pub(super) fn listen(&mut self, fd: Fd, address: SocketAddrV4) -> Result<(), c_int> {
         self.network.file(fd).address = address;
         if *self.network.listeners.entry(address).or_insert(fd) == fd { Ok(()) } else { Err(libc::EADDRINUSE) }

@@ -1,10 +1,13 @@
 //! The clients of a run. Each uses one feature on topics of its own, and knows what it was promised.
 
 mod administration;
+mod flood;
+mod hoarding;
 mod ledger;
 mod lite;
 mod message;
 mod pop;
+mod quotas;
 mod schedules;
 mod sends;
 mod transactions;
@@ -25,26 +28,35 @@ pub(crate) trait Workload: Send {
 
 type SetUp = fn(&mut Client) -> Attempt<Box<dyn Workload>>;
 
-pub(crate) const WORKLOADS: [(&str, SetUp); 7] = [
+pub(crate) const WORKLOADS: [(&str, SetUp); 9] = [
     ("sends", sends::set_up),
     ("waiting", waiting::set_up),
     ("transactions", transactions::set_up),
     ("pop", pop::set_up),
+    ("quotas", quotas::set_up),
     ("lite", lite::set_up),
     ("schedules", schedules::set_up),
+    ("hoarding", hoarding::set_up),
     ("admin", administration::set_up),
 ];
+
+/// Only for a run whose log has a size limit.
+pub(crate) const FLOOD: (&str, SetUp) = ("flood", flood::set_up);
 
 /// Its messages outlive the run, in the archive if need be. Each of `attributes` begins with a comma.
 fn create_topic(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
     let window = if client.plan.deduplicates() { ",+deduplication.window.ms=3600000" } else { "" };
+    create_topic_with(client, topic, queues, &format!("+retention.ms=86400000{window}{attributes}"))
+}
+
+fn create_topic_with(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
     let fields: &Fields<'_> = &[
         ("topic", &topic),
         ("readQueueNums", &queues),
         ("writeQueueNums", &queues),
         ("perm", &6),
         ("topicFilterType", &"SINGLE_TAG"),
-        ("attributes", &format!("+retention.ms=86400000{window}{attributes}")),
+        ("attributes", &attributes),
     ];
     client.call(UPDATE_AND_CREATE_TOPIC, fields, &[]).map(drop)
 }

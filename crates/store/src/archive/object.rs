@@ -29,6 +29,7 @@ pub(crate) struct Object {
 impl Object {
     /// What a truncated file lacks reads as zeros, so that it counts as damage and does not block its queues.
     pub(crate) fn read(&self, position: u64, len: usize, out: &mut Vec<u8>) -> Result<(), StoreError> {
+        rocketmq_env::event_loop::assert_outside_archive();
         out.clear();
         out.resize(len, 0);
         let mut done = 0;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::expiry::kept_from_ms;
-use super::{History, Keep, RemovalCause};
+use super::shares::{Claim, Shortage};
+use super::{History, RemovalCause};
 use crate::StoreError;
 use crate::archive::{LogFileCopy, Portion};
 use crate::get::Boundary;
@@ -20,9 +20,21 @@ pub(crate) struct Archiving {
     done: BTreeSet<String>,
     /// Messages that are lost once it is deleted.
     damaged: BTreeMap<String, i64>,
-    given_up: BTreeMap<String, i64>,
+    given_up: Vec<(String, RemovalCause, i64)>,
     /// The last copy failed on a full disk.
     has_no_room: bool,
+}
+
+/// The circumstances of the deletion of the log's first file.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Deletion {
+    /// The time by which messages have expired.
+    pub(crate) now_ms: i64,
+    /// The log's retention.
+    pub(crate) of_log: Duration,
+    pub(crate) is_disk_full: bool,
+    /// `None` if the file has expired.
+    pub(crate) shortage: Option<Shortage>,
 }
 
 /// The result of [`Archiving::step`].
@@ -35,38 +47,25 @@ pub(crate) enum Progress {
 }
 
 impl Archiving {
-    /// Works on the log's first file. If the disk `is_full`, it keeps only topics whose retention is longer than the log's, and gives
-    /// up what it cannot copy.
-    pub(crate) fn step(
-        &mut self,
-        history: &History,
-        now_ms: i64,
-        of_log: Duration,
-        is_full: bool,
-    ) -> Result<Progress, StoreError> {
+    /// Works on the log's first file. On a full disk it gives up what it cannot copy.
+    pub(crate) fn step(&mut self, history: &History, deletion: Deletion) -> Result<Progress, StoreError> {
         let of = (history.log_start(), history.state.lock().truncations);
         if self.of != of {
             self.abandon(history);
             *self = Self { of, ..Self::default() };
         }
         if self.copy.is_none() {
-            let has_no_room = std::mem::take(&mut self.has_no_room);
-            let (mut wanted, mut given_up) = (Vec::new(), BTreeMap::new());
-            for (portion, keep) in self.portions(history, now_ms, of_log)? {
-                if has_no_room || is_full && keep.time(of_log) <= of_log {
-                    given_up.insert(portion.topic.clone(), portion.count());
-                } else {
-                    wanted.push(portion);
-                }
+            let mut wanted = self.choose(history, deletion)?;
+            if std::mem::take(&mut self.has_no_room) {
+                wanted.drain(..).for_each(|portion| self.give_up(portion));
             }
             if wanted.is_empty() {
-                self.given_up = given_up;
                 return Ok(Progress::Done);
             }
             self.copy = Some(LogFileCopy::new(of.0, wanted));
         }
         match self.copy_on(history) {
-            Err(error) if is_full || error.is_storage_full() => self.has_no_room = true,
+            Err(error) if deletion.is_disk_full || error.is_storage_full() => self.has_no_room = true,
             outcome => outcome?,
         }
         Ok(Progress::Copying)
@@ -102,32 +101,57 @@ impl Archiving {
         copied.and(tidied)
     }
 
-    /// The messages in the file that have not expired and have no copy, with the rule of their topic.
-    fn portions(&self, history: &History, now_ms: i64, of_log: Duration) -> Result<Vec<(Portion, Keep)>, StoreError> {
-        let (start, mut portions) = (self.of.0, Vec::new());
-        let end = start + history.log.files().segment_bytes() as i64;
-        for (topic, keep) in history.rules().iter().filter(|(topic, _)| !is_light(topic)) {
-            if self.done.contains(topic) || history.archive.catalog().object(topic, start).is_some() {
-                continue;
-            }
-            let (mut queues, mut is_kept) = (Vec::new(), false);
-            for queue in history.queues.of_topic(topic).into_iter().filter(|queue| queue.max_physical_offset() > start)
-            {
-                let (min, max) = queue.offsets();
-                let from = queue.first_at_or_behind(start, min.max(queue.readable().0), max)?;
-                let to = queue.first_at_or_behind(end, from, max)?;
-                if from < to {
-                    let kept_from_ms = kept_from_ms(now_ms, keep.time(of_log));
-                    is_kept = is_kept || history.offset_by_time(&queue, kept_from_ms, Boundary::Lower)? < to;
-                    queues.push((queue, from..to));
-                }
-            }
-            if is_kept {
-                queues.sort_by_key(|(queue, _)| queue.queue_id());
-                portions.push((Portion { topic: topic.clone(), queues }, *keep));
+    /// Returns what is to be copied, and notes what is lost with the file.
+    fn choose(&mut self, history: &History, deletion: Deletion) -> Result<Vec<Portion>, StoreError> {
+        let Deletion { now_ms, of_log, is_disk_full, shortage } = deletion;
+        let sharing = shortage.map(|shortage| history.sharing_topics(of_log, shortage.cause)).unwrap_or_default();
+        let (rules, mut wanted, mut claims) = (history.rules(), Vec::new(), Vec::new());
+        self.given_up.clear();
+        for (topic, keep) in rules.iter().filter(|(topic, _)| !sharing.contains_key(*topic)) {
+            match self.portion(history, topic, history.kept_from_ms(now_ms, keep.time(of_log)))? {
+                Some(portion) if is_disk_full && keep.time(of_log) <= of_log => self.give_up(portion),
+                portion => wanted.extend(portion),
             }
         }
-        Ok(portions)
+        let Some(shortage) = shortage else { return Ok(wanted) };
+        for (topic, read) in &sharing {
+            let time = rules.get(topic).map_or(of_log, |keep| keep.time(of_log));
+            claims.push(Claim {
+                topic,
+                read,
+                portion: self.portion(history, topic, history.kept_from_ms(now_ms, time))?,
+            });
+        }
+        let mut shares = history.share_out(claims, shortage)?;
+        self.given_up.extend(shares.lost.into_iter().map(|(topic, count)| (topic, shortage.cause, count)));
+        wanted.append(&mut shares.kept);
+        Ok(wanted)
+    }
+
+    fn give_up(&mut self, portion: Portion) {
+        let count = portion.count();
+        self.given_up.push((portion.topic, RemovalCause::DiskFull, count));
+    }
+
+    /// A topic's messages in the file, unless they have a copy or were all stored before a time.
+    fn portion(&self, history: &History, topic: &str, kept_from_ms: i64) -> Result<Option<Portion>, StoreError> {
+        let start = self.of.0;
+        let end = start + history.log.files().segment_bytes() as i64;
+        if is_light(topic) || self.done.contains(topic) || history.archive.catalog().object(topic, start).is_some() {
+            return Ok(None);
+        }
+        let (mut queues, mut is_kept) = (Vec::new(), false);
+        for queue in history.queues.of_topic(topic).into_iter().filter(|queue| queue.max_physical_offset() > start) {
+            let (min, max) = queue.offsets();
+            let from = queue.first_at_or_behind(start, min.max(queue.readable().0), max)?;
+            let to = queue.first_at_or_behind(end, from, max)?;
+            if from < to {
+                is_kept = is_kept || history.offset_by_time(&queue, kept_from_ms, Boundary::Lower)? < to;
+                queues.push((queue, from..to));
+            }
+        }
+        queues.sort_by_key(|(queue, _)| queue.queue_id());
+        Ok(is_kept.then(|| Portion { topic: topic.to_owned(), queues }))
     }
 
     /// Whether a copy has begun and not ended.
@@ -147,6 +171,6 @@ impl Archiving {
     pub(crate) fn file_deleted(&mut self, history: &History) {
         let Self { damaged, given_up, .. } = std::mem::take(self);
         damaged.iter().for_each(|(topic, count)| history.note_removal(topic, RemovalCause::Damaged, *count));
-        given_up.iter().for_each(|(topic, count)| history.note_removal(topic, RemovalCause::DiskFull, *count));
+        given_up.iter().for_each(|(topic, cause, count)| history.note_removal(topic, *cause, *count));
     }
 }

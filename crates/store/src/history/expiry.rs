@@ -44,12 +44,18 @@ impl Expiry {
     }
 }
 
-/// The first store timestamp that has not expired.
-pub(super) fn kept_from_ms(now_ms: i64, time: Duration) -> i64 {
+/// The first millisecond of the `time` that ends at `now_ms`.
+fn start_ms(now_ms: i64, time: Duration) -> i64 {
     now_ms.saturating_sub(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)).saturating_add(1)
 }
 
 impl History {
+    /// The first store timestamp that has not expired. Restored messages count as stored at the restore.
+    pub(crate) fn kept_from_ms(&self, now_ms: i64, time: Duration) -> i64 {
+        let from_ms = start_ms(now_ms, time);
+        if Some(from_ms) <= self.cutoffs.restored_ms() { i64::MIN } else { from_ms }
+    }
+
     pub(super) fn rules(&self) -> RetentionRules {
         self.rules.read().as_ref().map(|source| source()).unwrap_or_default()
     }
@@ -75,7 +81,7 @@ impl History {
             let limit = if matches!(keep, Keep::Exactly(_)) { log_end } else { self.log_start().min(log_end) };
             // One topic's failure must not hold up the others.
             let expired =
-                self.expire_topic(&mut self.state.lock(), topic, kept_from_ms(now_ms, keep.time(of_log)), limit);
+                self.expire_topic(&mut self.state.lock(), topic, self.kept_from_ms(now_ms, keep.time(of_log)), limit);
             outcome = outcome.and(expired);
         }
         let mut state = self.state.lock();
@@ -91,7 +97,7 @@ impl History {
         // A clock that has jumped ahead is likely to be set back, and a start would then not drop the same messages.
         let is_recent = state.saved.as_ref().is_some_and(|(at, at_ms, then)| {
             now < *at + SAVE_INTERVAL
-                && kept_from_ms(now_ms, SAVE_INTERVAL) <= at_ms.saturating_add(1)
+                && start_ms(now_ms, SAVE_INTERVAL) <= at_ms.saturating_add(1)
                 && Arc::ptr_eq(then, &rules)
         });
         drop(state);

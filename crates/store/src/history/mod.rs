@@ -3,8 +3,11 @@
 mod archiving;
 mod expiry;
 mod read;
+mod shares;
+mod sizes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,9 +23,12 @@ use crate::deletion::DeletedTopics;
 use crate::integrity::Integrity;
 use crate::queue::Queue;
 use crate::queues::Queues;
-pub(crate) use archiving::{Archiving, Progress};
+pub(crate) use archiving::{Archiving, Deletion, Progress};
 pub use expiry::{Expiry, ExpiryLimits};
 pub use read::TopicUsage;
+pub use shares::ReadOffsets;
+pub(crate) use shares::Shortage;
+use sizes::Sizes;
 
 /// How long a topic's messages are kept after they were stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +59,8 @@ type Source<T> = RwLock<Option<Box<dyn Fn() -> T + Send + Sync>>>;
 pub enum RemovalCause {
     /// To make room.
     DiskFull,
+    /// The log had reached its size limit, and they were unread.
+    LogTooLarge,
     /// Their records could not be copied from the log.
     Damaged,
     /// Their file was not in the archive when the store was opened.
@@ -63,6 +71,9 @@ impl std::fmt::Display for RemovalCause {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::DiskFull => "the disk is full; free space, or shorten the retention of large topics",
+            Self::LogTooLarge => {
+                "they were unread when the commit log reached commitLogMaxBytes; raise that, or give the topic a retention of its own"
+            }
             Self::Damaged => "their records in the commit log were damaged; check the disk",
             Self::FileMissing => "their file is missing from archive/",
         })
@@ -81,10 +92,12 @@ pub(crate) struct History {
     state: Mutex<State>,
     pub(crate) rules: Source<RetentionRules>,
     pub(crate) expiry: Source<Expiry>,
+    pub(crate) read_offsets: Source<ReadOffsets>,
     /// Counts that the store's owner has not taken yet.
     pub(crate) removals: Mutex<BTreeMap<(String, RemovalCause), i64>>,
     /// The topics with objects that no manifest listed at the start.
     pub(crate) rescued: BTreeSet<String>,
+    pub(crate) sizes: Sizes,
 }
 
 #[derive(Debug, Default)]
@@ -116,9 +129,22 @@ impl History {
         let log = integrity.log.clone();
         let cutoffs = Arc::new(Cutoffs::load(Arc::clone(fs), root, log.end() as i64)?);
         let (archive, mut findings) = Archive::load(fs, root, &log, &queues)?;
-        let (state, rules, expiry, removals, rescued) = Default::default();
-        let mut history =
-            Self { log, integrity, queues, deleted_topics, archive, cutoffs, state, rules, expiry, removals, rescued };
+        let (state, rules, expiry, read_offsets, removals, rescued, sizes) = Default::default();
+        let mut history = Self {
+            log,
+            integrity,
+            queues,
+            deleted_topics,
+            archive,
+            cutoffs,
+            state,
+            rules,
+            expiry,
+            read_offsets,
+            removals,
+            rescued,
+            sizes,
+        };
         strays.append(&mut findings.strays);
         strays.append(&mut findings.damaged);
         for (path, Listed { number, description }) in findings.foreign {
@@ -164,9 +190,16 @@ impl History {
         last < self.cutoffs.of(topic) || self.deleted_topics.covers(topic, last)
     }
 
+    /// Queue id and offsets of each run of an object, without the messages that have expired or were purged.
+    fn readable_runs(&self, description: &Description) -> impl Iterator<Item = (i32, Range<i64>)> {
+        description.runs.iter().map(|run| {
+            let from = self.queues.find(&description.topic, run.queue_id).map_or(0, |queue| queue.readable().0);
+            (run.queue_id, from.clamp(run.first_offset, run.end_offset())..run.end_offset())
+        })
+    }
+
     fn count_readable(&self, description: &Description) -> i64 {
-        let from = |queue_id| self.queues.find(&description.topic, queue_id).map_or(0, |queue| queue.readable().0);
-        description.runs.iter().map(|run| (run.end_offset() - run.first_offset.max(from(run.queue_id))).max(0)).sum()
+        self.readable_runs(description).map(|(_, offsets)| offsets.end - offsets.start).sum()
     }
 
     /// False if the log was lost, or Apache's broker has recreated the topic, which it does not record.
@@ -263,6 +296,7 @@ impl History {
             self.archive.discard(log_file, obsolete.number);
         }
         let topics: Vec<_> = objects.iter().map(|listed| listed.description.topic.clone()).collect();
+        let _move = rocketmq_env::event_loop::Move::begin();
         if !objects.is_empty() {
             self.archive.commit(log_file, objects)?;
         }
@@ -277,13 +311,15 @@ impl History {
     pub(crate) fn install(&self, listed: Listed) -> Result<(), StoreError> {
         let (state, topic) = (&mut *self.state.lock(), listed.description.topic.clone());
         self.commit(state, listed.description.log_file, vec![listed])?;
-        self.refresh(&topic)
+        // It may fill a gap, which no offset of its queues shows.
+        self.refresh(&topic).map(|()| self.sizes.forget(&topic))
     }
 
     /// Follows the deletion of a topic.
     pub(crate) fn forget_deleted(&self, topic: &str) -> Result<(), StoreError> {
         let _changing = self.state.lock();
         self.archive.remove_while(topic, |description| self.is_obsolete(description));
+        self.sizes.forget(topic);
         self.refresh_archived(topic)?;
         // Retention repeats and reports a failure, and the next start finds the objects obsolete.
         let _ = self.archive.tidy();
@@ -313,33 +349,10 @@ impl History {
     /// Durably follows a truncation of the log and its queues.
     pub(crate) fn after_cut(&self) -> Result<(), StoreError> {
         let (_changing, end) = (self.state.lock(), self.log.end() as i64);
+        self.sizes.forget_all();
         for (topic, _) in self.cutoffs.all().into_iter().filter(|(_, position)| *position > end) {
             self.set_cutoff(&topic, end)?;
         }
         self.cutoffs.save()
-    }
-
-    /// Removes the oldest objects of the topic with the most bytes, until about `bytes` are freed.
-    pub(crate) fn shrink_archive(&self, bytes: u64) -> Result<(), StoreError> {
-        let _changing = self.state.lock();
-        let mut freed = 0;
-        while freed < bytes {
-            let oldest = {
-                let catalog = self.archive.catalog();
-                let largest = catalog.topics().max_by_key(|(topic, bytes)| (*bytes, *topic));
-                largest.and_then(|(topic, _)| catalog.objects_of(topic).next().cloned())
-            };
-            let Some(oldest) = oldest else { break };
-            let Description { topic, log_file, bytes, .. } = &oldest.description;
-            self.note_removal(topic, RemovalCause::DiskFull, self.count_readable(&oldest.description));
-            self.archive.remove(topic, *log_file);
-            self.refresh_archived(topic)?;
-            freed += bytes;
-            // The disk is measured again before another topic loses anything.
-            if self.archive.catalog().bytes_of(topic) == 0 {
-                break;
-            }
-        }
-        self.archive.tidy()
     }
 }

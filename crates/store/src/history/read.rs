@@ -1,5 +1,7 @@
 //! Reads across the archive and the log.
 
+use std::ops::Range;
+
 use rocketmq_codec::message::RecordParts;
 
 use super::History;
@@ -172,18 +174,23 @@ impl History {
                 runs.map(|(_, run)| within(run.first_offset, run.end_offset())).sum()
             };
             let messages = archived + within(queue.offsets().0.max(queue.archive_end()), max);
-            let (mut count, mut bytes) = (0, 0);
-            let stride = ((end - min + SAMPLES - 1) / SAMPLES).max(SAMPLE_MESSAGES);
-            for from in (min..end).step_by(stride as usize) {
-                let entries = self.entries(&queue, from, SAMPLE_MESSAGES as usize)?;
-                for entry in entries.iter().filter(|entry| entry.queue_offset < end.min(from + stride)) {
-                    (count, bytes) = (count + 1, bytes + u128::from(entry.size.unsigned_abs()));
-                }
-            }
             usage.messages += messages;
-            usage.bytes += (bytes * messages as u128).checked_div(count).unwrap_or(0) as u64;
+            usage.bytes += self.estimate_bytes(&queue, min..end, messages)?;
         }
         Ok(TopicUsage { oldest_ms: self.oldest_ms(topic)?.filter(|_| usage.messages > 0), ..usage })
+    }
+
+    /// The size of the `messages` that a queue has at some offsets, from samples.
+    pub(super) fn estimate_bytes(&self, queue: &Queue, offsets: Range<i64>, messages: i64) -> Result<u64, StoreError> {
+        let (mut count, mut bytes, end) = (0, 0, offsets.end);
+        let stride = ((end - offsets.start + SAMPLES - 1) / SAMPLES).max(SAMPLE_MESSAGES);
+        for from in offsets.step_by(stride as usize) {
+            let entries = self.entries(queue, from, SAMPLE_MESSAGES as usize)?;
+            for entry in entries.iter().filter(|entry| entry.queue_offset < end.min(from + stride)) {
+                (count, bytes) = (count + 1, bytes + u128::from(entry.size.unsigned_abs()));
+            }
+        }
+        Ok((bytes * messages as u128).checked_div(count).unwrap_or(0) as u64)
     }
 
     /// Whether a record has expired or was purged.

@@ -193,6 +193,7 @@ impl Index {
         (begin, end): (i64, i64),
         is_match: &mut dyn FnMut(i64) -> Result<bool, LogError>,
     ) -> Result<QueryResult, StoreError> {
+        rocketmq_env::event_loop::assert_outside("the key index");
         // Indexed messages stay searchable even if index writes fail.
         let _ = self.catch_up(QUERY_CATCH_UP_BYTES);
         let max_count = max_count.min(self.max_count);

@@ -270,6 +270,13 @@ impl MessageStore {
         Ok(at as i64)
     }
 
+    /// The first range of the log that is lost and overlaps this one.
+    pub fn first_lost_range(&self, within: Range<i64>) -> Option<Range<i64>> {
+        let state = self.history.integrity.findings.0.lock();
+        let mut lost = state.ranges.range(..within.end).filter(|(_, range)| range.lost.is_some());
+        lost.find(|(_, range)| range.end > within.start).map(|(start, range)| *start..range.end)
+    }
+
     /// Puts fillers where `bytes`, which are at `position` of the log, have lost ranges.
     pub(crate) fn fill_lost_ranges(&self, position: u64, bytes: &mut [u8]) {
         let (state, end) = (self.history.integrity.findings.0.lock(), position as i64 + bytes.len() as i64);

@@ -108,6 +108,11 @@ impl MessageStore {
 }
 
 impl IncomingObject<'_> {
+    /// Whose records it has.
+    pub fn topic(&self) -> &str {
+        &self.description.topic
+    }
+
     /// The position of the next bytes; `None` when it has all.
     pub fn next_position(&self) -> Option<u64> {
         self.draft.as_ref().map(Draft::len).filter(|len| *len < self.description.bytes)

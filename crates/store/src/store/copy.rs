@@ -1,5 +1,7 @@
 //! Copying the commit log between replicas, byte for byte. Only whole, checked records enter the copy, so it never has a torn end.
 
+use std::ops::Range;
+
 use rocketmq_codec::i32_at;
 use rocketmq_codec::message::{BLANK_MAGIC, MAGIC_V1, MAGIC_V2, MessageRecord, RecordError, RecordParts};
 
@@ -25,6 +27,41 @@ impl MessageStore {
         let (start, _) = (out.len(), reader.with_bytes(at, len, |bytes| out.extend_from_slice(bytes))?);
         self.fill_lost_ranges(at, &mut out[start..]);
         Ok(out.len() - start)
+    }
+
+    /// Appends whole, checked records from the one at `start` to `out`: about `max_bytes` of them, and none from `end` or another file.
+    /// Of the blank that ends a file it appends only the head. Returns where the last record starts, and where the next page does. Both
+    /// are `start` if the log does not have it, or while damage there waits for its repair.
+    pub fn read_records(
+        &self,
+        Range { start, end }: Range<i64>,
+        max_bytes: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(i64, i64), StoreError> {
+        let end = end.min(self.commit_log.log.cursor().next_segment(start.max(0) as u64) as i64);
+        let max_bytes = usize::try_from(end - start).unwrap_or(0).min(max_bytes);
+        let (first, end) = (out.len(), end.min(self.check_log(start, max_bytes)?));
+        self.read_log(start, max_bytes, out)?;
+        let (mut last, mut taken) = (0, 0);
+        while let Some(len) = i32_at(out, first + taken).and_then(|len| usize::try_from(len).ok()) {
+            if len < BLANK_BYTES || start + (taken + len) as i64 > end {
+                break;
+            }
+            if is_blank(&out[first + taken..]) {
+                out.truncate(first + taken + BLANK_BYTES);
+                return Ok((start + last as i64, start + (taken + len) as i64));
+            }
+            let read = out.len() - first;
+            if taken == 0 && read < len {
+                self.read_log(start + read as i64, len - read, out)?;
+            }
+            if out.len() < first + taken + len {
+                break;
+            }
+            (last, taken) = (taken, taken + len);
+        }
+        out.truncate(first + taken);
+        Ok((start + last as i64, start + taken as i64))
     }
 
     /// The start of a record about `distance` bytes before `position`; `position` itself if there is none before it.

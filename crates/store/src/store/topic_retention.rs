@@ -2,16 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::MessageStore;
 use crate::StoreError;
-use crate::history::{Expiry, History, RemovalCause, RetentionRules, TopicUsage};
+use crate::history::{Expiry, History, ReadOffsets, RemovalCause, RetentionRules, TopicUsage};
 
 impl MessageStore {
     /// Sets where the topics' own retention comes from. Before a log file is deleted, the messages in it that have not expired by
     /// those rules are copied to the archive. `rules` should return the same map until it changes.
     pub fn set_retention_rules(&self, rules: impl Fn() -> RetentionRules + Send + Sync + 'static) {
         *self.history.rules.write() = Some(Box::new(rules));
+    }
+
+    /// Sets where the readers' progress comes from. Before a log file is deleted for its space, the smallest of these topics with
+    /// unread messages in it are copied to the archive, and what the others lose is [counted](Self::take_removals). The copies
+    /// leave by [`expire_messages`](Self::expire_messages). `offsets` is called on the housekeeping thread.
+    pub fn set_read_offsets(&self, offsets: impl Fn() -> ReadOffsets + Send + Sync + 'static) {
+        *self.history.read_offsets.write() = Some(Box::new(offsets));
     }
 
     /// Sets what decides which messages and log files have reached their age. It is asked before each step.
@@ -37,6 +45,25 @@ impl MessageStore {
     pub fn topic_usage(&self, topic: &str, position: i64) -> Result<TopicUsage, StoreError> {
         self.dispatcher.catch_up();
         self.while_open(|| self.history.usage(topic, position))
+    }
+
+    /// The bytes of a topic's readable records, in the log and the archive. The first call for a topic reads all its queue entries,
+    /// and later ones only what has changed, until it is deleted or [forgotten](Self::forget_topic_size). Blocks.
+    pub fn topic_size(&self, topic: &str) -> Result<u64, StoreError> {
+        self.dispatcher.catch_up();
+        self.while_open(|| self.history.size(topic))
+    }
+
+    /// Frees what [`topic_size`](Self::topic_size) keeps for a topic: 24 bytes for every 512 messages.
+    pub fn forget_topic_size(&self, topic: &str) {
+        self.history.sizes.forget(topic);
+    }
+
+    /// The position for [`purge`](Self::purge) that leaves the newest messages of a topic, as many as fit into `bytes`; 0 if all do.
+    /// It calls [`topic_size`](Self::topic_size), and reads the queue entries of the others. Blocks.
+    pub fn position_keeping(&self, topic: &str, bytes: u64) -> Result<i64, StoreError> {
+        self.dispatcher.catch_up();
+        self.while_open(|| self.history.position_keeping(topic, bytes))
     }
 
     /// Durably drops the messages of a topic before a position of the commit log. After a failure it can be repeated.
@@ -87,6 +114,21 @@ impl MessageStore {
         self.change_history(|history| history.lower_cutoffs(cutoffs))
     }
 
+    /// When the messages came out of a backup, in milliseconds since the epoch. Their retention counts from then.
+    pub fn restored_ms(&self) -> Option<i64> {
+        self.history.cutoffs.restored_ms()
+    }
+
+    /// Sets [`restored_ms`](Self::restored_ms), which is saved with the cutoffs.
+    pub fn set_restored_ms(&self, time_ms: Option<i64>) {
+        self.history.cutoffs.set_restored_ms(time_ms);
+    }
+
+    /// The first store timestamp that a retention of `time` keeps at `now_ms`.
+    pub fn kept_from_ms(&self, now_ms: i64, time: Duration) -> i64 {
+        self.history.kept_from_ms(now_ms, time)
+    }
+
     /// Makes the cutoffs durable.
     pub fn save_cutoffs(&self) -> Result<(), StoreError> {
         self.change_history(|history| history.cutoffs.save())
@@ -102,7 +144,7 @@ impl MessageStore {
         self.history.rescued.iter().map(String::as_str)
     }
 
-    /// How many messages of which topic were removed before their own retention had ended, since the last call.
+    /// How many messages of which topic were removed before their retention had ended, since the last call.
     pub fn take_removals(&self) -> BTreeMap<(String, RemovalCause), i64> {
         std::mem::take(&mut self.history.removals.lock())
     }

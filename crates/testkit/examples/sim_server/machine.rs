@@ -142,7 +142,8 @@ impl Machine {
                 }
             });
             if groups.len() > 1 {
-                config.placement = Placement { groups: groups.clone(), is_preferred: plan.is_preferred };
+                config.placement =
+                    Placement { groups: groups.clone(), is_preferred: plan.is_preferred, ..Placement::default() };
             }
             brokers.push(Broker::start_beside(brokers.first(), config, &loops, Arc::clone(&fs), clocks.clone())?);
         }

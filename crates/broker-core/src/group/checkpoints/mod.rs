@@ -21,7 +21,7 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use rocketmq_codec::message::ReceiptHandle;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Unparker;
-use rocketmq_store::StoreError;
+use rocketmq_store::{ReadOffsets, StoreError};
 
 use super::gaps::Gaps;
 use crate::clients::channel::ClientChannel;
@@ -337,6 +337,17 @@ impl Checkpoints {
             left_ms: open.due_ms.saturating_sub(uptime_ms(&self.writer)),
             failure: open.failure().map(Into::into),
         }))
+    }
+
+    /// Lowers the offsets of each queue to its first message that was popped and is not acknowledged. Only a master knows those.
+    pub(crate) fn lower_to_open(&self, offsets: &mut ReadOffsets) {
+        let Ok(state) = self.lock() else { return };
+        for checkpoint in state.in_flight.iter() {
+            let SourceName { topic, queue_id, .. } = &checkpoint.source.name;
+            if let Some(offset) = offsets.get_mut(&**topic).and_then(|of_topic| of_topic.get_mut(queue_id)) {
+                *offset = checkpoint.offsets(checkpoint.pending).fold(*offset, i64::min);
+            }
+        }
     }
 
     /// Called after each round of the timer service, which may have delivered records of Apache's broker.

@@ -17,6 +17,10 @@ const MAX_COUNTED: usize = 10_000;
 /// No two offsets of a time zone differ by more seconds.
 const MAX_SHIFT: i64 = 2 * 86_400;
 
+/// The fields of a cron expression before the year, each with the number of its values.
+const FIELDS: [(&str, u64); 6] =
+    [("seconds", 60), ("minutes", 60), ("hours", 24), ("days", 31), ("months", 12), ("weekdays", 7)];
+
 /// A cron expression with its time zone, or an interval.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -39,6 +43,32 @@ impl Timing {
             (None, None, Some(ms)) => Err(format!("its interval must be from 1 second to 3,650 days, not {ms} ms")),
             _ => Err("it needs either cron, with an optional timeZone, or everyMs".to_owned()),
         }
+    }
+
+    /// Whether both have the same cron expression, or none.
+    pub(crate) fn has_cron_of(&self, other: &Self) -> bool {
+        self.cron == other.cron
+    }
+
+    /// Why its cron expression probably does not mean what its author intends, and what to write instead.
+    pub(crate) fn ambiguity(&self) -> Option<String> {
+        let text = self.cron.as_deref()?;
+        let fields: Vec<_> = text.split_whitespace().collect();
+        let has_number = |part: &str| part.split(['/', '#']).next().is_some_and(|days| days.contains(char::is_numeric));
+        if fields.len() == 7 && fields[5].split(',').any(has_number) {
+            return Some(format!(
+                "the cron expression {text:?} has a year, as in Quartz, where weekday 1 is Sunday, but here it is Monday; write the \
+                 weekdays as names, such as MON-FRI, MON#2 or FRIL"
+            ));
+        }
+        fields.iter().zip(&FIELDS[usize::from(fields.len() == 5)..]).find_map(|(field, (name, range))| {
+            let mut steps = field.split(',').filter_map(|part| part.split_once('/')?.1.parse::<u64>().ok());
+            let step = steps.find(|step| step > range)?;
+            Some(format!(
+                "the cron expression {text:?} has a step of {step} {name}, but that field starts over after {range}; use everyMs, or \
+                 a step in a larger field, such as 0 */6 * * * for every six hours"
+            ))
+        })
     }
 }
 

@@ -7,7 +7,9 @@ use rocketmq_codec::message::{ReceiptHandle, decode_record};
 
 use super::{ack, dead_letter};
 use crate::context::Core;
+use crate::group::{Fate, Returned};
 use crate::ops::pop::PoppedMessage;
+use crate::pipeline::blocking::would_block;
 use crate::pipeline::writer::Ticket;
 use crate::subscription::Subscription;
 
@@ -40,7 +42,13 @@ pub fn discard_as_dead_letter(
     handle: &ReceiptHandle<'_>,
     failure: Option<&str>,
 ) {
-    report(group, topic, "moved to the dead letter topic", dead_letter(core, group, topic, handle, failure));
+    let moved = dead_letter(core, group, topic, handle, failure);
+    if would_block(&moved) {
+        let handles = vec![ReceiptHandle { broker_name: "", ..*handle }];
+        let fate = Fate::DeadLetter { failure: failure.map(str::to_owned) };
+        return core.groups.returns.add(Returned { group: group.into(), topic: topic.into(), handles, fate });
+    }
+    report(group, topic, "moved to the dead letter topic", moved);
 }
 
 /// As `ts/consumer/pop/retries.ts#deliveryLimitError`. It tells readers that the letter's count includes a pop that nobody got.

@@ -20,8 +20,9 @@ use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::group::checkpoints::{Redelivery, SourceName};
 use crate::group::limits::wake_limited;
-use crate::group::{Returned, retries};
+use crate::group::{Fate, Returned, retries};
 use crate::names;
+use crate::pipeline::blocking::check_may_read_queue;
 use crate::pipeline::delivery::read_record;
 use crate::pipeline::failure;
 use crate::pipeline::store_error;
@@ -109,9 +110,12 @@ pub fn renew<'a>(
 /// A round of the service behind [`hand_back`](super::pop::hold::hand_back). A message that it fails on waits out its invisible time.
 pub(crate) fn release_returned(core: &Core) -> Attempt<Duration> {
     let mut outcome = Ok(());
-    for Returned { group, topic, handles } in core.groups.returns.take() {
+    for Returned { group, topic, handles, fate } in core.groups.returns.take() {
         for handle in handles.iter().filter(|handle| is_in_flight(core, &group, &topic, handle)) {
-            outcome = outcome.and(change_invisible_time(core, &group, &topic, handle, 0, true).map(drop));
+            outcome = outcome.and(match &fate {
+                Fate::Visible => change_invisible_time(core, &group, &topic, handle, 0, true).map(drop),
+                Fate::DeadLetter { failure } => dead_letter(core, &group, &topic, handle, failure.as_deref()).map(drop),
+            });
         }
     }
     Ok(outcome.map(|()| Duration::MAX)?)
@@ -214,6 +218,7 @@ pub fn dead_letter(
     }
     let (source, (min, max)) = locate(core, group, topic, handle)?;
     check_offset(&source, handle, min..max)?;
+    check_may_read_queue(&core.store, &source.topic, source.queue_id, handle.queue_offset)?;
     // The commit log offset in a handle is untrusted client input, and could name a message of any topic.
     let entries = core.store.entries(&source.topic, source.queue_id, handle.queue_offset, 1).map_err(store_error)?;
     let position = entries

@@ -20,19 +20,23 @@ const DELETION_KEPT_MS: i64 = 7 * 24 * 3_600_000;
 /// Messages that were stored this soon after the deletion of their topic count as sent before it.
 const DELETION_GRACE_MS: i64 = 3_000;
 
+/// The neighbors whose tables are a master's or a copy of one. Any other may be outdated, or of another cluster.
+pub(super) fn sources(core: &Core) -> Vec<Arc<Core>> {
+    let mut sources = core.neighbors();
+    sources.retain(|other| other.meta.is_master() || other.meta.groups.is_copy());
+    sources
+}
+
 /// What a master sees of the catalog.
 pub(super) struct Catalog<'a> {
     pub(super) core: &'a Arc<Core>,
-    /// The neighbors whose tables are a master's or a copy of one. Any other may be outdated, or of another cluster.
     pub(super) sources: Vec<Arc<Core>>,
     now_ms: i64,
 }
 
 impl<'a> Catalog<'a> {
     pub(super) fn of(core: &'a Arc<Core>) -> Self {
-        let mut sources = core.neighbors();
-        sources.retain(|other| other.meta.is_master() || other.meta.groups.is_copy());
-        Self { core, sources, now_ms: core.clock.now_ms() }
+        Self { core, sources: sources(core), now_ms: core.clock.now_ms() }
     }
 
     /// Retries, dead letters, system topics and static topics belong to one broker.
@@ -234,8 +238,7 @@ impl<'a> Edit<'a> {
 
     /// Records that the items have their new values.
     pub(super) fn changed(self) {
-        let config = self.catalog.core.meta.config();
-        let group = config.placement.groups.iter().position(|name| *name == config.broker_name).unwrap_or(0);
+        let group = self.catalog.core.meta.config().group_index();
         for (item, before) in &self.items {
             self.catalog.set(item, Some(before.unwrap_or_default().changed_by(group)));
         }

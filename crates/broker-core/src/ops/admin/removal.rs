@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use super::background::{in_background, save_offsets};
 use crate::context::Core;
+use crate::meta::creators::Kind;
 use crate::meta::journal::Key;
 use crate::names;
+use crate::ops::quotas::sizes;
 use crate::persist::Written;
 use crate::pipeline::confirm::Confirmation;
 use crate::services::runner::Attempt;
@@ -50,6 +52,7 @@ fn delete_topics(core: &Arc<Core>, topics: Vec<String>, removed: impl FnOnce(), 
         core.meta.static_topics.delete(topic);
         core.meta.topics.begin_deletion(topic, core.writer.has_controller());
         core.groups.forget_topic(topic);
+        core.meta.creators.put(Kind::Topic, topic, None);
     }
     removed();
     delete_when_written(core, topics, core.writer.confirmation(), then);
@@ -117,6 +120,7 @@ pub(super) fn delete_when_confirmed(
 fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
     core.store.delete_topics(&topics.iter().map(String::as_str).collect::<Vec<_>>())?;
     core.writer.lite.forget_deleted();
+    topics.iter().for_each(|topic| sizes::refresh(core, topic));
     for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| topics.contains(topic)) {
         core.meta.journal.note(|| Key::Deletion { topic, position });
     }

@@ -97,7 +97,7 @@ fn requested_offsets(core: &Core, request: &ResetOffsetRequestHeader<'_>) -> Res
     }
     let given = request.offset.filter(|offset| *offset != -1 && request.queue_id >= 0);
     let mut offsets = BTreeMap::new();
-    for queue_id in queues {
+    for queue_id in topic.own_queues(&core.meta, queues) {
         let offset = match given {
             Some(offset) => checked_offset(core, name, queue_id, offset)?,
             None => offset_at(core, name, queue_id, request.timestamp)?,
@@ -116,7 +116,7 @@ fn offsets_for_members(core: &Core, request: &ResetOffsetRequestHeader<'_>) -> R
     };
     let mut offsets = BTreeMap::new();
     limits::check_queues(name, topic.config().read_queue_nums)?;
-    for queue_id in 0..topic.config().read_queue_nums {
+    for queue_id in topic.own_queues(&core.meta, 0..topic.config().read_queue_nums) {
         let Some(consumed) = core.meta.offsets.query(group, name, queue_id) else {
             return Err(Refusal::system_error(format_args!("The consumer group <{group}> not exist")));
         };

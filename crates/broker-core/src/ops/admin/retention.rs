@@ -16,6 +16,7 @@ use crate::context::Core;
 use crate::error::Attempt;
 use crate::meta::journal::Key;
 use crate::names;
+use crate::ops::quotas::sizes;
 use crate::persist::Written;
 use crate::pipeline::store_error;
 
@@ -73,6 +74,11 @@ pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<Topic
         archived_bytes: store.archived_bytes(topic),
         waiting: None,
     })
+}
+
+/// What a retention that ends at this time would drop. Restored messages count as stored at the restore. Blocks.
+pub fn preview_expiry(core: &Core, topic: &str, before_ms: i64) -> Result<TopicStorage, Refusal> {
+    storage(core, topic, Some(if Some(before_ms) <= core.store.restored_ms() { 0 } else { before_ms }))
 }
 
 /// As [`storage`], with the delayed messages and retries that were stored before that time.
@@ -154,6 +160,7 @@ pub fn purge(
         *dropped.lock() = store.topic_usage(&topic, position)?.into();
         let (holders, received) = (Holders::before(core, &topic, position)?, received(core, &topic));
         cut_off(topic.clone(), position)?;
+        sizes::refresh(core, &topic);
         let count = dropped.lock().messages;
         tracing::info!(event = "topic_purged", topic, count, before_ms, includes_waiting, "purged a topic");
         holders.release(core, &topic, &received, waiting)

@@ -10,15 +10,18 @@ use rocketmq_codec::{Refusal, response_code};
 use super::catalog::{Edit, has_messages_from};
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::meta::attributes::MESSAGE_TYPE;
 use crate::meta::attributes::drop_those_in_effect;
 use crate::meta::deduplication::check_window;
 use crate::meta::journal::Key;
 use crate::meta::retention::RETENTION_MS;
 use crate::meta::routes::Published;
-use crate::meta::static_topics::is_served;
+use crate::meta::static_topics::{is_served, renumber};
 use crate::meta::topic::Topic;
 use crate::meta::versions::Item;
+use crate::ops::quotas::creations::{Kind, creating};
 use crate::persist::Written;
+use crate::quota::Account;
 use crate::stats::measures::{Created, Creation};
 use crate::{limits, names};
 
@@ -74,18 +77,23 @@ fn start_groups_in(Core { meta, store, .. }: &Core, topic: &str, queues: Range<i
 /// As [`update`], for a static topic.
 pub fn update_static(
     core: &Core,
-    config: TopicConfig,
-    mapping: TopicQueueMappingDetail,
+    mut config: TopicConfig,
+    mut mapping: TopicQueueMappingDetail,
     then: Written,
 ) -> Result<(), Refusal> {
+    renumber(&mut mapping, &mut config);
     check_topics(core, std::slice::from_ref(&config))?;
     let (meta, topic) = (Arc::clone(&core.meta), &config.topic_name);
-    if mapping.topic != *topic || !is_served(&mapping, &meta.config().broker_name) {
+    let (known, broker_name) = (meta.static_topics.mapping(topic), meta.config().broker_name.clone());
+    let keeps_queues = |known: &TopicQueueMappingDetail| {
+        is_served(known, &broker_name) && known.hosted_queues.keys().all(|id| mapping.hosted_queues.contains_key(id))
+    };
+    if mapping.topic != *topic || !is_served(&mapping, &broker_name) || !known.as_ref().is_none_or(keeps_queues) {
         return Err(invalid(format!(
-            "{topic}: this broker takes static topics that have all their queues on it, each from its first message on"
+            "{topic}: broker {broker_name} takes the queues of a static topic from their first message on, and cannot move them; \
+             delete the topic and create it again"
         )));
     }
-    let known = meta.static_topics.mapping(topic);
     if known.is_some_and(|known| known.epoch > mapping.epoch || known.total_queues > mapping.total_queues) {
         return Err(invalid(format!("{topic}: there is a newer mapping of its queues, or one with more of them")));
     }
@@ -105,12 +113,20 @@ pub fn update_static(
 }
 
 /// A topic of this master. With `may_create`, a missing one is created if `autoCreateTopicEnable` allows it.
-pub fn find_or_create(core: &Core, name: &str, may_create: bool) -> Result<Option<Arc<Topic>>, Refusal> {
+pub fn find_or_create(
+    core: &Core,
+    name: &str,
+    may_create: bool,
+    account: Option<&Arc<Account>>,
+) -> Result<Option<Arc<Topic>>, Refusal> {
     let topics = &core.meta.topics;
     // Retry and dead letter topics are created with the queues that their group needs.
     let may_create = may_create && !Resource::topic(name).is_group();
     let create = || topics.create_in_send_message(name, names::AUTO_CREATE_TOPIC_KEY_TOPIC, i32::MAX, 0, false);
-    topics.select(name).map(Ok).or_else(|| may_create.then(create).flatten()).transpose()
+    match topics.select(name) {
+        None if may_create => creating(core, account, (Kind::Topic, [name]), create)?.transpose(),
+        found => Ok(found),
+    }
 }
 
 /// Registers the topics with the name servers now, and calls `then` when they have responded or have taken too long.
@@ -125,6 +141,17 @@ fn check_topics(core: &Core, configs: &[TopicConfig]) -> Result<(), Refusal> {
         refuse_system_topic(core, topic)?;
         if names::is_system_topic(topic) && config.attributes.contains_key(&format!("+{RETENTION_MS}")) {
             return Err(invalid(format!("{topic} is a system topic, and cannot have a retention of its own")));
+        }
+        let kind = config
+            .attributes
+            .get(&format!("+{MESSAGE_TYPE}"))
+            .filter(|kind| ["PRIORITY", "LITE"].contains(&kind.as_str()));
+        if let Some(kind) =
+            kind.filter(|_| core.meta.static_topics.share(topic, &core.meta.config().broker_name).is_some())
+        {
+            return Err(invalid(format!(
+                "{topic} is a static topic on several brokers, and cannot have the type {kind}"
+            )));
         }
         core.meta.topics.check_not_deleting(topic)?;
         limits::check_queues(topic, config.read_queue_nums)?;

@@ -8,6 +8,7 @@ use crate::clients::channel::{ClientChannel, ClientChannelInfo};
 use crate::context::Core;
 use crate::meta::topic::TopicWait;
 use crate::ops::pull::check::refuse_unless_filtered_by;
+use crate::ops::quotas::creations::using_groups;
 use crate::ops::tickets::Ticket;
 use crate::subscription::Subscription;
 use crate::{limits, names};
@@ -21,10 +22,19 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
         "groups and subscriptions of one client",
     )?;
     let fingerprint = heartbeat.heartbeat_fingerprint;
-    let mut sub_changed = false;
+    let (mut sub_changed, mut over_quota) = (false, Ok(()));
     for consumer in &heartbeat.consumer_data_set {
+        let group = &*consumer.group_name;
+        let found = match using_groups(core, client.connection.account(), [group], || core.meta.groups.find(group)) {
+            Ok(found) => found,
+            // The client's other groups must not expire because of this one.
+            Err(refusal) => {
+                over_quota = Err(refusal);
+                continue;
+            }
+        };
         // Only the deletion of its group removes a fingerprint.
-        if core.meta.groups.find(&consumer.group_name).is_some() {
+        if found.is_some() {
             let known = core.clients.fingerprints.lock().insert(consumer.group_name.clone(), fingerprint);
             sub_changed |= known.is_some_and(|known| known != fingerprint);
         }
@@ -39,7 +49,7 @@ pub fn register(core: &Core, client: &ClientChannelInfo, heartbeat: &HeartbeatDa
         core.stats.broker.producer_registrations.add(1, core.stats.since(began_ms), 0);
     }
     // A heartbeat without a fingerprint always has everything.
-    Ok(fingerprint == 0 || sub_changed)
+    over_quota.map(|()| fingerprint == 0 || sub_changed)
 }
 
 /// What the response to a heartbeat waits for: tools find a group by the route of its retry topic, which the first member creates.

@@ -16,7 +16,7 @@ use crate::pipeline::store_error;
 
 /// The newest messages count as being in memory up to 40 % of it (`accessMessageInMemoryMaxRatio`); all of them if its size is unknown.
 static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> =
-    LazyLock::new(|| i64::try_from(rocketmq_env::physical_memory_bytes()? / 5 * 2).ok());
+    LazyLock::new(|| i64::try_from(rocketmq_env::memory_bytes()? / 5 * 2).ok());
 
 /// Where a group continues in a queue. Without an offset the consumer decides, unless the queue is empty or young.
 pub fn query(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Result<i64, Refusal> {

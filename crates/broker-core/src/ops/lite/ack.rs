@@ -8,9 +8,9 @@ use smol_str::SmolStr;
 use crate::context::Core;
 use crate::meta::lite::LiteGroup;
 use crate::ops::pop::check_invisible_time;
+use crate::pipeline::delivery::read_record;
 use crate::pipeline::lite::group::Group;
 use crate::pipeline::lite::state::State;
-use crate::pipeline::store_error;
 
 /// A lite topic as one group consumes it.
 #[derive(Debug, Clone, Copy)]
@@ -40,7 +40,7 @@ pub(crate) fn name_of(core: &Core, group: &str, parent: &str, handle: &ReceiptHa
         return Ok(name);
     }
     let mut record = Vec::new();
-    core.store.record_at(handle.physical_offset.unwrap_or(-1), &mut record).map_err(store_error)?;
+    read_record(&core.store, handle.physical_offset.unwrap_or(-1), &mut record)?;
     let place = RecordParts::of(&record).ok().and_then(|record| LitePlace::of(&record));
     place
         .filter(|place| (place.parent, place.offset) == (parent, handle.queue_offset))

@@ -16,6 +16,7 @@ use crate::clients::renewer::Renewer;
 use crate::context::Core;
 use crate::group::ReadAccess;
 use crate::meta::lite::{LiteGroup, MemberId, new_group};
+use crate::pipeline::blocking::check_may_block;
 use crate::pipeline::lite::group::{Group, Member};
 use crate::pipeline::lite::state::State;
 use crate::pipeline::writer::Ticket;
@@ -72,6 +73,13 @@ pub struct Subscribing<'a> {
     pub names: &'a [String],
     /// See [`Start`].
     pub start: Start,
+}
+
+impl Subscribing<'_> {
+    /// Whether it may search the index and the archive, and so fails on an event loop.
+    pub fn searches(&self) -> bool {
+        self.action == Action::PartialAdd && !matches!(self.start, Start::Current | Start::End)
+    }
 }
 
 /// The members that have lost a name to another.
@@ -160,11 +168,12 @@ pub fn subscribe(core: &Core, request: &Subscribing<'_>) -> Result<Ticket, Refus
     let mut names: Vec<SmolStr> = request.names.iter().map(Into::into).collect();
     names.sort_unstable();
     names.dedup();
+    let floors = floors(core, request, &names)?;
     let no_pops = core.groups.pop_locks.lock(group, parent);
-    let offsets = names.iter().filter(|_| action == Action::PartialAdd).map(|name| offset_of(core, request, name));
-    let offsets = offsets.collect::<Result<Vec<_>, _>>()?;
     let changed = core.writer.lite.serve(|state| {
         core.writer.log_lite(state)?;
+        let offsets: Vec<_> =
+            names.iter().zip(floors).map(|(name, floor)| offset_of(state, request, name, floor?)).collect();
         let displaced = change(core, state, request, lite, &names)?;
         let (of_parent, called) = state.parent(parent);
         for (name, offset) in names.iter().zip(offsets) {
@@ -253,29 +262,48 @@ fn check_quota(count: usize, limit: usize, who: std::fmt::Arguments<'_>, setting
     Ok(())
 }
 
-/// `None` if the group stays where it is. A name without messages starts at its first.
-fn offset_of(core: &Core, request: &Subscribing<'_>, name: &str) -> Result<Option<i64>, Refusal> {
-    let (lite, Subscribing { parent, group, start, .. }) = (&core.writer.lite, *request);
+/// The least offset at which a subscription can start in a name.
+struct Floor {
+    offset: i64,
+    /// Of the name's last record then. A lite topic that begins after it is another one.
+    last_position: i64,
+}
+
+/// One for each name with messages, unless the group stays where it is. It takes no lock that a pop needs while it searches.
+fn floors(core: &Core, request: &Subscribing<'_>, names: &[SmolStr]) -> Result<Vec<Option<Floor>>, Refusal> {
+    let (lite, Subscribing { parent, action, start, .. }) = (&core.writer.lite, *request);
+    if action != Action::PartialAdd || start == Start::Current {
+        return Ok(Vec::new());
+    }
     if let Start::Offset(number @ ..0) | Start::Back(number @ ..0) | Start::Time(number @ ..0) = start {
         return Err(invalid(format!("the offset option of a subscription cannot be {number}")));
     }
-    let find = |state: &mut State| {
-        let (parent, _) = state.parent(parent);
-        let number = parent.group(group).number;
-        parent.topics.get(name).map(|topic| (topic.span, topic.offset(number)))
+    if request.searches() {
+        check_may_block()?;
+    }
+    let floor = |name: &SmolStr| {
+        let Some(span) = lite.serve(|state| state.span(parent, name))? else { return Ok(None) };
+        let offset = match start {
+            Start::End => span.next,
+            Start::Time(time_ms) => lite.reader(parent, name, span).first_at(time_ms)?,
+            _ => lite.reader(parent, name, span).min_offset()?,
+        };
+        Ok(Some(Floor { offset, last_position: span.last_position }))
     };
-    let Some((span, current)) = (start != Start::Current).then(|| lite.serve(find)).transpose()?.flatten() else {
-        return Ok(None);
-    };
-    let mut reader = lite.reader(parent, name, span);
-    let offset = match start {
-        Start::Current | Start::First => 0,
-        Start::End => span.next,
+    names.iter().map(floor).collect()
+}
+
+/// `None` for a name that has expired since the search. Like one without messages, it starts at its first.
+fn offset_of(state: &mut State, request: &Subscribing<'_>, name: &str, floor: Floor) -> Option<i64> {
+    let (parent, _) = state.parent(request.parent);
+    let number = parent.group(request.group).number;
+    let topic = parent.topics.get(name).filter(|topic| topic.span.first_position <= floor.last_position)?;
+    let offset = match request.start {
         Start::Offset(offset) => offset,
-        Start::Back(count) => current.unwrap_or(span.next) - count,
-        Start::Time(time_ms) => reader.first_at(time_ms)?,
+        Start::Back(count) => topic.offset(number).unwrap_or(topic.span.next) - count,
+        Start::Current | Start::First | Start::End | Start::Time(_) => 0,
     };
-    Ok(Some(offset.max(reader.min_offset()?).min(span.next)))
+    Some(offset.max(floor.offset).min(topic.span.next))
 }
 
 /// Offers a group's members all their names again. No name is ever left behind, so this only costs time.

@@ -20,6 +20,7 @@ use crate::ops::backlog::recent_from;
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
 use crate::ops::pop::{MAX_BYTES, PopRequest, Popped, PoppedMessage, check_amounts, vouch_for};
+use crate::ops::quotas::reads;
 use crate::pipeline::lite::group::{Batch, Wildcard};
 use crate::pipeline::lite::reading::{Limits, Read, Stop};
 use crate::pipeline::lite::state::{Parent, State};
@@ -59,7 +60,16 @@ pub fn pop_or_hold(
 ) -> Result<Option<Popped>, Refusal> {
     check_amounts(&request)?;
     let pop = LitePop { request, client, has_names, max_names };
-    let outcome = pop.once(core, false, records);
+    let hold = |pop: LitePop| {
+        let (interest, number) = (pop.request.interest(core), core.waiters.next_number());
+        Held::new(core, interest, HeldPop { pop, number, respond: later() })
+    };
+    if let Some(turn) = reads::next_turn(core, pop.request.channel.account()) {
+        hold(pop).slow_down(core, turn);
+        core.waiters.wake_called(records);
+        return Ok(None);
+    }
+    let outcome = Outcome::of(pop.once(core, false, records));
     core.waiters.wake_called(&mut Vec::new());
     let is_old = match outcome? {
         Outcome::Found(popped) => return vouch_for(core, &pop.request, popped).map(Some),
@@ -69,8 +79,7 @@ pub fn pop_or_hold(
         }
         Outcome::Old => true,
     };
-    let (interest, number) = (pop.request.interest(core), core.waiters.next_number());
-    let held = Held::new(core, interest, HeldPop { pop, number, respond: later() });
+    let held = hold(pop);
     if is_old {
         held.read_in_background(core)
     } else {
@@ -131,6 +140,7 @@ impl LitePop {
         let result =
             GetResult { status, next_begin_offset: 0, min_offset: 0, max_offset: 1, count, bytes, is_damaged: false };
         core.stats.got(reader.topic.stats(), group, 0, &result, pop_time);
+        reads::charge(core, self.request.channel.account(), bytes);
         Ok(Outcome::Found(popped))
     }
 

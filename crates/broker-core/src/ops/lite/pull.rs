@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use rocketmq_codec::body::MASTER_ID;
-use rocketmq_codec::header::{PullMessageResponseHeader, pull_sys_flag};
+use rocketmq_codec::header::pull_sys_flag;
 use rocketmq_codec::message::{RecordParts, lite, properties};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{GetResult, GetStatus, MessageFilter};
@@ -18,6 +17,7 @@ use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pull::check::{Permitted, check_pull};
 use crate::ops::pull::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_confirm};
 use crate::ops::pull::{OnPulled, PullRequest, Pulled, outcome};
+use crate::ops::quotas::reads;
 use crate::pipeline::lite::reading::{Limits, Stop};
 use crate::pipeline::lite::topic::Span;
 
@@ -52,10 +52,18 @@ pub fn pull_or_hold(
         return Err(invalid("a pull of a lite topic names queue 0, and commits no offset".to_owned()));
     }
     let permitted = check(core, &request)?;
-    let found = read(core, (&request, &name, &permitted), Some(max_bytes), records)?;
+    let turn = reads::next_turn(core, request.channel.account());
+    let found = match turn {
+        Some(_) => {
+            let span = core.writer.lite.serve(|state| state.span(&request.header.topic, &name))?.unwrap_or_default();
+            let pulled = Pulled::unread(&request, &permitted, (span.first, span.next));
+            ReadResult { pulled, span: None, stop: Stop::Done }
+        }
+        None => read(core, (&request, &name, &permitted), Some(max_bytes), records)?,
+    };
     let waits = found.pulled.code == response_code::PULL_NOT_FOUND && request.has_flag(pull_sys_flag::SUSPEND);
     let is_withheld = matches!(found.stop, Stop::Unconfirmed(_)) && is_withheld(core, &request, &found.pulled);
-    if !waits && !is_withheld && found.stop != Stop::Old {
+    if !waits && !is_withheld && turn.is_none() && found.stop != Stop::Old {
         return respond_or_confirm(core, &request, found.pulled, later);
     }
     core.waiters.check_room(&*request.channel).map_err(|cause| overload(&cause))?;
@@ -67,10 +75,10 @@ pub fn pull_or_hold(
     let interest = request.interest(permitted.subscription, core.clock.uptime(), hold_ms);
     let (is_old, number) = (found.stop == Stop::Old, core.waiters.next_number());
     let held = Held::new(core, interest, HeldPull { request, name, number, last: found, respond: later() });
-    if is_old {
-        held.read_in_background(core)
-    } else {
-        held.wait(core)
+    match turn {
+        Some(turn) => held.slow_down(core, turn),
+        None if is_old => held.read_in_background(core),
+        None => held.wait(core),
     }
     core.waiters.wake_called(records);
     Ok(None)
@@ -147,17 +155,8 @@ fn read(
             began_ms,
         );
     }
-    let header = PullMessageResponseHeader {
-        suggest_which_broker_id: MASTER_ID,
-        next_begin_offset,
-        min_offset: result.min_offset,
-        max_offset: next,
-        offset_delta: None,
-        topic_sys_flag: Some(permitted.topic.config().topic_sys_flag),
-        group_sys_flag: Some(permitted.group_sys_flag),
-        forbidden_type: None,
-        generation: None,
-    };
+    reads::charge(core, request.channel.account(), records.len());
+    let header = permitted.header(next_begin_offset, result.min_offset, next);
     let (code, status) = outcome(&result, offset);
     Ok(ReadResult { pulled: Pulled { code, status, header, count, is_partial: false }, span: found, stop })
 }

@@ -88,11 +88,12 @@ fn drop_silent_members(core: &Core, state: &mut State) {
 /// The position before which the last message of a lite topic makes it expire by the attribute of its parent.
 fn idle_before(core: &Core, parent: &str) -> Result<i64, Refusal> {
     let minutes = core.meta.topics.select(parent).map_or(0, |topic| expiration_minutes(&topic.config().attributes));
-    let idle_ms = minutes.saturating_mul(60_000).max(core.meta.config().min_lite_ttl.try_into().unwrap_or(i64::MAX));
+    let idle_ms = minutes.unsigned_abs().saturating_mul(60_000).max(core.meta.config().min_lite_ttl);
     if minutes <= 0 || core.cluster_clock.as_ref().is_some_and(|clock| clock.is_doubtful()) {
         return Ok(0);
     }
-    core.store.position_at(parent, core.clock.now_ms().saturating_sub(idle_ms)).map_err(store_error)
+    let kept_from_ms = core.store.kept_from_ms(core.clock.now_ms(), Duration::from_millis(idle_ms));
+    core.store.position_at(parent, kept_from_ms).map_err(store_error)
 }
 
 fn names_before(core: &Core, parent: &str, position: i64) -> Vec<SmolStr> {

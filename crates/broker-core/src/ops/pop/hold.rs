@@ -11,9 +11,10 @@ use rocketmq_codec::{Refusal, response_code};
 use super::check::check_pop;
 use super::{PopRequest, Popped, blocked_for, look, pop_once, vouch_for};
 use crate::context::Core;
-use crate::group::{Returned, retries};
-use crate::ops::backlog::{is_old, is_topic_archived, recent_from};
+use crate::group::{Fate, Returned, retries};
+use crate::ops::backlog::{check_may_block, is_old, is_topic_archived, recent_from};
 use crate::ops::held::{Held, Outcome, Request, Turn};
+use crate::ops::quotas::reads;
 use crate::ops::verdict::check_empty;
 use crate::pipeline::store_error;
 use crate::pipeline::waiters::{LineKey, Recheck};
@@ -33,6 +34,10 @@ pub fn pop_or_hold(
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
+    if let Some(turn) = reads::next_turn(core, request.channel.account()) {
+        hold(core, request, Respond::Pop(later())).slow_down(core, turn);
+        return Ok(None);
+    }
     if pops_archive(core, &request) || is_group_behind(core, &request.group, request.topic()) {
         hold(core, request, Respond::Pop(later())).read_in_background(core);
         return Ok(None);
@@ -83,7 +88,7 @@ pub fn held_pops(core: &Core, request: &PopRequest) -> Result<usize, Refusal> {
 /// Returns messages that no application has received to their group, at once and without using an attempt. It takes no lock of
 /// the core, so a callback may call it.
 pub fn hand_back(core: &Core, group: &str, topic: &str, handles: Vec<ReceiptHandle<'static>>) {
-    core.groups.returns.add(Returned { group: group.into(), topic: topic.into(), handles });
+    core.groups.returns.add(Returned { group: group.into(), topic: topic.into(), handles, fate: Fate::Visible });
 }
 
 /// Whether a pop may read the archive. It reads no file itself.
@@ -120,8 +125,11 @@ fn has_messages(core: &Core, request: &PopRequest, records: &mut Vec<u8>) -> Res
         return Ok(false);
     }
     // The pop that follows reads the archive on another thread. An orderly one may find its queue closed, and be notified again.
-    if !request.orderly && pops_archive(core, request) {
-        return Ok(true);
+    if pops_archive(core, request) {
+        if !request.orderly {
+            return Ok(true);
+        }
+        check_may_block()?;
     }
     let peeked = look(core, request, records)?;
     // Only a pop can move past a long run of messages that the filter skips.
@@ -256,7 +264,8 @@ impl Request for HeldPop {
             return Ok(if has_messages { Outcome::Found(Default::default()) } else { Outcome::Nothing });
         }
         // As after a reset.
-        if !turn.may_block && pops_archive(core, &self.pop) {
+        let is_behind = || turn.was_slowed && is_group_behind(core, &self.pop.group, self.pop.topic());
+        if !turn.may_block && (pops_archive(core, &self.pop) || is_behind()) {
             return Ok(Outcome::Old);
         }
         let (popped, ticket) = pop_once(core, &self.pop, records)?;
@@ -287,6 +296,10 @@ impl Request for HeldPop {
         let at_once = Recheck { at: Some(Duration::ZERO), unconfirmed: None };
         let look = || recheck(core, &pop, takes_messages).unwrap_or(at_once);
         core.waiters.wait_in_line(&line_of(&pop, takes_messages), held, had_turn, look);
+    }
+
+    fn returns_messages(&self) -> bool {
+        matches!(self.respond, Respond::Pop(_))
     }
 
     fn leaves_more(&self, (popped, _): &Self::Found) -> bool {

@@ -188,6 +188,7 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     for Batch { topic, queue_id, result, .. } in &batches {
         core.stats.got(topic.topic.stats(), &request.group, *queue_id, result, popped.pop_time);
     }
+    super::quotas::reads::charge(core, request.channel.account(), records.len());
     Ok((popped, ticket))
 }
 

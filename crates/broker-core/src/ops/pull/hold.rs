@@ -12,6 +12,7 @@ use super::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use crate::context::Core;
 use crate::ops::backlog::{is_old, overload, read_in_background};
 use crate::ops::held::{Held, Outcome, Request, Turn};
+use crate::ops::quotas::reads;
 use crate::pipeline::store_error;
 use crate::pipeline::waiters::NotWaiting;
 
@@ -28,6 +29,20 @@ pub fn pull_or_hold(
 ) -> Result<Option<Pulled>, Refusal> {
     let accepted = accept(core, &request)?;
     let (fields, channel) = (&request.header, &Arc::clone(&request.channel));
+    if let Some(turn) = reads::next_turn(core, channel.account()).filter(|_| accepted.reset.is_none()) {
+        let permitted = &accepted.permitted;
+        let (min, max) =
+            core.store.offsets(&*permitted.topic.queue(&core.store, fields.queue_id).map_err(store_error)?);
+        // Any other pull gets no message now.
+        if (min..max).contains(&fields.queue_offset) {
+            let hold_ms = if request.has_flag(pull_sys_flag::SUSPEND) { fields.suspend_timeout_millis } else { 0 };
+            let interest = request.interest(Arc::clone(&permitted.subscription), core.clock.uptime(), hold_ms);
+            let empty = Pulled::unread(&request, permitted, (min, max));
+            let held = HeldPull { pull: request.into_owned(), empty, credit: None, respond: later() };
+            Held::new(core, interest, held).slow_down(core, turn);
+            return Ok(None);
+        }
+    }
     if accepted.reset.is_none() && is_old(core, &fields.topic, fields.queue_id, fields.queue_offset) {
         read_in_background(core, channel, || {
             let (request, mut respond) = (request.into_owned(), later());
@@ -101,6 +116,19 @@ impl Request for HeldPull {
     type Found = Pulled;
 
     fn read(&mut self, core: &Core, turn: Turn, records: &mut Vec<u8>) -> Result<Outcome<Pulled>, Refusal> {
+        let (topic, queue_id, offset) =
+            (&self.pull.header.topic, self.pull.header.queue_id, self.pull.header.queue_offset);
+        // Messages that its filter skips have not woken it, so they may have moved to the archive.
+        let is_behind = || {
+            if turn.was_slowed {
+                is_old(core, topic, queue_id, offset)
+            } else {
+                core.store.is_archived(topic, queue_id, offset)
+            }
+        };
+        if !turn.may_block && is_behind() {
+            return Ok(Outcome::Old);
+        }
         let pulled = read_again(core, &self.pull, usize::MAX, records)?;
         self.empty = match pulled.code {
             // None of the new messages matches the subscription.

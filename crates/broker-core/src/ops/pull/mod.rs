@@ -16,6 +16,7 @@ use smol_str::SmolStr;
 
 use self::check::{Permitted, check_pull};
 use super::forbidden_retries::screen;
+use super::quotas::reads;
 use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -116,6 +117,36 @@ pub struct Pulled {
     pub is_partial: bool,
 }
 
+impl Pulled {
+    /// The response to a pull that ends before it has read. Its client repeats it.
+    pub(super) fn unread(pull: &PullRequest<'_>, permitted: &Permitted, (min_offset, max_offset): (i64, i64)) -> Self {
+        let header = permitted.header(pull.header.queue_offset, min_offset, max_offset);
+        Self {
+            code: response_code::PULL_RETRY_IMMEDIATELY,
+            status: "NO_MATCHED_MESSAGE",
+            header,
+            count: 0,
+            is_partial: false,
+        }
+    }
+}
+
+impl Permitted {
+    pub(super) fn header(&self, next_begin_offset: i64, min_offset: i64, max_offset: i64) -> PullMessageResponseHeader {
+        PullMessageResponseHeader {
+            suggest_which_broker_id: MASTER_ID,
+            next_begin_offset,
+            min_offset,
+            max_offset,
+            offset_delta: None,
+            topic_sys_flag: Some(self.topic.config().topic_sys_flag),
+            group_sys_flag: Some(self.group_sys_flag),
+            forbidden_type: None,
+            generation: None,
+        }
+    }
+}
+
 /// Receives the results of a pull that had to wait, and their records: any number of partial ones, then the last.
 pub type OnPulled = Box<dyn FnMut(Result<Pulled, Refusal>, &[u8]) + Send>;
 
@@ -171,17 +202,18 @@ pub(super) fn read_queue(
     let (request, offsets) = (&pull.header, &core.meta.offsets);
     let (group, topic, queue_id, offset) =
         (&*request.consumer_group, &*request.topic, request.queue_id, request.queue_offset);
-    let max_count = pull.max_count(core);
+    let (max_count, max_bytes) = (pull.max_count(core), max_bytes.min(reads::max_bytes(pull.channel.account())));
     let filter = ReadFilter::of(&core.store, (group, topic), &permitted.subscription, None);
     let filter = filter.as_ref().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();
     records.clear();
+    // After a reset only the bounds of the queue count, and a read past its end takes no file.
+    let from = if reset.is_some() { i64::MAX } else { offset };
     let mut result = core
         .store
-        .get_before(core.waiters.confirmed(), topic, queue_id, offset, max_count, max_bytes, filter, records)
+        .get_before(core.waiters.confirmed(), topic, queue_id, from, max_count, max_bytes, filter, records)
         .map_err(store_error)?;
     let (code, status) = if let Some(reset) = *reset {
-        records.clear();
         result.next_begin_offset = reset.offset;
         (response_code::PULL_OFFSET_MOVED, OFFSET_RESET)
     } else if offset > result.min_offset && request.after.is_some_and(|after| core.store.is_deleted(topic, after)) {
@@ -219,16 +251,10 @@ pub(super) fn read_queue(
         }
     };
     let header = PullMessageResponseHeader {
-        suggest_which_broker_id: MASTER_ID,
-        next_begin_offset: result.next_begin_offset,
-        min_offset: result.min_offset,
-        max_offset: result.max_offset,
-        offset_delta: None,
-        topic_sys_flag: Some(permitted.topic.config().topic_sys_flag),
-        group_sys_flag: Some(permitted.group_sys_flag),
-        forbidden_type: None,
         generation: reset.and_then(|reset| reset.generation),
+        ..permitted.header(result.next_begin_offset, result.min_offset, result.max_offset)
     };
+    reads::charge(core, pull.channel.account(), records.len());
     Ok(Pulled { code, status, header, count: result.count, is_partial: false })
 }
 

@@ -14,6 +14,7 @@ use super::access::authorize_retries;
 use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::pipeline::blocking::check_may_read;
 
 /// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
 pub(super) const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;
@@ -52,9 +53,10 @@ pub fn by_key(
 /// [`visit_record`](super::access::visit_record).
 pub fn by_offset(core: &Core, offset: i64) -> Result<Option<Vec<u8>>, Refusal> {
     let mut record = Vec::new();
+    check_may_read(&core.store, offset)?;
     let is_found = core.store.record_at(offset, &mut record).map_err(Refusal::system_error)?;
-    let is_removed = decode_record(&record, false).map_or(Ok(false), |(found, _)| spent::is_removed(core, &found));
-    Ok((is_found && !is_removed.map_err(Refusal::system_error)?).then_some(record))
+    let is_removed = decode_record(&record, false).map_or(Ok(false), |(found, _)| spent::is_removed(core, &found))?;
+    Ok((is_found && !is_removed).then_some(record))
 }
 
 /// The records at these offsets, newest first, as many as fit in a response.

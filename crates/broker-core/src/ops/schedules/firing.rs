@@ -33,7 +33,7 @@ fn round(core: &Core) -> Attempt<Duration> {
     let due_name = |(name, plan): (&String, &mut Plan)| is_due(name, plan, now_ms).then(|| name.clone());
     let due: Vec<String> = scheduler.lock(writer)?.iter_mut().filter_map(due_name).collect();
     for name in due.iter().take_while(|_| !core.is_stopping()) {
-        // Locked for each, because requests wait for the lock on their event loops.
+        // Locked for each, because requests wait for the lock.
         if let Some(plan) = scheduler.lock(writer)?.get_mut(name) {
             fire_due(core, name, plan, now_ms);
         }

@@ -1,4 +1,6 @@
 //! Administering schedules. Each operation can be repeated, and calls `then` when its change is on disk and confirmed.
+//!
+//! None runs on an event loop: they search for due times, and a firing may search the key index.
 
 pub(crate) mod firing;
 mod message;
@@ -12,8 +14,10 @@ use self::firing::fire_due;
 use self::message::{check_properties, check_sendable};
 use super::admin::topics::invalid;
 use crate::context::Core;
+use crate::meta::creators::Kind;
 use crate::meta::schedules::{CatchUp, Definition, Schedule};
 use crate::persist::Written;
+use crate::pipeline::blocking::check_may_block;
 use crate::services::scheduler::{Plan, Plans};
 use crate::{limits, names};
 
@@ -27,6 +31,7 @@ pub fn set(
     keeps_broker: bool,
     then: Written,
 ) -> Result<(), Refusal> {
+    check_may_block()?;
     let broker = core.meta.config().broker_name.clone();
     let refuse = |code, cause: &str| {
         Refusal::new(code, format!("broker {broker} cannot set schedule {name:.130} for topic {topic:.130}: {cause}"))
@@ -39,6 +44,12 @@ pub fn set(
         let former = plans.get(name).map(|plan| &*plan.schedule);
         if let Some(former) = former.filter(|_| keeps_broker) {
             definition.fires_on.clone_from(&former.definition.fires_on);
+        }
+        // One that an earlier release has accepted goes on as before.
+        if !former.is_some_and(|former| former.definition.timing.has_cron_of(&definition.timing))
+            && let Some(cause) = definition.timing.ambiguity()
+        {
+            return Err(refuse_invalid(cause));
         }
         let continued = former.filter(|former| {
             former.definition.timing == definition.timing && former.definition.fires_on == definition.fires_on
@@ -88,6 +99,7 @@ pub fn set_paused(core: &Core, name: &str, is_paused: bool, then: Written) -> Re
 /// Deletes a schedule, if it exists.
 pub fn delete(core: &Core, name: &str, then: Written) -> Result<(), Refusal> {
     change(core, name, |_, _| Ok(None))?;
+    core.meta.creators.put(Kind::Schedule, name, None);
     core.meta.schedules.when_written(core.writer.confirming(then));
     Ok(())
 }
@@ -141,6 +153,7 @@ fn change(
     name: &str,
     edit: impl FnOnce(&Plans, i64) -> Result<Option<Schedule>, Refusal>,
 ) -> Result<(), Refusal> {
+    check_may_block()?;
     core.writer.check_confirmable()?;
     let mut plans = core.scheduler.lock(&core.writer)?;
     let now_ms = core.clock.now_ms();

@@ -11,6 +11,7 @@ use crate::context::Core;
 use crate::group::attempts;
 use crate::meta::topic::{Topic, topic_sys_flag};
 use crate::names;
+use crate::ops::quotas::creations::{Kind, creating, using_groups};
 use crate::pipeline::batch::remove_place;
 use crate::pipeline::destination::set_destination;
 use crate::pipeline::parsed_properties::ParsedProperties;
@@ -49,8 +50,12 @@ pub(super) fn check_send(
     }
     let topic = match core.meta.topics.select(name) {
         Some(topic) => topic,
-        None => create_topic(core, request)?,
+        None => creating(core, request.options.account, (Kind::Topic, [name]), || create_topic(core, request))??,
     };
+    // Clients take the queues of a static topic from its mapping, which has no permissions.
+    if topic.config().perm & perm::WRITE == 0 && core.meta.static_topics.mapping(name).is_some() {
+        return Err(Refusal::new(response_code::NO_PERMISSION, format!("static topic {name} is read-only")));
+    }
     if topic.config().attributes.get("queue.type").is_some_and(|kind| kind == "BatchCQ") {
         let remark = format!("topic {name} has queue.type=BatchCQ, which this broker cannot write");
         return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
@@ -69,6 +74,22 @@ fn check_queue_id(request: &SendRequest<'_>, topic: Arc<Topic>) -> Result<Arc<To
     }
     topic.prefetch_queue(request.queue_id);
     Ok(topic)
+}
+
+/// The queue of a send to a static topic of which this broker has a `share`. No consumer would read any other.
+pub(super) fn static_queue(core: &Core, request: &SendRequest<'_>, share: &[i32], turn: u32) -> Result<i32, Refusal> {
+    let SendRequest { topic, queue_id, .. } = request;
+    let index = match queue_id {
+        ..0 => (turn as usize).checked_rem(share.len()),
+        _ => share.binary_search(queue_id).ok(),
+    };
+    index.map(|index| share[index]).ok_or_else(|| {
+        let broker = &core.meta.config().broker_name;
+        let remark = format!(
+            "queue {queue_id} of static topic {topic} is not on broker {broker}; use a remoting client of version 5 or later"
+        );
+        Refusal::new(response_code::NOT_LEADER_FOR_QUEUE, remark)
+    })
 }
 
 fn create_topic(core: &Core, request: &SendRequest<'_>) -> Result<Arc<Topic>, Refusal> {
@@ -105,7 +126,8 @@ pub(super) fn dead_letter_topic(
     request: &SendRequest<'_>,
 ) -> Result<Option<Arc<Topic>>, Refusal> {
     let group = names::pull_owner(topic.name()).unwrap_or_default();
-    let config = core.meta.groups.find(group).ok_or_else(|| no_such_group(group))?;
+    let config = using_groups(core, request.options.account, [group], || core.meta.groups.find(group))?;
+    let config = config.ok_or_else(|| no_such_group(group))?;
     let max_reconsume_times = request.options.max_reconsume_times.unwrap_or(config.retry_max_times);
     // A group with locks consumes in order; its messages must not be redelivered after later ones.
     if attempts::allows(request.options.reconsume_times, max_reconsume_times)

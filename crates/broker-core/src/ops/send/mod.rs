@@ -16,7 +16,7 @@ use rocketmq_codec::message::{batch, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
 
-use self::check::{check_lite, check_send, concerns_lite, dead_letter_topic, queue_of_sent};
+use self::check::{check_lite, check_send, concerns_lite, dead_letter_topic, queue_of_sent, static_queue};
 use self::recall::RecallHandle;
 pub use self::request::{SendOptions, SendRequest};
 use crate::context::Core;
@@ -24,6 +24,7 @@ use crate::group::retries;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::pipeline::batch::{Batch, make_fit};
+use crate::pipeline::blocking::would_block;
 use crate::pipeline::deduplication::marks::{Marker, mark_failed, may_be_marked};
 use crate::pipeline::duplicates::Checks;
 pub use crate::pipeline::duplicates::{Duplicate, FirstCopy};
@@ -74,6 +75,11 @@ pub struct Receipt<'a> {
 }
 
 impl AddedSend {
+    /// How many messages it has.
+    pub fn message_count(&self) -> usize {
+        self.messages.len()
+    }
+
     /// Its own ticket, from that of the batch.
     pub fn ticket(&self, batch: Ticket) -> Ticket {
         batch.of_request(self.no_wait, self.awaits_topic)
@@ -117,7 +123,16 @@ impl SendBatch {
 
     /// As [`store`](Self::store), for a caller that responds first and then calls [`wake_consumers`] once for all its batches.
     pub fn store_without_waking(&mut self, core: &Core) -> Result<Ticket, Refusal> {
-        core.writer.append(&mut self.batch).inspect_err(|_| core.stats.refused(self.requests))
+        let stored = core.writer.append(&mut self.batch);
+        if stored.is_err() && !would_block(&stored) {
+            core.stats.refused(self.requests);
+        }
+        stored
+    }
+
+    /// Takes the sends out, for another thread to store them.
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self { next_queue: self.next_queue, ..Self::default() })
     }
 
     /// Where the messages of a stored send went.
@@ -202,6 +217,11 @@ impl SendBatch {
         core.writer.acks.check_capacity()?;
         let cached = self.topic.take().and_then(|(cached, topic)| (cached == generation).then_some(topic));
         let topic = check_send(core, cached, request)?;
+        if let Some(share) = topic.static_share(&core.meta) {
+            self.next_queue = self.next_queue.wrapping_add(1);
+            let queue_id = static_queue(core, request, share, self.next_queue)?;
+            return Ok((topic, queue_id));
+        }
         if request.queue_id >= 0 {
             return Ok((topic, request.queue_id));
         }
@@ -264,8 +284,16 @@ impl SendBatch {
             parsed.uniq_key = None;
             self.batch.has_lite |= topic.is_lite();
         }
+        if let Some(time_ms) = topic.start_time(source).filter(|_| !parsed.is_timer) {
+            if time_ms.parse::<i64>().is_err() {
+                let remark = "__STARTDELIVERTIME must be a time in milliseconds since the epoch";
+                return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+            }
+            properties::set(&mut self.properties, properties::name::TIMER_DELIVER_MS, time_ms);
+            (parsed.is_timer, parsed.uniq_key) = (true, None);
+        }
         if let Some(priority) = parsed.priority {
-            if parsed.is_ordered {
+            if parsed.is_ordered || topic.static_share(&core.meta).is_some() {
                 properties::remove(&mut self.properties, PRIORITY);
                 parsed.uniq_key = None;
             } else {
@@ -366,6 +394,9 @@ impl SendBatch {
         for element in batch::iter(request.body) {
             let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
                 let mut properties = sender.permitted(&element.properties);
+                if topic.start_time(&properties).is_some() {
+                    return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a batch cannot have __STARTDELIVERTIME"));
+                }
                 if concerns_lite(topic, &properties) {
                     check_lite(core, topic, properties.to_mut())?;
                 }

@@ -1,6 +1,9 @@
 //! What a front end passes to [`send`](super).
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::quota::Account;
 
 /// A message, or a batch of them, as a producer sent it.
 #[derive(Debug)]
@@ -48,4 +51,6 @@ pub struct SendOptions<'a> {
     pub skips_committed: bool,
     /// Whether authentication is on, and the sender is no super user.
     pub is_ordinary_user: bool,
+    /// The account that a created topic counts for.
+    pub account: Option<&'a Arc<Account>>,
 }

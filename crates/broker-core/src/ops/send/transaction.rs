@@ -3,7 +3,7 @@
 use rocketmq_auth::Actions;
 use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::message::properties::name;
-use rocketmq_codec::message::{MessageRecord, decode_record, properties, sys_flag};
+use rocketmq_codec::message::{MessageRecord, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
@@ -48,9 +48,8 @@ pub struct EndRequest<'a> {
 /// caller must have Pub.
 pub fn find_half(core: &Core, physical_offset: i64, topic: &str, message_id: &str) -> Result<Option<i64>, Refusal> {
     let mut buffer = Vec::new();
-    core.store.record_at(physical_offset, &mut buffer).map_err(Refusal::system_error)?;
     // After a failover, another message may be at that offset.
-    let Ok((half, _)) = decode_record(&buffer, false) else { return Ok(None) };
+    let Some(half) = read_record(&core.store, physical_offset, &mut buffer)? else { return Ok(None) };
     if half.topic != names::TRANS_HALF_TOPIC
         || properties::get(&half.properties, name::UNIQ_KEY) != Some(message_id)
         || properties::get(&half.properties, name::REAL_TOPIC) != Some(topic)

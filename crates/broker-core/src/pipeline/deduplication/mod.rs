@@ -2,7 +2,7 @@
 //! for it.
 //!
 //! Everything here is derived from the commit log. A batch that needs it is looked up and appended under one lock, so that two
-//! attempts cannot both pass. Other batches do not take that lock.
+//! attempts cannot both pass. Other batches do not take that lock, and it is released while files of the index are read.
 
 pub(crate) mod marks;
 mod recent;
@@ -15,19 +15,20 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use marks::{LATE_ORIGINAL_MS, Marked};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use recent::Recent;
 use rocketmq_codec::message::{MessageRecord, RecordParts, properties};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Clock, Fs, Unparker};
-use rocketmq_store::{MessageStore, StoreError};
+use rocketmq_store::{MessageStore, PutBatch, StoreError};
 use search::Search;
 use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
+use super::blocking::check_may_block;
 use super::cluster_clock::ClusterClock;
-use super::duplicates::Duplicate;
-use super::index::{self, Entry, Files, Restoration};
+use super::duplicates::{Checks, Duplicate};
+use super::index::{self, Entry, Files, Lookups, Restoration};
 use super::{half_message, store_error};
 use crate::error::Attempt;
 use crate::meta::Meta;
@@ -188,12 +189,36 @@ impl Deduplication {
             && let Some(unique) = properties::get(&half.properties, properties::name::UNIQ_KEY)
         {
             let key = marks::send_key(half.born_timestamp, unique.as_bytes());
-            self.index.lock().find(key, &mut positions).map_err(unreadable)?;
+            let find = |index: &Index, lookups: &mut Lookups| {
+                lookups.find(index, key, &mut positions);
+                Ok(())
+            };
+            drop(self.search(&mut Lookups::default(), find)?);
         }
         Ok(!positions.is_empty())
     }
 
-    /// Calls `store` with the records of the batch that are new, which may be none. The batch keeps what stands for the others.
+    /// Repeats a search until it has had all that it needs from the files. Returns its result with the lock under which that holds.
+    fn search<T>(
+        &self,
+        lookups: &mut Lookups,
+        mut search: impl FnMut(&Index, &mut Lookups) -> Result<T, Refusal>,
+    ) -> Result<(MutexGuard<'_, Index>, T), Refusal> {
+        loop {
+            if !lookups.is_complete() {
+                check_may_block()?;
+                lookups.read().map_err(unreadable)?;
+            }
+            let index = self.index.lock();
+            let found = search(&index, lookups)?;
+            if lookups.is_complete() {
+                return Ok((index, found));
+            }
+        }
+    }
+
+    /// Calls `store` with the records of the batch that are new, which may be none. The batch keeps what stands for the others. If that
+    /// [would block](super::blocking), it can be passed again.
     pub(crate) fn put<T>(
         &self,
         batch: &mut Batch,
@@ -210,11 +235,14 @@ impl Deduplication {
                 return store(batch);
             }
         }
-        let index = &mut *self.index.lock();
-        if checks.has_stamps {
-            self.check_index(index)?;
-        }
-        batch.leave_out(self.duplicates(index, batch)?);
+        let (mut index, duplicates) = self.search(&mut batch.lookups, |index, lookups| {
+            if checks.has_stamps {
+                self.check_index(index)?;
+            }
+            self.duplicates(index, lookups, &batch.records, checks)
+        })?;
+        let index = &mut *index;
+        batch.leave_out(duplicates);
         let stored = store(batch)?;
         batch.locate_first_copies();
         if has_marks {
@@ -227,8 +255,14 @@ impl Deduplication {
         Ok(stored)
     }
 
-    fn duplicates(&self, index: &Index, batch: &Batch) -> Result<Vec<Duplicate>, Refusal> {
-        let (store, checks, now_ms) = (&*self.store, batch.checks, self.clock.now_ms());
+    fn duplicates(
+        &self,
+        index: &Index,
+        lookups: &mut Lookups,
+        records: &PutBatch,
+        checks: Checks,
+    ) -> Result<Vec<Duplicate>, Refusal> {
+        let (store, now_ms) = (&*self.store, self.clock.now_ms());
         let recent = &mut *self.recent.lock();
         if let Some(age_ms) = checks.retry_age_ms {
             // An original is then in the log, or waits for this batch.
@@ -238,7 +272,7 @@ impl Deduplication {
             while recent.read_more(store, range, 0, self.clock.uptime()).map_err(store_error)? {}
         }
         let expects_originals = self.expects_originals();
-        Search { store, index, recent, checks, expects_originals, now_ms }.duplicates(&batch.records)
+        Search { store, index, lookups, recent, checks, expects_originals, now_ms }.duplicates(records)
     }
 
     pub(crate) fn has_index_files(&self) -> bool {

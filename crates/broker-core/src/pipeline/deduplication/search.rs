@@ -13,11 +13,13 @@ use super::{Index, release};
 use crate::names;
 use crate::pipeline::duplicates::{Checks, Duplicate, FirstCopy};
 use crate::pipeline::half_message::checks;
+use crate::pipeline::index::Lookups;
 use crate::pipeline::store_error;
 
 pub(super) struct Search<'a> {
     pub(super) store: &'a MessageStore,
     pub(super) index: &'a Index,
+    pub(super) lookups: &'a mut Lookups,
     pub(super) recent: &'a Recent,
     pub(super) checks: Checks,
     /// Whether a record without marks may be the late original of a stored retry.
@@ -27,7 +29,7 @@ pub(super) struct Search<'a> {
 
 impl Search<'_> {
     /// In the order of the batch.
-    pub(super) fn duplicates(&self, batch: &PutBatch) -> Result<Vec<Duplicate>, Refusal> {
+    pub(super) fn duplicates(&mut self, batch: &PutBatch) -> Result<Vec<Duplicate>, Refusal> {
         let (mut duplicates, mut positions) = (Vec::new(), Vec::new());
         // The earlier new records of the batch, by their keys.
         let mut earlier = HashMap::new();
@@ -48,7 +50,7 @@ impl Search<'_> {
                 found = self.earlier_attempt(&marked, key, &mut positions)?;
             }
             if let Some(key) = by_stamp.filter(|_| found.is_none()) {
-                self.look_up(key, false, &mut positions)?;
+                self.look_up(key, false, &mut positions);
                 found = self.holder_of_id(&marked, &positions)?;
             }
             let keys = by_stamp.into_iter().chain(by_send.filter(|_| self.checks.retry_age_ms.is_some()));
@@ -74,13 +76,13 @@ impl Search<'_> {
     }
 
     fn earlier_attempt(
-        &self,
+        &mut self,
         marked: &Marked<'_>,
         key: u64,
         positions: &mut Vec<i64>,
     ) -> Result<Option<FirstCopy>, Refusal> {
         let is_retry = marked.retried_ms.is_some() && !self.checks.is_commit;
-        self.look_up(key, is_retry, positions)?;
+        self.look_up(key, is_retry, positions);
         // A producer that was asked about the first half message may roll it back, because its transaction has not begun. So the retry
         // is stored too, and only one of the two commits is.
         let was_checked = |first: &Marked<'_>| {
@@ -93,7 +95,7 @@ impl Search<'_> {
     }
 
     /// A message that has given up its id still stands for the late retries of its own send.
-    fn holder_of_id(&self, marked: &Marked<'_>, positions: &[i64]) -> Result<Option<FirstCopy>, Refusal> {
+    fn holder_of_id(&mut self, marked: &Marked<'_>, positions: &[i64]) -> Result<Option<FirstCopy>, Refusal> {
         for position in positions {
             let claim = Cell::new(None);
             let found = self.first_of(&[*position], |first| {
@@ -109,23 +111,22 @@ impl Search<'_> {
         Ok(None)
     }
 
-    fn is_released(&self, key: u64, since_ms: i64) -> Result<bool, Refusal> {
+    fn is_released(&mut self, key: u64, since_ms: i64) -> Result<bool, Refusal> {
         let mut positions = Vec::new();
-        self.look_up(key, false, &mut positions)?;
+        self.look_up(key, false, &mut positions);
         positions.into_iter().try_fold(false, |is_released, position| {
             let frees = self.store.with_log_record(position, |record| release::frees(record, key, since_ms));
             Ok(is_released || frees.map_err(store_error)? == Some(true))
         })
     }
 
-    fn look_up(&self, key: u64, is_retry: bool, positions: &mut Vec<i64>) -> Result<(), Refusal> {
+    fn look_up(&mut self, key: u64, is_retry: bool, positions: &mut Vec<i64>) {
         positions.clear();
-        self.index.find(key, positions).map_err(super::unreadable)?;
+        self.lookups.find(self.index, key, positions);
         if is_retry {
             self.recent.find(key, positions);
         }
         positions.sort_unstable();
-        Ok(())
     }
 
     /// The first of these records that matches, unless its topic was deleted since.

@@ -5,15 +5,16 @@
 
 mod files;
 mod filter;
+mod lookups;
 mod restoration;
 mod run;
 mod table;
 
-use std::io;
 use std::sync::Arc;
 
 pub(super) use files::Files;
 pub(crate) use files::{discard, verify};
+pub(crate) use lookups::Lookups;
 pub(super) use restoration::Restoration;
 use rocketmq_codec::message::RecordParts;
 use rocketmq_store::{MessageStore, StoreError};
@@ -92,12 +93,7 @@ impl<T> Index<T> {
         self.table.insert(entry, horizon);
     }
 
-    /// Adds the positions that may have this key.
-    pub(super) fn find(&self, key: u64, positions: &mut Vec<i64>) -> io::Result<()> {
-        self.find_in_memory(key, positions);
-        self.runs.iter().try_for_each(|run| run.find(key, positions))
-    }
-
+    /// Adds the positions that may have this key, and are in no file yet.
     pub(super) fn find_in_memory(&self, key: u64, positions: &mut Vec<i64>) {
         self.table.find(key, positions);
         self.sealed.iter().for_each(|sealed| sealed.find(key, positions));

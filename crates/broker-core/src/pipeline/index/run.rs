@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rocketmq_env::File;
+use rocketmq_env::{File, event_loop};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64 as Hash;
 
@@ -105,16 +105,21 @@ impl Run {
     pub(super) fn read_filter(&self) -> io::Result<Filter> {
         let Summary { count, filter_bytes, filter_hash, .. } = self.summary;
         let mut bytes = vec![0; filter_bytes as usize];
-        self.file.read_exact_at(&mut bytes, count * ENTRY_BYTES as u64)?;
+        self.read_at(&mut bytes, count * ENTRY_BYTES as u64)?;
         if Hash::oneshot(&bytes) != filter_hash {
             return Err(self.damaged());
         }
         Ok(Filter(bytes))
     }
 
+    /// Whether [`find`](Self::find) has to read.
+    pub(crate) fn may_have(&self, key: u64) -> bool {
+        self.filter.as_ref().is_none_or(|filter| filter.may_have(key))
+    }
+
     /// Adds the positions that have this key.
     pub(crate) fn find(&self, key: u64, positions: &mut Vec<i64>) -> io::Result<()> {
-        if self.filter.as_ref().is_some_and(|filter| !filter.may_have(key)) {
+        if !self.may_have(key) {
             return Ok(());
         }
         let count = self.summary.count;
@@ -173,13 +178,18 @@ impl Run {
         })
     }
 
+    fn read_at(&self, bytes: &mut [u8], position: u64) -> io::Result<()> {
+        event_loop::assert_outside("a file of the index of ids or lite topics");
+        self.file.read_exact_at(bytes, position)
+    }
+
     fn read(&self, start: u64, most: u64) -> io::Result<Vec<Entry>> {
         self.read_each(start, most)?.into_iter().collect::<Option<_>>().ok_or_else(|| self.damaged())
     }
 
     pub(super) fn read_each(&self, start: u64, most: u64) -> io::Result<Vec<Option<Entry>>> {
         let mut bytes = vec![0; most.min(self.summary.count.saturating_sub(start)) as usize * ENTRY_BYTES];
-        self.file.read_exact_at(&mut bytes, start * ENTRY_BYTES as u64)?;
+        self.read_at(&mut bytes, start * ENTRY_BYTES as u64)?;
         let checked = |(at, it): (u64, &[u8; ENTRY_BYTES])| {
             (it[CHECKED_BYTES..] == check_of(at, &it[..CHECKED_BYTES])).then(|| Entry::decode(it))
         };

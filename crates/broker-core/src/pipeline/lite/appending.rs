@@ -13,6 +13,7 @@ use super::reading::index_entry;
 use super::state::State;
 use super::topic::{LiteTopic, Span};
 use crate::pipeline::batch::Batch;
+use crate::pipeline::blocking::would_block;
 use crate::{limits, names};
 
 /// A record that has taken an offset.
@@ -49,7 +50,7 @@ impl Lite {
         batch: &mut Batch,
         store: impl FnOnce(&mut Batch) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        self.serve(|state| {
+        let stored = self.serve(|state| {
             let index = &mut *self.index.lock();
             if index.is_full() {
                 let remark = "the broker has not written its index to lite/ yet; if this lasts, its log says why";
@@ -80,7 +81,9 @@ impl Lite {
                 self.wake_follower();
             }
             Ok(stored)
-        })?
+        });
+        // Deduplication has edited the batch by now, so it cannot be passed again.
+        if would_block(&stored) { Err(self.not_serving(&self.state.lock())) } else { stored? }
     }
 }
 

@@ -26,6 +26,7 @@ use rocketmq_store::MessageStore;
 use serde::{Deserialize, Serialize};
 use state::{Parent, State};
 
+use super::blocking::check_may_block;
 use super::index::{Files, Index};
 use super::waiters::QueueWaiters;
 use crate::meta::Meta;
@@ -84,8 +85,9 @@ impl Lite {
 
     /// Runs `work` on the state of a master. The caller wakes the waiters afterwards, once it holds no lock.
     pub(crate) fn serve<T>(&self, work: impl FnOnce(&mut State) -> T) -> Result<T, Refusal> {
-        if self.serving_since().is_none() {
+        if self.serving_since().is_none() && self.is_writer.load(Ordering::Acquire) {
             // The first parent may have been created a moment ago.
+            check_may_block()?;
             let started = self.activate().and_then(|()| self.catch_up(following::STEP_BYTES as i64));
             started.map_err(|cause| Refusal::system_error(format_args!("the lite topics cannot be read: {cause}")))?;
         }
@@ -98,7 +100,7 @@ impl Lite {
         Ok(result)
     }
 
-    /// Lets go of a closed connection, whose socket stays open as long as anybody refers to it. Its members keep their subscriptions.
+    /// Lets go of a closed connection. Its members keep their subscriptions.
     pub(crate) fn forget_connection(&self, connection: u64) {
         let mut state = self.state.lock();
         let groups = state.parents.values_mut().flat_map(|parent| parent.groups.values_mut());

@@ -9,6 +9,7 @@ use twox_hash::XxHash3_64 as Hash;
 
 use super::Lite;
 use super::topic::Span;
+use crate::pipeline::blocking::{check_may_block, check_may_read};
 use crate::pipeline::index::Entry;
 use crate::pipeline::store_error;
 
@@ -43,7 +44,7 @@ pub(crate) struct Limits {
     pub(crate) count: usize,
     /// For the whole buffer. The first record of an empty one may be larger.
     pub(crate) bytes: usize,
-    /// For an event loop: it reads no file of the index, and no record before this position.
+    /// For an event loop: it reads no file of the index, no archive, and no record before this position.
     pub(crate) recent_from: Option<i64>,
 }
 
@@ -108,7 +109,8 @@ impl LiteReader<'_> {
         // Memory first: what leaves it meanwhile is in a file by then.
         let runs =
             if found.is_none() && reads_files { self.lite.index.lock().runs_after(horizon(from)) } else { Vec::new() };
-        for run in runs {
+        for run in runs.iter().filter(|run| run.may_have(key)) {
+            check_may_block()?;
             let unreadable = |error| Refusal::system_error(format_args!("the index in lite/ cannot be read: {error}"));
             run.find(key, &mut positions).map_err(unreadable)?;
             found = first(&mut positions)?;
@@ -121,6 +123,7 @@ impl LiteReader<'_> {
 
     /// Appends the record at a position if it is readable, and is the message at `offset`. The index may be outdated.
     fn copy(&self, offset: i64, position: i64, out: &mut Vec<u8>) -> Result<bool, Refusal> {
+        check_may_read(&self.lite.store, position)?;
         let start = out.len();
         let is_it = self.lite.store.record_at(position, out).map_err(store_error)?
             && RecordParts::of(&out[start..]).is_ok_and(|record| LitePlace::of(&record) == Some(self.place(offset)));
@@ -133,9 +136,9 @@ impl LiteReader<'_> {
         let (mut read, confirmed) = (Read::default(), self.lite.waiters.confirmed());
         let (mut offset, mut after) = (from.max(self.span.first), self.span.first_position);
         read.missing = offset - from;
-        let mut passed = 0;
+        let (mut passed, log_start) = (0, self.lite.store.min_physical_offset());
         while offset < self.span.next && read.messages.len() < limits.count && passed < MAX_MISSING {
-            let (start, lowest) = (out.len(), after.max(limits.recent_from.unwrap_or(0)));
+            let (start, lowest) = (out.len(), after.max(limits.recent_from.map_or(0, |recent| recent.max(log_start))));
             let found = self.find((offset, lowest), limits.recent_from.is_none(), |at| self.copy(offset, at, out))?;
             match found {
                 Some(position) if position >= confirmed || start > 0 && out.len() > limits.bytes => {
@@ -184,6 +187,7 @@ impl LiteReader<'_> {
 
     /// The offset of the first message that was stored at or after a time, in milliseconds since the epoch.
     pub(crate) fn first_at(&mut self, time_ms: i64) -> Result<i64, Refusal> {
+        check_may_block()?;
         self.min_offset()?;
         self.first_from(self.lite.store.position_at(self.parent, time_ms).map_err(store_error)?)
     }
@@ -194,6 +198,7 @@ impl LiteReader<'_> {
         if position <= first_position || position > last_position {
             return Ok(if position <= first_position { low } else { high });
         }
+        check_may_block()?;
         while low < high {
             let middle = low + (high - low) / 2;
             let is_reached = match self.stamp(middle)? {

@@ -1,5 +1,6 @@
 //! How far the other replicas have the log, and what may therefore be acknowledged and consumed (`GroupTransferService`).
 
+mod drain;
 mod fitness;
 mod in_sync;
 mod leadership;
@@ -11,7 +12,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::body::SyncStateSet;
@@ -26,6 +27,7 @@ use super::waiters::QueueWaiters;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, ReplicationConfig};
 use crate::event::{BrokerEvent, EventSink};
+pub use drain::Drain;
 pub use fitness::Fitness;
 use leadership::REPLACED;
 pub use leadership::{Leadership, Moment, Proposal};
@@ -53,6 +55,10 @@ pub struct Upstream {
     pub last_read_ms: i64,
     /// When the last report was sent.
     pub last_write_ms: i64,
+    /// This replica has all that the master had at this uptime.
+    pub current_at: Duration,
+    /// How many replica groups the master's node runs.
+    pub replica_groups: usize,
 }
 
 /// The replicas of this broker.
@@ -65,6 +71,8 @@ pub struct Replicas {
     pub upstream: Mutex<Upstream>,
     /// Of its own disk.
     pub fitness: Fitness,
+    /// Before its node stops.
+    pub drain: Drain,
     broker_name: String,
     config: ReplicationConfig,
     rule: AckRule,
@@ -114,6 +122,7 @@ impl Replicas {
             review,
             upstream,
             fitness,
+            drain: Drain::new(Arc::clone(&clock)),
             broker_name,
             rule: config.ack_rule(),
             config,
@@ -132,6 +141,7 @@ impl Replicas {
     /// Starts a term as master; in controller mode with this broker's id and the in-sync set.
     pub(crate) fn lead(&self, set: Option<(i64, SyncStateSet)>) {
         self.fitness.elected();
+        self.drain.led();
         let mut state = self.state.lock();
         state.leadership = Some(Leadership::new(&self.config, set, self.confirm_offset(), self.moment()));
         self.settle(state);
@@ -157,6 +167,15 @@ impl Replicas {
             && self.contact.lock().is_none_or(|(since, last)| last.elapsed() > max_lag || last - since < max_lag)
     }
 
+    /// How long ago this replica last had all that its master had. It is exact to about a second. `None` if that was before its start.
+    pub(crate) fn lag(&self) -> Option<Duration> {
+        if self.is_leading() {
+            return Some(Duration::ZERO);
+        }
+        let current_at = self.upstream.lock().current_at;
+        (!current_at.is_zero()).then(|| self.clock.uptime().saturating_sub(current_at))
+    }
+
     /// See [`Leadership::acks_alone`].
     pub fn acks_alone(&self) -> bool {
         self.state.lock().leadership.as_ref().is_some_and(Leadership::acks_alone)
@@ -164,6 +183,10 @@ impl Replicas {
 
     /// Ends the term and its links, and fails the acknowledgements that wait.
     pub(crate) fn resign(&self) {
+        self.drain.resigned();
+        if self.is_leading() {
+            self.upstream.lock().current_at = self.clock.uptime();
+        }
         let mut state = self.state.lock();
         self.term.fetch_add(1, Ordering::AcqRel);
         let last_link = state.last_link;

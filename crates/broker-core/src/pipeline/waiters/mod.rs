@@ -4,18 +4,18 @@ mod lines;
 mod numbered;
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering, fence};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_auth::{Actions, Resource};
+use rocketmq_auth::{Actions, Resource, Shares};
 use rocketmq_codec::Refusal;
 use rocketmq_store::{Arrival, MessageFilter, MessageStore, Queue, QueueHandle};
 use smol_str::SmolStr;
 
-use super::shares::Shares;
 use crate::clients::channel::ClientChannel;
 use crate::subscription::Subscription;
 use lines::Lines;
@@ -38,6 +38,12 @@ pub struct Interest {
 }
 
 impl Interest {
+    /// The same number for a request and its repetition.
+    pub(crate) fn reader(&self) -> u64 {
+        let reader = (self.channel.id(), &self.group, &self.subscription.data.topic, self.offset);
+        BuildHasherDefault::<DefaultHasher>::default().hash_one(reader)
+    }
+
     /// Checks that the client still has the rights that it had when it began to wait.
     pub(crate) fn authorize(&self) -> Result<(), Refusal> {
         self.channel.authorize(Resource::topic(&self.subscription.data.topic), Actions::SUB)?;
@@ -129,7 +135,12 @@ impl QueueWaiters {
 
     /// Whether a client may have one more request held. The error says why not.
     pub(crate) fn check_room(&self, channel: &dyn ClientChannel) -> Result<(), String> {
-        self.shares.check(channel.id(), (self.count.load(Ordering::SeqCst), self.limit), "held requests")
+        let used = self.count.load(Ordering::SeqCst);
+        if used < self.limit {
+            Ok(())
+        } else {
+            self.shares.check(&channel.holder(), (used, self.limit), "held requests")
+        }
     }
 
     /// Adds a waiter, or returns it with the reason.

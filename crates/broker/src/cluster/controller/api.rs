@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::pipeline::replicas::Standing;
-use rocketmq_codec::body::BrokerReplicasInfo;
+use rocketmq_codec::body::{BrokerReplicasInfo, ReplicaIdentity};
 use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, CONTROLLERS_FIELD, ReplicaGroupHeader, StoreClaim};
 use rocketmq_codec::{EncodeHeader, FrameWriter, json, request_code, response_code};
 use rocketmq_env::sleep;
@@ -134,11 +134,30 @@ impl ControllerApi {
 
     /// The addresses of all replicas of this broker's group.
     pub(crate) async fn replicas(&self) -> Attempt<Vec<String>> {
+        Ok(self.group_state().await?.1.into_iter().map(|it| it.broker_address).collect())
+    }
+
+    /// Fails while this replica is empty, and its new group lacks some of its [founders](rocketmq_broker_core::config::Placement).
+    pub(super) async fn check_founders(&self) -> Attempt {
+        let founders = self.config.placement.founders;
+        if founders == 0 || self.node.core.store.max_physical_offset() > 0 {
+            return Ok(());
+        }
+        let (epoch, replicas) = self.group_state().await?;
+        let running = replicas.iter().filter(|it| it.alive && !it.standby).count();
+        if epoch == 0 && running < founders {
+            return Err(format!("only {running} of the {founders} nodes of this new set run; start the others").into());
+        }
+        Ok(())
+    }
+
+    /// The master's epoch, and the replicas.
+    async fn group_state(&self) -> Attempt<(i32, Vec<ReplicaIdentity>)> {
         let (code, name) = (request_code::CONTROLLER_GET_SYNC_STATE_DATA, &self.config.broker_name);
         let response = successful(code, self.call(code, &(), &json::to_vec(&[name])).await?)?;
         let mut info: BrokerReplicasInfo = json::from_slice(&response.body)?;
         let group = info.replicas_info_table.remove(name).ok_or("the controller does not know this broker")?;
-        Ok(group.in_sync_replicas.into_iter().chain(group.not_in_sync_replicas).map(|it| it.broker_address).collect())
+        Ok((group.master_epoch, group.in_sync_replicas.into_iter().chain(group.not_in_sync_replicas).collect()))
     }
 
     pub(super) fn forget_leader(&self) {
@@ -236,6 +255,8 @@ impl ControllerApi {
             idle_epoch: Some(standing.idle_epoch()),
             impairment: standing.impairment(can_write, core.connection_clock.uptime()),
             is_preferred: self.config.placement.is_preferred.then_some(true),
+            is_draining: core.writer.replicas.drain.is_on().then_some(true),
+            is_standby: config.is_learner.then_some(true),
         };
         let header = Claimed(&header, self.claim());
         for address in &core.meta.config().replication.controllers {

@@ -127,6 +127,10 @@ impl Member<'_> {
         };
         if core.connection_clock.uptime() >= self.poll_due {
             if !self.poll(id).await? {
+                // The first replica of a new group that asks becomes its master.
+                if config.is_learner {
+                    return Err("there is no master for this standby to copy".into());
+                }
                 let refusal = self.elect(id).await?.remark.unwrap_or_default();
                 if !self.poll(id).await? {
                     return Err(format!("there is no master; start a member of the in-sync set ({refusal})").into());
@@ -169,7 +173,7 @@ impl Member<'_> {
         let response = self.api.ask(CONTROLLER_REGISTER_BROKER, &header).await?;
         self.api.id.get_or_init(|| broker_id);
         self.api.heartbeat();
-        if master_in(&response).is_none() {
+        if master_in(&response).is_none() && !self.api.node.config.is_learner {
             self.elect(broker_id).await?;
         }
         self.api.standing.lock().registered(runs.last().copied(), core.connection_clock.uptime());
@@ -188,6 +192,7 @@ impl Member<'_> {
 
     /// Requests an election. The next poll shows the outcome.
     async fn elect(&self, broker_id: i64) -> Attempt<OwnedCommand> {
+        self.api.check_founders().await?;
         let ReplicaGroupHeader { cluster_name, broker_name } = self.api.group();
         self.api
             .call(

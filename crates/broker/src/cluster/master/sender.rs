@@ -117,15 +117,13 @@ impl<'n> Sender<'n> {
         let (Node { core, config, .. }, position) = (self.node, self.position);
         let file_bytes = core.store.config().commit_log_segment_bytes as i64;
         let next_epoch = self.epochs.iter().flatten().map(|epoch| epoch.start).find(|start| *start > position);
-        let max_bytes = config.transfer_batch_bytes.clamp(1, MAX_BODY_BYTES / 2);
+        // Checking further files first would give retention the time to delete this one.
+        let left_in_file = (file_bytes - position % file_bytes) as usize;
+        let max_bytes = config.transfer_batch_bytes.clamp(1, MAX_BODY_BYTES / 2).min(left_in_file);
         if self.checked < position + max_bytes as i64 {
             self.checked = core.store.check_log(self.checked, max_bytes)?;
         }
-        let end = self
-            .sendable_end()
-            .min(self.checked)
-            .min(position - position % file_bytes + file_bytes)
-            .min(next_epoch.unwrap_or(i64::MAX));
+        let end = self.sendable_end().min(self.checked).min(next_epoch.unwrap_or(i64::MAX));
         let len = usize::try_from(end - position).unwrap_or(0).min(max_bytes);
         let control =
             self.epochs.as_deref().map(|epochs| (label(epochs, position, len), core.writer.replicas.confirm_offset()));

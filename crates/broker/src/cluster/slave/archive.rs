@@ -117,7 +117,7 @@ pub(in crate::cluster) async fn copy_objects<F: Future<Output = Attempt<Vec<u8>>
                 skipped += 1;
             // An object that is gone meanwhile has expired there.
             } else if let Some(object) = receive_object(store, name, |_| true, &request).await? {
-                node.runtime.adopt_object(&name.topic, object)?;
+                node.runtime.adopt_object(object)?;
             }
         }
     }

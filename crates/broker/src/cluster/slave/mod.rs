@@ -56,7 +56,7 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     };
     node.master.reached(address.filter(|_| api.as_ref().is_some_and(|api| api.accepts_forwarded)));
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
-    let snapshot = Snapshot::fetch(api.as_ref()).await?;
+    let snapshot = Snapshot::fetch(node, api.as_ref()).await?;
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;
     let mut gate = Gate::new(&node.runtime, snapshot.knows_lite());
     let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;

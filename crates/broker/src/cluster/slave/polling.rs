@@ -49,6 +49,7 @@ impl Polling {
         node.runtime.adopt_tables(Tables {
             knows_lite: false,
             schedules: None,
+            quotas: None,
             position: None,
             log_id: None,
             versions: Vec::new(),

@@ -27,16 +27,20 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Snapshot {
     tables: Option<Tables>,
     pub(super) progress: Option<Progress>,
+    /// The uptime before the first request.
+    fetched_at: Duration,
 }
 
 impl Snapshot {
-    pub(super) async fn fetch(api: Option<&MasterApi>) -> Attempt<Self> {
+    pub(super) async fn fetch(node: &Node, api: Option<&MasterApi>) -> Attempt<Self> {
+        let fetched_at = node.core.connection_clock.uptime();
         Ok(match api {
             Some(api) if api.has_change_log => Self {
                 tables: Some(api.snapshot("tables").await?),
                 progress: Some(api.snapshot("progressAndQueues").await?),
+                fetched_at,
             },
-            Some(api) => Self { tables: None, progress: Some(poll_progress(api).await?) },
+            Some(api) => Self { tables: None, progress: Some(poll_progress(api).await?), fetched_at },
             None => Self::default(),
         })
     }
@@ -62,8 +66,8 @@ pub(super) struct TableCopy<'a> {
     api: Result<&'a MasterApi, &'static str>,
     /// `None` if the master has a change log.
     polling: Option<Polling>,
-    /// Waits for the log.
-    progress: Mutex<Option<Progress>>,
+    /// Waits for the log, with the uptime at which it was requested.
+    progress: Mutex<Option<(Progress, Duration)>>,
     /// Whether all users have been copied. Locked during a copy, so that an older one cannot overtake it.
     has_users: tokio::sync::Mutex<bool>,
 }
@@ -75,7 +79,7 @@ impl<'a> TableCopy<'a> {
         api: Result<&'a MasterApi, &'static str>,
         snapshot: Snapshot,
     ) -> Attempt<Self> {
-        let Snapshot { tables, progress } = snapshot;
+        let Snapshot { tables, progress, fetched_at } = snapshot;
         note_upstream(node, progress.as_ref().unwrap_or(&Progress::default()));
         node.core.meta.copies_users.store(api.is_ok_and(|api| copies_users(node, api)), Ordering::Relaxed);
         let polling = tables.is_none().then(Polling::default);
@@ -83,6 +87,7 @@ impl<'a> TableCopy<'a> {
         if let Some(cutoffs) = progress.as_ref().and_then(|progress| progress.cutoffs.as_ref()) {
             node.runtime.lower_cutoffs(cutoffs)?;
         }
+        let progress = progress.map(|progress| (progress, fetched_at));
         let copy = Self { node, api, polling, progress: progress.into(), has_users: false.into() };
         match api {
             Ok(api) => copy.refresh(api).await?,
@@ -132,9 +137,13 @@ impl<'a> TableCopy<'a> {
     }
 
     fn adopt_due_progress(&self) -> Attempt {
-        let due =
-            self.progress.lock().take_if(|progress| progress.log_end <= self.node.core.store.max_physical_offset());
-        Ok(due.map_or(Ok(()), |progress| self.node.runtime.adopt_progress(progress))?)
+        let Node { core, runtime, .. } = self.node;
+        let due = self.progress.lock().take_if(|(progress, _)| progress.log_end <= core.store.max_physical_offset());
+        let Some((progress, fetched_at)) = due else { return Ok(()) };
+        core.writer.replicas.upstream.lock().replica_groups = progress.replica_groups;
+        runtime.adopt_progress(progress)?;
+        core.writer.replicas.upstream.lock().current_at = fetched_at;
+        Ok(())
     }
 
     /// Polls the master until it is dropped. A failure does not end the link.
@@ -155,8 +164,9 @@ impl<'a> TableCopy<'a> {
     async fn round(&self, progress_due: &mut Duration, offsets: &mut OffsetTables) -> Attempt {
         let (api, core) = (self.api?, &self.node.core);
         self.refresh(api).await?;
-        if core.connection_clock.uptime() >= *progress_due {
-            *progress_due = core.connection_clock.uptime() + PROGRESS_INTERVAL;
+        let now = core.connection_clock.uptime();
+        if now >= *progress_due {
+            *progress_due = now + PROGRESS_INTERVAL;
             let progress =
                 if api.has_change_log { fetch_progress(api, offsets).await? } else { poll_progress(api).await? };
             note_upstream(self.node, &progress);
@@ -167,7 +177,7 @@ impl<'a> TableCopy<'a> {
             // As far as the log goes, so that a slave that catches up serves nothing that was purged.
             progress.cutoffs.iter().try_for_each(|cutoffs| core.store.raise_cutoffs(cutoffs))?;
             // Keep an older snapshot, or a slave that always lags would never reach any.
-            self.progress.lock().get_or_insert(progress);
+            self.progress.lock().get_or_insert((progress, now));
         }
         self.adopt_due_progress()
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rocketmq_auth::AuditKind;
+use rocketmq_auth::{AuditKind, AuditLine};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 
 use super::master_api::MasterApi;
@@ -38,6 +38,8 @@ pub(super) async fn copy_users(node: &Node, api: &MasterApi, names: BTreeSet<Str
 pub(super) fn users_adopted(node: &Node, have_changed: bool) {
     if have_changed {
         enforce_revocations(node.runtime.core());
-        node.audit.record(AuditKind::Change, || "copied the users and policies of the master".to_owned());
+        node.audit.record(AuditKind::Change, || {
+            AuditLine::new("copy users", "copied the users and policies of the master".to_owned())
+        });
     }
 }

@@ -152,7 +152,7 @@ fn steps_of_the_wall_clock_neither_shorten_nor_prolong_an_invisible_time() {
 
 #[test]
 fn pulls_and_pops_report_expired_messages_before_retention_has_cleaned_their_queue() {
-    let mut scene = Scene::start("commitLogMaxBytes=524288 deleteCommitLogFilesInterval=3600000");
+    let mut scene = Scene::start("commitLogMaxBytes=1 deleteCommitLogFilesInterval=3600000");
     scene.create_topic("");
     assert!(scene.peer.pop(&[]).is_empty());
     scene.send(&["a", "b"]);
@@ -177,6 +177,22 @@ fn retention_waits_for_a_message_in_flight_but_not_for_ever() {
     let again = scene.peer.pop(&[]);
     assert!(bodies(&again) == ["a"] && again[0].store_timestamp - began_ms >= 3_600_000, "{again:?}");
     assert!(!scene.events.lock().iter().any(|event| event.to_string().contains("dropped")));
+}
+
+#[test]
+fn a_message_that_a_flood_moved_to_the_archive_stays_there_while_it_is_in_flight() {
+    let mut scene = Scene::start("commitLogMaxBytes=524288");
+    let flood = |scene: &mut Scene| {
+        let start = scene.log_start();
+        scene.fill_log();
+        scene.run_until("a file is deleted", 1_000, |scene| scene.log_start() > start);
+    };
+    scene.send(&["a"]);
+    flood(&mut scene);
+    assert_eq!(bodies(&scene.peer.pop(&[("invisibleTime", "86400000")])), ["a"]);
+    flood(&mut scene);
+    flood(&mut scene);
+    assert_eq!(bodies(&scene.revived_after(86_400_000, 0)), ["a"]);
 }
 
 #[test]

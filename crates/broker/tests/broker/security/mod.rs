@@ -1,7 +1,9 @@
 //! Users and permissions.
 
 mod request_table;
+mod revealed;
 mod revocation;
+mod shares;
 mod touched;
 
 use std::sync::Arc;
@@ -29,6 +31,10 @@ struct Secured {
 
 impl Secured {
     fn start(settings: &str) -> Self {
+        Self::start_with(settings, |_| {})
+    }
+
+    fn start_with(settings: &str, adjust: impl FnOnce(&mut rocketmq_broker::BrokerConfig)) -> Self {
         let settings = format!(
             "authenticationEnabled=true\nauthorizationEnabled=true\ninitAuthenticationUser={}\n{settings}",
             json!({"username": "root", "password": "root-secret"})
@@ -41,6 +47,7 @@ impl Secured {
             (config.metrics_exporter_type, config.metrics_prom_exporter_port) = (MetricsExporterType::Prom, 0);
             config.recall_message_enable = true;
             events = listen(config);
+            adjust(config);
         });
         Self { root: signed(&broker, "root", "root-secret"), broker, clock, events }
     }

@@ -17,7 +17,7 @@ const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Pub", TOPIC, &[21046]),
     ("Sub,Get", TOPIC, &[12, 29, 30, 31, 32]),
     ("Sub", TOPIC, &[21040]),
-    ("Get", TOPIC, &[33, 202, 300, 351, 21041, 200_075, 200_076]),
+    ("Get", TOPIC, &[33, 202, 300, 351, 200_075, 200_076]),
     ("Delete,Get", TOPIC, &[21030]),
     ("Create", TOPIC, &[17, 18, 513]),
     ("Update", TOPIC, &[323]),
@@ -30,11 +30,18 @@ const RIGHTS: &[(&str, &[&str], &[i32])] = &[
     ("Sub", BOTH, &[200_050, 200_051, 200_052, 200_053, 200_054, 200_055, 200_070, 200_071, 200_151]),
     ("Sub,Get", BOTH, &[14]),
     ("Sub,Update", BOTH, &[15]),
-    ("Get", BOTH, &[208, 223, 303, 308, 321, 345, 21047, 21049, 200_077]),
+    ("Get", BOTH, &[208, 223, 303, 308, 321, 345, 21041, 21047, 21049, 200_077]),
     ("Update", BOTH, &[222, 314, 353, 401]),
     ("Get", CLUSTER, &[26, 28, 60, 61, 204, 315, 317, 328, 907, 1007, 3004, 3005, 3009, 3010, 21010, 200_074]),
-    ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402, 21044]),
-    ("Update", CLUSTER, &[25, 306, 316, 329, 906, 908, 1008, 3001, 3002, 3003, 3006, 3007, 3008, 21020, 21021]),
+    ("Get,List", CLUSTER, &[21, 43, 45, 201, 305, 402, 21044, 21051]),
+    (
+        "Update",
+        CLUSTER,
+        &[
+            25, 306, 316, 329, 906, 908, 1008, 3001, 3002, 3003, 3006, 3007, 3008, 21007, 21020, 21021, 21050, 21052,
+            21053, 21054,
+        ],
+    ),
     ("Delete", GROUP, &[207, 5003]),
     ("Delete", TOPIC, &[21031, 215, 5002]),
 ];
@@ -64,6 +71,7 @@ fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Recei
     );
     let body = json!({
         "topic": "T", "group": "CG", "consumerGroup": "CG", "groupName": "CG", "mode": "PULL",
+        "timing": {"everyMs": 60_000}, "message": {"body": "eA==", "properties": {}},
         "subscriptionData": {"topic": "T"}, "mqSet": [{"topic": "T"}],
         "topicConfigList": [{"topicName": "T"}], "groupConfigList": [{"groupName": "CG"}],
         "topicList": ["T"], "groupNameList": ["CG"],
@@ -100,7 +108,8 @@ fn every_request_needs_exactly_its_rights() {
             for code in *codes {
                 let mut user = secured.user("shop", &rules.iter().map(String::as_str).collect::<Vec<_>>());
                 let response = request(&mut user, *code, &record);
-                assert_ne!(response.code, NO_PERMISSION, "{code}: {}", response.remark);
+                let needs_super_user = *code == 21054;
+                assert_eq!(response.code == NO_PERMISSION, needs_super_user, "{code}: {}", response.remark);
             }
         }
     }

@@ -367,6 +367,8 @@ fn client_topic_and_broker_headers_decode_and_encode_like_apaches() {
             idle_epoch: None,
             impairment: None,
             is_preferred: None,
+            is_draining: None,
+            is_standby: None,
         },
         None,
         false

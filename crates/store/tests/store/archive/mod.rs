@@ -4,6 +4,8 @@ mod crashes;
 mod full_disk;
 mod inspection;
 mod reads;
+mod shares;
+mod sizes;
 
 use std::collections::BTreeMap;
 use std::path::Path;

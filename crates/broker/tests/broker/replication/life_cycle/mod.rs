@@ -330,7 +330,9 @@ fn files_of(state: &Listed, fs: &dyn Fs, with_backup: bool) -> Vec<PathBuf> {
         Vec::from_iter(own.map(|name| directory.join(name)))
     };
     let files = [list("config", state.checkpoints), list(state.index.unwrap_or(state.name), &["manifest"])].concat();
-    assert!(files.len() >= state.checkpoints.len().max(1), "{} has only written {files:?}", state.name);
+    // This broker has no users.
+    let written = state.checkpoints.iter().filter(|file| **file != "config/creators.json").count();
+    assert!(files.len() >= written.max(1), "{} has only written {files:?}", state.name);
     files
 }
 

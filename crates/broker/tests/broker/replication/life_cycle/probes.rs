@@ -99,6 +99,11 @@ fn create_and_commit(peer: &mut Peer, label: &str) {
     send(peer, label, "consumed", &[]);
     assert_eq!(stored(peer, label), ["consumed"]);
     commit(peer, label);
+    succeeded(&peer.call(
+        SET_QUOTA,
+        &[("subject", &format!("Topic:{label}"))],
+        br#"{"limits":{"maxBytes":1000000000}}"#,
+    ));
 }
 
 pub(super) fn commit(peer: &mut Peer, label: &str) {
@@ -113,6 +118,7 @@ fn read_commits(peer: &mut Peer, seen: &mut Vec<String>) {
         found.code == SUCCESS
             && found.number("offset") == 1
             && peer.call(GET_TOPIC_CONFIG, &[("topic", label)], &[]).code == SUCCESS
+            && String::from_utf8_lossy(&peer.call(GET_QUOTAS, &[], &[]).body).contains(&format!("Topic:{label}"))
     };
     *seen = LABELS.into_iter().filter(has_commit).map(str::to_owned).collect();
 }

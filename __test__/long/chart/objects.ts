@@ -1,0 +1,58 @@
+/** The fields of Kubernetes objects that the chart's test reads. */
+
+export interface KubernetesObject {
+  readonly apiVersion: string
+  readonly kind: string
+  readonly metadata: {
+    readonly name: string
+    readonly namespace: string
+    readonly uid: string
+    readonly labels: Record<string, string>
+    readonly deletionTimestamp?: string
+  }
+  readonly data?: Record<string, string>
+  readonly spec?: unknown
+}
+
+export interface Container {
+  readonly name: string
+  readonly command: string[]
+  readonly args: string[]
+  readonly env: {
+    name: string
+    value?: string
+    valueFrom?: { fieldRef?: { fieldPath: string }; secretKeyRef?: { name: string; key: string } }
+  }[]
+  readonly ports?: { name: string; containerPort: number }[]
+  readonly volumeMounts?: { name: string; mountPath: string }[]
+  readonly readinessProbe?: { httpGet: { path: string; port: string }; timeoutSeconds: number }
+  readonly lifecycle?: { preStop: { exec: { command: string[] } } }
+}
+
+export interface Volume {
+  readonly name: string
+  readonly configMap?: { name: string }
+  readonly secret?: { secretName: string; items: { key: string; path: string }[] }
+  readonly persistentVolumeClaim?: { claimName: string }
+}
+
+export interface Pod extends KubernetesObject {
+  readonly spec: {
+    readonly hostname?: string
+    readonly subdomain?: string
+    readonly terminationGracePeriodSeconds: number
+    readonly initContainers?: Container[]
+    readonly containers: Container[]
+    readonly volumes: Volume[]
+  }
+  readonly status: { conditions?: { type: string; status: string }[] }
+}
+
+export interface Service extends KubernetesObject {
+  readonly spec: {
+    readonly clusterIP: string
+    readonly publishNotReadyAddresses?: boolean
+    readonly selector: Record<string, string>
+    readonly ports: { name: string; port: number }[]
+  }
+}

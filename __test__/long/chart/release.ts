@@ -1,0 +1,125 @@
+/** The release `mq` of the chart in a namespace of its own, with the Secrets that docs/kubernetes.md asks for. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseAllDocuments } from 'yaml'
+import { createSelfSigned } from '../../../ts/native.js'
+import { Cli } from '../../integration/helpers/cli.js'
+import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { until } from '../../interop/helpers/until.js'
+import type { ControlPlane } from './control-plane.js'
+import type { KubernetesObject, Pod } from './objects.js'
+import type { PodRunner, Run } from './pod-runner.js'
+
+export const CHART = join(repositoryRoot, 'examples/deployment/chart')
+export const PASSWORDS = { admin: 'of the administrator', nodes: 'of the "nodes" $(POD_NAME)', shop: 'of the shop' }
+
+const manual = readFileSync(join(repositoryRoot, 'docs/kubernetes.md'), 'utf8')
+const EXAMPLE = /^```yaml\n(# values\.yaml\n.*?)^```/ms.exec(manual)![1]!
+
+const isReady = ({ metadata, status }: Pod) =>
+  !metadata.deletionTimestamp && status.conditions?.some(each => each.type === 'Ready' && each.status === 'True')
+
+export class Release {
+  readonly namespace: string
+  readonly #plane: ControlPlane
+  readonly #runner: PodRunner
+  #ca = ''
+  #namesrvAddr = ''
+
+  private constructor(plane: ControlPlane, runner: PodRunner, namespace: string) {
+    this.#plane = plane
+    this.#runner = runner
+    this.namespace = namespace
+  }
+
+  /** The API server refuses pods below the level `restricted` in its namespace, and warns of templates for them. */
+  static async prepare(plane: ControlPlane, runner: PodRunner, namespace: string): Promise<Release> {
+    const labels = Object.fromEntries(['enforce', 'warn'].map(it => [`pod-security.kubernetes.io/${it}`, 'restricted']))
+    await plane.send('POST', '/api/v1/namespaces', { metadata: { name: namespace, labels } })
+    const { certificate, key } = createSelfSigned([`*.mq.${namespace}.svc.cluster.local`])
+    const secrets = {
+      'mq-tls': { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': certificate },
+      'mq-auth': { 'admin-password': PASSWORDS.admin, 'nodes-password': PASSWORDS.nodes },
+      shop: { password: PASSWORDS.shop }
+    }
+    for (const [name, stringData] of Object.entries(secrets))
+      await plane.send('POST', `/api/v1/namespaces/${namespace}/secrets`, { metadata: { name }, stringData })
+    const release = new Release(plane, runner, namespace)
+    release.#ca = plane.file(`${namespace}.crt`, certificate)
+    return release
+  }
+
+  /** Runs Helm with the example of the manual, and these values on top. */
+  #helm(command: string[], values: object, ...flags: string[]): Promise<string> {
+    const files = ['-f', this.#plane.file('example.yaml', EXAMPLE), '-f', this.#plane.file('values.json', values)]
+    return this.#plane.helm(...command, 'mq', CHART, '-n', this.namespace, ...files, ...flags)
+  }
+
+  async template(values: object = {}, ...flags: string[]): Promise<KubernetesObject[]> {
+    return parseAllDocuments(await this.#helm(['template'], values, ...flags)).map(each => each.toJS())
+  }
+
+  /** Has the API server judge the objects strictly, and store none. */
+  async validate(objects: readonly KubernetesObject[]): Promise<void> {
+    for (const object of objects) {
+      const { apiVersion, kind, metadata } = object
+      const path = `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}/namespaces/${metadata.namespace}`
+      const query = 'dryRun=All&fieldValidation=Strict&fieldManager=test&force=true'
+      const url = `${path}/${kind.toLowerCase()}s/${metadata.name}?${query}`
+      await this.#plane.send('PATCH', url, object, 'application/apply-patch+yaml')
+    }
+  }
+
+  /** Installs or upgrades it. An error has the output of the pods. */
+  async deploy(values: object = {}, ...flags: string[]): Promise<void> {
+    const notes = await this.#helm(['upgrade', '--install'], values, '--timeout=5m', ...flags).catch((error: Error) => {
+      const logs = this.runs().map(({ pod, step, process }) => `${pod}, ${step}:\n${process.output}`)
+      throw new Error([error.message, ...this.#runner.errors, ...logs].join('\n'))
+    })
+    this.#namesrvAddr = this.#runner.withPorts(/namesrvAddr +(\S+)/.exec(notes)![1]!)
+  }
+
+  async uninstall(): Promise<void> {
+    await this.#plane.helm('uninstall', 'mq', '-n', this.namespace, '--ignore-not-found')
+    await until('the pods are gone', async () => (await this.#brokers()).length === 0, { timeoutMs: 150_000 })
+  }
+
+  async #brokers(): Promise<Pod[]> {
+    const path = `/api/v1/namespaces/${this.namespace}/pods?labelSelector=app.kubernetes.io/component=broker`
+    return (await this.#plane.get<{ items: Pod[] }>(path)).items
+  }
+
+  async untilReady(count: number): Promise<void> {
+    const holds = async () => (await this.#brokers()).filter(isReady).length === count
+    await until(`${count} pods are ready`, holds, { everyMs: 250, timeoutMs: 150_000 })
+  }
+
+  /** The commands that its pods have started. */
+  runs(step?: string): Run[] {
+    return this.#runner.runs.filter(run => run.namespace === this.namespace && run.step === (step ?? run.step))
+  }
+
+  /** Starts a command outside the pods, with the addresses that Helm has printed. Without a user it has no TLS either. */
+  start(user: 'admin' | 'shop' | undefined, ...words: string[]): Cli {
+    const security = user && {
+      ROCKETMQ_TLS_CA: this.#ca,
+      ROCKETMQ_ACCESS_KEY: user,
+      ROCKETMQ_SECRET_KEY: PASSWORDS[user]
+    }
+    return new Cli(words, { ...this.#runner.dns, NAMESRV_ADDR: this.#namesrvAddr, ...security })
+  }
+
+  /** The output of a command that must succeed. */
+  async run(user: 'admin' | 'shop' | undefined, ...words: string[]): Promise<string> {
+    await using command = this.start(user, ...words)
+    assert.equal(await command.exited(), 0, command.stderr)
+    return command.stdout
+  }
+
+  /** Consumes as the declared user until all these bodies have arrived. */
+  async receives(...bodies: string[]): Promise<void> {
+    await using consumer = this.start('shop', 'consume', '-t', 'Orders', '-g', 'billing', '--from-first')
+    for (const body of bodies) await consumer.untilPrinted(new RegExp(` ${body}$`, 'm'))
+  }
+}

@@ -1,0 +1,183 @@
+//! The quotas that were set, in `config/quotas.json`, and the accounts that they apply to. Apache's broker ignores the file.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use arc_swap::ArcSwap;
+use parking_lot::Mutex;
+use rocketmq_codec::json;
+use rocketmq_env::Unparker;
+use serde::{Deserialize, Serialize};
+
+use super::journal::{Journal, Key};
+use crate::error::BrokerError;
+use crate::persist::table_file::TableFile;
+use crate::persist::{Table, Written};
+use crate::quota::{Account, Quota, Subject};
+
+/// Above this many accounts, those of users without a connection are forgotten.
+const KEPT_ACCOUNTS: usize = 4_096;
+
+/// A quota with its version.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    #[serde(flatten)]
+    pub(crate) quota: Quota,
+    /// Among the replica groups of a node the highest wins. A removed quota stays as an empty one for that.
+    #[serde(default)]
+    pub(crate) counter: i64,
+}
+
+/// By subject.
+pub type QuotaTable = BTreeMap<Subject, Entry>;
+
+#[derive(Default, Serialize, Deserialize)]
+struct QuotasFile {
+    quotas: QuotaTable,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    table: QuotaTable,
+    /// The users that have connected, or have a quota.
+    users: HashMap<String, Arc<Account>>,
+    /// The service that measures topics.
+    measurer: Option<Unparker>,
+}
+
+impl State {
+    fn apply_to(&self, account: &Account) {
+        let quota = |subject| self.table.get(subject).map(|entry| &entry.quota);
+        let default = quota(&Subject::Default).filter(|_| matches!(account.subject, Subject::User(_)));
+        account.apply(quota(&account.subject).unwrap_or(&Quota::default()), default);
+    }
+}
+
+/// All quotas of the broker.
+#[derive(Debug)]
+pub(crate) struct Quotas {
+    state: Mutex<State>,
+    /// The topics that have a quota. Sends read it without a lock.
+    topics: ArcSwap<HashMap<String, Arc<Account>>>,
+    has_topics: AtomicBool,
+    generation: AtomicU64,
+    file: TableFile,
+    journal: Arc<Journal>,
+}
+
+impl Quotas {
+    pub(super) fn load(file: TableFile, journal: Arc<Journal>) -> Result<Self, BrokerError> {
+        let table = file.file().load::<QuotasFile>()?.unwrap_or_default().quotas;
+        let (state, topics, has_topics, generation) = Default::default();
+        let quotas = Self { state, topics, has_topics, generation, file: file.loaded(), journal };
+        quotas.apply(&mut quotas.state.lock(), |empty| *empty = table);
+        Ok(quotas)
+    }
+
+    pub(crate) fn get(&self, subject: &Subject) -> Option<Entry> {
+        self.state.lock().table.get(subject).cloned()
+    }
+
+    pub(crate) fn all(&self) -> QuotaTable {
+        self.state.lock().table.clone()
+    }
+
+    /// How many have a limit.
+    pub(crate) fn count(&self) -> usize {
+        self.state.lock().table.values().filter(|entry| !entry.quota.limits.is_empty()).count()
+    }
+
+    /// Changes whenever a quota does.
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// Adds, replaces or removes an entry.
+    pub(crate) fn put(&self, subject: &Subject, entry: Option<Entry>) {
+        let mut state = self.state.lock();
+        if state.table.get(subject) != entry.as_ref() {
+            self.apply(&mut state, |table| {
+                table.remove(subject);
+                table.extend(entry.map(|entry| (subject.clone(), entry)));
+            });
+            self.file.changed(&subject.to_string(), false);
+            self.journal.note(|| Key::Quota(subject.clone()));
+        }
+    }
+
+    pub(crate) fn replace(&self, of_master: QuotaTable) {
+        let mut state = self.state.lock();
+        if state.table != of_master {
+            self.apply(&mut state, |table| *table = of_master);
+            self.file.changed("", false);
+        }
+    }
+
+    fn apply(&self, state: &mut State, change: impl FnOnce(&mut QuotaTable)) {
+        change(&mut state.table);
+        let (known, mut topics) = (self.topics.load(), HashMap::new());
+        for (subject, _) in state.table.iter().filter(|(_, entry)| !entry.quota.limits.is_empty()) {
+            if let Subject::Topic(name) = subject {
+                let account = known.get(name).cloned().unwrap_or_else(|| Arc::new(Account::new(subject.clone())));
+                topics.insert(name.clone(), account);
+            }
+        }
+        // Those that have lost their quota too, because a send or the measuring service may still hold them.
+        state.users.values().chain(topics.values()).chain(known.values()).for_each(|account| state.apply_to(account));
+        self.has_topics.store(!topics.is_empty(), Ordering::Release);
+        self.topics.store(Arc::new(topics));
+        self.generation.fetch_add(1, Ordering::Release);
+        state.measurer.iter().for_each(Unparker::unpark);
+    }
+
+    /// The account of a user, with or without a quota.
+    pub(crate) fn user(&self, name: &str) -> Arc<Account> {
+        let mut state = self.state.lock();
+        if let Some(account) = state.users.get(name) {
+            return Arc::clone(account);
+        }
+        if state.users.len() >= KEPT_ACCOUNTS && state.users.len() == state.users.capacity() {
+            state.users.retain(|_, account| Arc::strong_count(account) > 1);
+        }
+        let account = Arc::new(Account::new(Subject::User(name.to_owned())));
+        state.apply_to(&account);
+        state.users.insert(name.to_owned(), Arc::clone(&account));
+        account
+    }
+
+    pub(crate) fn users(&self) -> Vec<Arc<Account>> {
+        self.state.lock().users.values().cloned().collect()
+    }
+
+    /// The account of a topic that has a quota.
+    #[inline]
+    pub(crate) fn topic(&self, name: &str) -> Option<Arc<Account>> {
+        self.has_topics.load(Ordering::Acquire).then(|| self.topics.load().get(name).cloned()).flatten()
+    }
+
+    pub(crate) fn topics(&self) -> Vec<Arc<Account>> {
+        self.topics.load().values().cloned().collect()
+    }
+
+    /// `measurer` is woken by every change.
+    pub(crate) fn set_measurer(&self, measurer: Unparker) {
+        self.state.lock().measurer = Some(measurer);
+    }
+
+    /// Runs `then` when all changes so far are on disk, or could not be written.
+    pub(crate) fn when_written(&self, then: Written) {
+        self.file.when_written(then);
+    }
+}
+
+impl Table for Quotas {
+    fn persist(&self) -> bool {
+        // The version of the file first: a change in between is then written again.
+        self.file.write(|| (self.file.due(), json::to_vec_pretty(&QuotasFile { quotas: self.all() })))
+    }
+
+    fn unsaved_changes(&self) -> Option<String> {
+        self.file.unsaved_changes("quotas")
+    }
+}

@@ -1,0 +1,39 @@
+//! Lets an operation find out on the way that it has to search files or read the archive, and leave its event loop for that.
+//!
+//! It fails there with a refusal that front ends do not pass on: they repeat the operation on a thread that may block. So whatever it
+//! has done before must be safe to repeat, as after any other failure.
+
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_env::event_loop;
+use rocketmq_store::MessageStore;
+
+/// The remark of that refusal.
+pub const WOULD_BLOCK: &str = "the broker has to read from its disk first; retry later";
+
+/// Fails on an event loop.
+#[inline]
+pub fn check_may_block() -> Result<(), Refusal> {
+    if event_loop::is_current() { Err(Refusal::new(response_code::SYSTEM_BUSY, WOULD_BLOCK)) } else { Ok(()) }
+}
+
+/// Fails on an event loop if only the archive can have the record at a position of the log.
+#[inline]
+pub(crate) fn check_may_read(store: &MessageStore, position: i64) -> Result<(), Refusal> {
+    if store.has_archive() && position < store.min_physical_offset() { check_may_block() } else { Ok(()) }
+}
+
+/// Fails on an event loop if a read of a queue from an offset would go to the archive.
+pub(crate) fn check_may_read_queue(
+    store: &MessageStore,
+    topic: &str,
+    queue_id: i32,
+    offset: i64,
+) -> Result<(), Refusal> {
+    if store.is_archived(topic, queue_id, offset) { check_may_block() } else { Ok(()) }
+}
+
+/// Whether an operation has to be repeated on a thread that may block.
+#[inline]
+pub fn would_block<T>(outcome: &Result<T, Refusal>) -> bool {
+    outcome.as_ref().is_err_and(|refusal| refusal.remark == WOULD_BLOCK)
+}

@@ -1,0 +1,113 @@
+//! What a master passes to a backup: all that a new slave would copy. [`restore`](super::restore) turns it into a store again.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use rocketmq_codec::{Refusal, response_code};
+use serde::{Deserialize, Serialize};
+
+use super::snapshot::{Tables, progress};
+use super::states::{owner_of, states};
+use crate::context::Core;
+use crate::meta::progress::{Digests, Progress};
+use crate::pipeline::store_error;
+
+const PAGE_BYTES: usize = 4 * 1024 * 1024;
+/// Each further attempt needs the deletion of a topic within a few milliseconds.
+const ATTEMPTS: usize = 10;
+
+/// The first line of a state, which tells the caller what else to copy.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Summary {
+    broker_name: String,
+    /// The replica groups of its node; empty if it is alone.
+    groups: Vec<String>,
+    /// See [`BrokerConfig::portable_settings`](crate::config::BrokerConfig::portable_settings).
+    pub(super) settings: BTreeMap<String, String>,
+    has_users: bool,
+    time_ms: i64,
+    /// See [`LogRequest::term`].
+    term: String,
+    log_file_bytes: u64,
+    log_start: i64,
+    pub(super) log_end: i64,
+}
+
+/// The second line. The snapshots follow it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct State {
+    pub(super) tables: Tables,
+    pub(super) progress: Progress,
+    /// The part and the length of each snapshot.
+    pub(super) snapshots: Vec<(String, usize)>,
+}
+
+/// All that the log and the archive do not have. Blocks.
+pub fn state(core: &Core) -> io::Result<Vec<u8>> {
+    let (term, mut tail, mut snapshots) = (term(core), Vec::new(), Vec::new());
+    // First, so that the log has all that they cover.
+    for part in states(core).filter_map(|(listed, _)| listed.part) {
+        let before = tail.len();
+        owner_of(core, part)?.write(&mut tail)?;
+        snapshots.push((part.to_owned(), tail.len() - before));
+    }
+    // The tables are read last, so that every message has its topic. Only a deletion in between would undo that.
+    let read = |_| {
+        let deletions = core.store.deletions();
+        let (progress, tables) = (progress(core, true, &Digests::new()), Tables::of(core));
+        (core.store.deletions() == deletions).then_some((progress, tables))
+    };
+    let (progress, tables) =
+        (0..ATTEMPTS).find_map(read).ok_or_else(|| io::Error::other("topics are being deleted; try again"))?;
+    let config = core.config();
+    let summary = Summary {
+        broker_name: config.broker_name.clone(),
+        groups: config.placement.groups.clone(),
+        settings: config.portable_settings(),
+        has_users: config.security.acl.authentication_enabled && !config.is_further_group(),
+        time_ms: core.clock.now_ms(),
+        term,
+        log_file_bytes: config.store.commit_log_segment_bytes,
+        log_start: progress.log_start,
+        log_end: progress.log_end,
+    };
+    let lines = [serde_json::to_vec(&summary)?, serde_json::to_vec(&State { tables, progress, snapshots })?, tail];
+    Ok(lines.join(&b'\n'))
+}
+
+fn term(core: &Core) -> String {
+    format!("{}-{}", core.started_ms, core.meta.topics.epoch())
+}
+
+/// A request for a page of the log.
+#[derive(Debug, Deserialize)]
+pub struct LogRequest {
+    /// That of the state. After a restart or an election, the log may have other records at its last positions.
+    term: String,
+    /// The start of a record.
+    from: i64,
+    to: i64,
+}
+
+impl LogRequest {
+    /// Four positions of 8 bytes, and then the page's [records](rocketmq_store::MessageStore::read_records). They are the starts of its
+    /// last record and of the next page, and start and end of the first range that is lost to damage, or zeros. Blocks.
+    ///
+    /// # Errors
+    /// `PULL_OFFSET_MOVED` if the caller needs a new state.
+    pub fn serve(&self, core: &Core) -> Result<Vec<u8>, Refusal> {
+        let mut page = vec![0; 32];
+        let read = core.store.read_records(self.from..self.to, PAGE_BYTES, &mut page);
+        let outdated = |cause| Err(Refusal::new(response_code::PULL_OFFSET_MOVED, cause));
+        if self.term != term(core) || !core.is_master() {
+            return outdated("the master has changed");
+        } else if self.from < core.store.min_physical_offset() {
+            return outdated("retention has deleted a file of the log");
+        }
+        let (last, next) = read.map_err(store_error)?;
+        let lost = core.store.first_lost_range(self.from..next.max(self.from + 1)).unwrap_or_default();
+        page[..32].copy_from_slice([last, next, lost.start, lost.end].map(i64::to_be_bytes).as_flattened());
+        Ok(page)
+    }
+}

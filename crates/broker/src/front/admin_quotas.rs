@@ -1,0 +1,79 @@
+//! Quotas: 21050 and 21051. Apache's broker has none.
+
+use std::collections::BTreeMap;
+
+use rocketmq_auth::{AuditKind, User};
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::metrics::quotas::{self, Usage};
+use rocketmq_broker_core::ops;
+use rocketmq_broker_core::quota::{Quota, Subject};
+use rocketmq_codec::{Command, Refusal, response_code};
+use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_json};
+use serde::Serialize;
+
+use super::context::{Call, Front};
+use super::deferred::respond_when_written;
+
+#[derive(Serialize)]
+struct Found {
+    quotas: BTreeMap<Subject, Quota>,
+    usage: Vec<Usage>,
+}
+
+fn subject(request: &Command<'_>) -> Result<Subject, Refusal> {
+    Subject::try_from(field(request, "subject")?.to_owned()).map_err(invalid)
+}
+
+fn invalid(remark: String) -> Refusal {
+    Refusal::new(response_code::INVALID_PARAMETER, remark)
+}
+
+/// The topic that would drop its oldest messages after this request.
+pub(super) fn dropped_topic(core: &Core, request: &Command<'_>) -> Result<Option<String>, Refusal> {
+    let subject = subject(request)?;
+    let drops = ops::admin::quotas::would_drop(core, &subject, &json_body(request)?);
+    Ok(if let (Subject::Topic(name), true) = (subject, drops) { Some(name) } else { None })
+}
+
+pub(super) fn set_quota(call: Call<'_>) -> Handled {
+    let Call { front, core, connection, request, user, .. } = call;
+    let (subject, broker) = (subject(request)?, core.config().broker_name.clone());
+    let is_own = |user: &User| subject == Subject::Default || subject == Subject::User(user.name().to_owned());
+    let caller = call.caller();
+    let line = |text| caller.line(subject.to_string(), text);
+    if let Some(user) = user.filter(|user| !user.is_super() && is_own(user)) {
+        let remark =
+            format!("User:{} cannot change its own quota or the default; that needs a super user", user.name());
+        front.audit.record(AuditKind::Refusal, || line(format!("refused a change of quotas by {caller}: {remark}")));
+        return Err(Refusal::new(response_code::NO_PERMISSION, remark));
+    }
+    let allow = |quota: &Quota| match why_unused(front, &subject).filter(|_| *quota != Quota::default()) {
+        Some(cause) => Err(invalid(format!("broker {broker} cannot set the quota of {subject}: {cause}"))),
+        None => Ok(()),
+    };
+    let then = respond_when_written(connection, request);
+    let quota = ops::admin::quotas::set(core, (&subject, &json_body(request)?), allow, then)?;
+    front.audit.record(AuditKind::Change, || line(format!("{caller} set the quota of {subject}: {quota}")));
+    Ok(())
+}
+
+/// Why a quota for this subject would limit nobody.
+fn why_unused(front: &Front, subject: &Subject) -> Option<&'static str> {
+    match subject {
+        Subject::Topic(_) => None,
+        _ if !front.access.config().authentication_enabled => {
+            Some("it does not know who its clients are; start it with authenticationEnabled=true, or limit a topic")
+        }
+        Subject::Default => None,
+        Subject::User(name) => match front.access.users().get(name) {
+            None => Some("that user does not exist; create it first"),
+            Some(user) => user.is_super().then_some("super users have no quotas; give the client an ordinary user"),
+        },
+    }
+}
+
+pub(super) fn get_quotas(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
+    let mut usage = quotas::usage(core);
+    usage.retain(|usage| why_unused(front, &usage.subject).is_none());
+    succeed_with_json(request, out, &Found { quotas: quotas::all(core), usage })
+}

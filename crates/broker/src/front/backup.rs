@@ -1,0 +1,38 @@
+//! READ_BACKUP, which Apache's broker does not have.
+
+use rocketmq_auth::AuditKind;
+use rocketmq_broker_core::role::archive::ArchiveRequest;
+use rocketmq_broker_core::role::backup::{self, LogRequest};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_remoting::reply::{Handled, field};
+
+use super::context::Call;
+
+/// Responds with the `part` of a backup. That has every message and every password, so no policy grants it.
+pub(super) fn read_backup(call: Call<'_>) -> Handled {
+    let Call { front, core, connection, request, user, .. } = call;
+    let (snapshots, user) = (&front.snapshots, user.filter(|user| user.is_super()));
+    if front.access.config().authentication_enabled && user.is_none() {
+        return Err(Refusal::new(response_code::NO_PERMISSION, "only a super user may take a backup"));
+    }
+    if !core.is_master() {
+        return Err(core.not_master());
+    }
+    let part = field(request, "part")?;
+    if part == "users" || part == "state" && request.ext.get("from") == Some("0") {
+        let caller = call.caller();
+        let text = format!("{caller} copied the {part} for a backup");
+        front.audit.record(AuditKind::Change, || caller.line(String::new(), text));
+    }
+    match (part, user) {
+        ("state", _) => snapshots.page_of(core, connection, request, false, backup::state),
+        ("log", _) => snapshots.read_store(core, connection, request, LogRequest::serve),
+        ("archive", _) => snapshots.read_store(core, connection, request, ArchiveRequest::serve),
+        ("users", Some(user)) => {
+            let (access, user) = (front.access.clone(), user.clone());
+            let export = move |_: &_| access.export_file(&user).map_err(std::io::Error::other);
+            snapshots.page_of(core, connection, request, false, export)
+        }
+        _ => Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup")),
+    }
+}

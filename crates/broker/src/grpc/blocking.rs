@@ -1,0 +1,27 @@
+//! Repeats the part of a call that has to wait for the disk on a thread that may block.
+
+use rocketmq_broker_core::ops::backlog::WOULD_BLOCK;
+
+use super::context::Call;
+use super::proto::{Code, Status};
+use super::status::Outcome;
+
+/// Whether an operation has to be repeated on a thread that may block.
+pub(super) fn would_block<T>(outcome: &Outcome<T>) -> bool {
+    outcome.as_ref().is_err_and(|status| status.message == WOULD_BLOCK)
+}
+
+/// Runs `work` here, and again on another thread if it [would block](would_block). Only then is the request copied.
+pub(super) async fn run<R: Clone + Send + 'static, T: Send + 'static>(
+    call: &Call,
+    request: &R,
+    work: fn(&Call, &R) -> Outcome<T>,
+) -> Outcome<T> {
+    let outcome = work(call, request);
+    if !would_block(&outcome) {
+        return outcome;
+    }
+    let (call, request) = (call.clone(), request.clone());
+    let ended = tokio::task::spawn_blocking(move || work(&call, &request)).await;
+    ended.map_err(|cause| Status::new(Code::InternalServerError, cause.to_string()))?
+}

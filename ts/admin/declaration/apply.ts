@@ -1,0 +1,174 @@
+/** Brings a cluster to what a declaration says, and describes one in that form. */
+import { isDeepStrictEqual } from 'node:util'
+import { BrokerError, ClientErrorCode, InvalidArgumentError, RocketMQError, RouteError } from '../../errors.js'
+import { suggestion } from '../../options.js'
+import { pause, timers } from '../../timers.js'
+import type { AccessChange } from '../access.js'
+import { describeGroups, groupEntry } from './groups.js'
+import { type Path, located, mistake } from './paths.js'
+import { describeQuotas, quotaEntries } from './quotas.js'
+import { describeSchedules, scheduleEntry } from './schedules.js'
+import { type AdminParts, type Entry, type Step, Survey, mapInTurns, withoutDefaults } from './section.js'
+import { entriesAt, fieldsAt } from './shape.js'
+import { describeTopics, topicEntry } from './topics.js'
+import type { AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './types.js'
+import { describeUsers, userEntry } from './users.js'
+
+const SECTIONS = { topics: 'any', groups: 'any', users: 'any', quotas: 'any', schedules: 'any' } as const
+const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange']
+/** Each further attempt needs a change by somebody else. */
+const MAX_ATTEMPTS = 10
+const MASTER_PATIENCE_MS = 10_000
+const MASTER_POLL_MS = 100
+
+/** See `Admin#apply`. */
+export async function apply(
+  admin: AdminParts,
+  declaration: Declaration,
+  options: ApplyOptions
+): Promise<AppliedChange[]> {
+  checkOptions(options)
+  const entries = readEntries(declaration, options.directory ?? '.', admin.caller())
+  const made = new Map<Entry, AppliedChange[]>(entries.map(entry => [entry, []]))
+  for (let deadlineMs: number | undefined; ; await pause(MASTER_POLL_MS)) {
+    try {
+      await applyEntries(admin, made, options)
+      return [...made.values()].flat()
+    } catch (error) {
+      if (!hasMetMasterChange(error) || timers.now() > (deadlineMs ??= timers.now() + MASTER_PATIENCE_MS)) throw error
+    }
+  }
+}
+
+/** Masters move in the first seconds of a cluster and in every restart, which is when declarations are applied. */
+function hasMetMasterChange(error: unknown): boolean {
+  if (error instanceof BrokerError) return error.remark.includes('is not its master now')
+  return error instanceof RouteError && error.clientErrorCode === ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION
+}
+
+/** Adds the changes of each entry to its list. */
+async function applyEntries(
+  admin: AdminParts,
+  made: ReadonlyMap<Entry, AppliedChange[]>,
+  { cluster, signal, dryRun, allowDeletions, onChange }: ApplyOptions
+): Promise<void> {
+  const entries = [...made.keys()]
+  const topics = new Map(
+    entries.filter(({ path }) => path[0] === 'topics').map(({ path, isAbsent }) => [String(path[1]), !isAbsent])
+  )
+  const plan = async (entry: Entry, survey = new Survey(admin, { cluster, signal }, topics)): Promise<Step[]> => {
+    const steps = await entry.plan(survey).catch((error: unknown) => Promise.reject(located(entry.path, error)))
+    if (!dryRun && !allowDeletions) steps.forEach(step => refuseLoss(step.path ?? entry.path, step.change))
+    return steps
+  }
+  const survey = new Survey(admin, { cluster, signal }, topics)
+  await survey.masters()
+  const plans = await mapInTurns(entries, async entry => ({ entry, steps: await plan(entry, survey) }))
+  if (dryRun) return plans.forEach(({ entry, steps }) => made.get(entry)!.push(...steps.map(({ change }) => change)))
+
+  for (const stage of inStages(plans)) {
+    await mapInTurns(stage, async ({ entry, steps }) => {
+      for await (const change of converge(entry.path, steps, () => plan(entry))) {
+        made.get(entry)!.push(change)
+        onChange?.(change)
+      }
+      await entry.settle?.(survey).catch((error: unknown) => Promise.reject(located(entry.path, error)))
+    })
+  }
+}
+
+/** Each change waits for the disk and the replicas. So topics are changed side by side, and so are groups, of which there may be thousands. */
+function inStages<T extends { readonly entry: Entry }>(plans: readonly T[]): T[][] {
+  const stages: T[][] = []
+  for (const plan of plans) {
+    const [{ path, isAbsent }, last] = [plan.entry, stages.at(-1)?.[0]?.entry]
+    const joins = last !== undefined && last.path[0] === path[0] && last.isAbsent === isAbsent
+    if (joins && (path[0] === 'topics' || path[0] === 'groups')) stages.at(-1)!.push(plan)
+    else stages.push([plan])
+  }
+  return stages
+}
+
+/** A misspelt `dryRun` must not change the cluster. */
+function checkOptions(options: ApplyOptions): void {
+  const unknown = Object.keys(options).find(name => !OPTIONS.includes(name))
+  if (unknown !== undefined)
+    throw new InvalidArgumentError(`apply() has no option ${unknown}${suggestion(unknown, OPTIONS)}`)
+  for (const name of ['dryRun', 'allowDeletions'] as const) {
+    if (typeof (options[name] ?? false) !== 'boolean') throw new InvalidArgumentError(`${name} must be true or false`)
+  }
+}
+
+/**
+ * In the order of their changes. An entry may need those of earlier sections, so deletions follow in reverse. The caller's own user comes
+ * last, because it may lose its password or its rights.
+ */
+function readEntries(declaration: Declaration, directory: string, caller: string | undefined): Entry[] {
+  if (declaration === null || declaration === undefined) throw mistake([], 'it is empty')
+  const sections = fieldsAt([], declaration, SECTIONS)
+  const named = (section: string, read: (path: Path, name: string, given: unknown) => Entry): Entry[] =>
+    entriesAt([section], sections[section]).map(([name, given]) => read([section, name], name, given))
+  const entries = [
+    // Clients turn to a new broker as soon as it has their topic.
+    ...named('users', (path, name, given) => userEntry(path, name, given, directory)),
+    ...named('topics', topicEntry),
+    ...named('groups', groupEntry),
+    ...quotaEntries(['quotas'], sections['quotas']),
+    ...named('schedules', scheduleEntry)
+  ]
+  const own = entries.filter(({ path }) => path[0] === 'users' && path[1] === caller)
+  const others = entries.filter(entry => !own.includes(entry))
+  return [
+    ...others.filter(({ isAbsent }) => !isAbsent),
+    ...others.filter(({ isAbsent }) => isAbsent).toReversed(),
+    ...own
+  ]
+}
+
+function refuseLoss(path: Path, { action, kind, name, loss }: AppliedChange): void {
+  if (loss !== undefined) throw mistake(path, `to ${action} ${kind} ${name} needs allowDeletions: ${loss}`)
+}
+
+/** Makes the changes of an entry. Another instance may apply the same declaration, so a refused one is planned again. */
+async function* converge(
+  path: Path,
+  planned: readonly Step[],
+  planAgain: () => Promise<Step[]>
+): AsyncGenerator<AppliedChange> {
+  let steps = [...planned]
+  for (let attempts = 1, step; (step = steps.shift()) !== undefined;) {
+    const { change } = step
+    let result: unknown
+    try {
+      result = await step.run()
+    } catch (error) {
+      if (!mayBeRace(error) || attempts++ === MAX_ATTEMPTS) throw located(step.path ?? path, error)
+      steps = await planAgain()
+      if (steps.some(next => isDeepStrictEqual(next.change, change))) throw located(step.path ?? path, error)
+      continue
+    }
+    const { outdatedBrokers = [] } = (result ?? {}) as Partial<Exclude<AccessChange, undefined>>
+    yield outdatedBrokers.length > 0 ? { ...change, outdatedBrokers } : change
+  }
+}
+
+/** After any other error a change may be visible and still not last, such as one that the replicas have not confirmed. */
+function mayBeRace(error: unknown): boolean {
+  if (error instanceof BrokerError && /attempt to (?:delete a nonexistent|update an unchangeable)/.test(error.remark))
+    return true
+  return error instanceof RocketMQError && error.reason !== undefined
+}
+
+/** See `Admin#describe`. */
+export async function describe(admin: AdminParts, { cluster, signal }: DescribeOptions): Promise<Declaration> {
+  const survey = new Survey(admin, { cluster, signal })
+  await survey.masters()
+  const sections = {
+    topics: await describeTopics(survey),
+    groups: await describeGroups(survey),
+    users: await describeUsers(survey),
+    quotas: await describeQuotas(survey),
+    schedules: await describeSchedules(survey)
+  }
+  return withoutDefaults(sections, { topics: {}, groups: {}, users: {}, quotas: {}, schedules: {} })
+}

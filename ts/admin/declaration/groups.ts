@@ -1,0 +1,90 @@
+/** The section `groups`. */
+import { createGroup, newGroup } from '../group-changes.js'
+import { limitAttributeChanges } from '../group-limit-settings.js'
+import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings, isGroupOfUser } from '../group-settings.js'
+import { liteAttributeChanges } from '../lite-group-settings.js'
+import { type Path, checkAt, mistake } from './paths.js'
+import { type Placement, describePlaced, planPlaced, readPlacements } from './placement.js'
+import { type Entry, type Step, type Survey, withoutDefaults } from './section.js'
+import { type FieldType, type Fields, fieldsAt, isAbsent } from './shape.js'
+import type { Declared, GroupDeclaration } from './types.js'
+
+const FIELDS: Readonly<Record<string, FieldType>> = {
+  ...Object.fromEntries(Object.entries(GROUP_DEFAULTS).map(([name, value]) => [name, typeof value as FieldType])),
+  maxInFlight: 'number?',
+  rateLimit: 'number?',
+  liteParent: 'text',
+  liteMode: 'text',
+  brokers: 'texts'
+}
+
+/** @throws InvalidArgumentError */
+export function groupEntry(path: Path, name: string, given: unknown): Entry {
+  checkAt(path, () => checkedGroup(name))
+  if (isAbsent(path, given)) return { path, isAbsent: true, plan: survey => planDeletion(survey, name) }
+  const { brokers, ...wanted } = fieldsAt(path, given, FIELDS)
+  for (const [field, value] of Object.entries(wanted)) {
+    const check = field in GROUP_DEFAULTS ? givenGroupSettings : limitAttributeChanges
+    checkAt([...path, field], () => check({ [field]: value }))
+  }
+  const plan = async (survey: Survey): Promise<Step[]> => {
+    const [{ groups, requests }, { signal }] = [survey.admin, survey.where]
+    const present = (await placements(survey)).get(name) ?? new Map<string, Fields>()
+    checkLite(path, name, wanted, present)
+    return planPlaced(
+      survey,
+      {
+        kind: 'group',
+        name,
+        path,
+        wanted,
+        brokers: brokers as string[] | undefined,
+        check: async ({ liteParent }, _changed, exists) => {
+          if (!exists && typeof liteParent === 'string') await survey.requireTopic([...path, 'liteParent'], liteParent)
+        },
+        create: async (settings, on) =>
+          createGroup(requests, newGroup(name, settings), await survey.brokers(on), { signal }),
+        update: (settings, on) => groups.update(name, settings, { brokers: on, signal })
+      },
+      present
+    )
+  }
+  return { path, isAbsent: false, plan }
+}
+
+function checkLite(path: Path, group: string, wanted: GroupDeclaration, present: Placement): void {
+  const [model]: Iterable<GroupDeclaration> = present.values()
+  if (model !== undefined && wanted.liteParent !== undefined && wanted.liteParent !== model.liteParent)
+    throw mistake([...path, 'liteParent'], 'it cannot be changed in a group that exists; delete the group first')
+  const field = wanted.liteMode === undefined ? 'liteParent' : 'liteMode'
+  checkAt([...path, field], () => liteAttributeChanges(group, { ...model, ...wanted }))
+}
+
+/** Brokers cannot be asked for one group without creating it. */
+function placements(survey: Survey): Promise<Map<string, Placement>> {
+  return survey.list('groups', () =>
+    readPlacements(survey, async function* (broker) {
+      for await (const { group, ...settings } of survey.admin.groups.configs(broker, survey.where))
+        yield [group, settings]
+    })
+  )
+}
+
+async function planDeletion(survey: Survey, name: string): Promise<Step[]> {
+  if (!(await placements(survey)).has(name)) return []
+  const loss = 'it drops the offsets, retries and dead letters of the group'
+  const run = (): Promise<void> => survey.admin.groups.delete(name, { ...survey.where, offsets: true })
+  return [{ change: { action: 'delete', kind: 'group', name, settings: [], loss }, run }]
+}
+
+export async function describeGroups(survey: Survey): Promise<Declared<GroupDeclaration>> {
+  const masters = await survey.masters()
+  const own = [...(await placements(survey))].filter(([name]) => isGroupOfUser(name))
+  return Object.fromEntries(
+    own.map(([name, placement]) => {
+      const settings = describePlaced(placement, masters)
+      const consumeMessageOrderly = settings['liteParent'] !== undefined
+      return [name, withoutDefaults(settings, { ...GROUP_DEFAULTS, consumeMessageOrderly, liteMode: 'shared' })]
+    })
+  )
+}

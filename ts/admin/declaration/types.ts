@@ -1,0 +1,120 @@
+import type { Policy, UserSettings } from '../access.js'
+import type { GroupLimitSettings } from '../group-limit-settings.js'
+import type { GroupSettings } from '../group-settings.js'
+import type { LiteGroupSettings } from '../lite-group-settings.js'
+import type { QuotaName, WhenFull } from '../quota-settings.js'
+import type { AdminCallOptions } from '../requests.js'
+import type { CatchUp, ScheduleMessage, ScheduleTiming } from '../schedule-settings.js'
+import type { TopicSettings } from '../topic-settings.js'
+import type { OutdatedBroker } from '../user-copies.js'
+
+/** Declares that something must not exist. */
+export interface Absent {
+  readonly absent: true
+}
+
+/** Entries by name. `null` declares one without settings. */
+export type Declared<Settings> = Readonly<Record<string, Settings | Absent | null>>
+
+/** What should exist in a cluster. What it does not name stays as it is, and that holds for single settings too. */
+export interface Declaration {
+  readonly topics?: Declared<TopicDeclaration> | undefined
+  readonly groups?: Declared<GroupDeclaration> | undefined
+  readonly users?: Declared<UserDeclaration> | undefined
+  readonly quotas?: QuotaDeclarations | undefined
+  readonly schedules?: Declared<ScheduleDeclaration> | undefined
+}
+
+/** A topic. */
+export interface TopicDeclaration extends Omit<TopicSettings, 'attributes'> {
+  /** Short for equal `readQueueNums` and `writeQueueNums`. */
+  readonly queues?: number
+  /** Such as `{ 'message.type': 'FIFO' }`. `null` removes one. */
+  readonly attributes?: Readonly<Record<string, string | null>>
+  /** The names of the brokers that must have it. @default all masters of the cluster */
+  readonly brokers?: readonly string[]
+}
+
+/** A consumer group. */
+export interface GroupDeclaration extends GroupSettings, GroupLimitSettings, LiteGroupSettings {
+  /** The names of the brokers that must have it. @default all masters of the cluster */
+  readonly brokers?: readonly string[]
+}
+
+/** The name of an environment variable, or the path of a file with one line of UTF-8 and at most 4 KiB. */
+export type SecretSource = { readonly env: string } | { readonly file: string }
+
+/** A user. */
+export interface UserDeclaration extends Omit<UserSettings, 'password'> {
+  /** A user that does not exist yet needs it. */
+  readonly password?: string | SecretSource
+  /** They replace the user's policies for their resources. Those for other resources stay. */
+  readonly policies?: readonly (PolicyDeclaration | (Absent & Pick<Policy, 'resource'>))[]
+}
+
+/** A policy of a user. */
+export interface PolicyDeclaration extends Omit<Policy, 'decision'> {
+  /** @default 'Allow' */
+  readonly decision?: Policy['decision']
+}
+
+/** The quotas of a cluster. */
+export interface QuotaDeclarations {
+  /** For every user that has no limit of its own. */
+  readonly defaultUser?: QuotaDeclaration | Absent | null | undefined
+  readonly users?: Declared<QuotaDeclaration> | undefined
+  readonly topics?: Declared<QuotaDeclaration> | undefined
+}
+
+/** The limits of a quota. `null` removes one, and `'unlimited'` exempts a user from the default's. */
+export type QuotaDeclaration = { readonly [Name in QuotaName]?: number | 'unlimited' | null } & {
+  readonly whenFull?: WhenFull
+}
+
+/** A schedule. It replaces the whole definition, so an omitted field has its default. Only `paused` stays as it is. */
+export type ScheduleDeclaration = ScheduleTiming & {
+  readonly message: Omit<ScheduleMessage, 'body'> & ({ readonly body: string } | { readonly bodyBase64: string })
+  readonly catchUp?: CatchUp
+  readonly waitFor?: string
+  readonly paused?: boolean
+}
+
+/** One change of `Admin#apply`. */
+export interface AppliedChange {
+  readonly action: 'create' | 'update' | 'delete'
+  readonly kind: 'topic' | 'group' | 'user' | 'policy' | 'quota' | 'schedule'
+  /** That of a policy is like `Topic:Orders of user shop`, and that of a quota like `user shop`. */
+  readonly name: string
+  readonly settings: readonly ChangedSetting[]
+  /** Absent unless it changes only some masters of the cluster. */
+  readonly brokers?: readonly string[]
+  /** What is lost, such as `it drops 120 messages`. Such a change needs `allowDeletions`. */
+  readonly loss?: string
+  /** The brokers that lack a change of a user or policy so far. Absent if there is none. */
+  readonly outdatedBrokers?: readonly OutdatedBroker[]
+}
+
+/** A setting before and after a change. A value is undefined where it is not set, and both are for a password. */
+export interface ChangedSetting {
+  readonly name: string
+  readonly from: unknown
+  readonly to: unknown
+}
+
+/** Options of `Admin#describe`. */
+export interface DescribeOptions extends AdminCallOptions {
+  /** @default the only cluster */
+  readonly cluster?: string | undefined
+}
+
+/** Options of `Admin#apply`. */
+export interface ApplyOptions extends DescribeOptions {
+  /** Returns the changes without making them, also those that need `allowDeletions`. @default false */
+  readonly dryRun?: boolean | undefined
+  /** Lets it delete what is declared absent, and make changes that drop stored messages. @default false */
+  readonly allowDeletions?: boolean | undefined
+  /** Where the relative paths of password files start. @default the working directory */
+  readonly directory?: string | undefined
+  /** Called after each change, so that those before a failure are known too. */
+  readonly onChange?: ((change: AppliedChange) => void) | undefined
+}

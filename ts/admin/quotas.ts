@@ -1,0 +1,101 @@
+import { NotSupportedError } from '../errors.js'
+import { compareText } from '../message/message-queue.js'
+import { RequestCode } from '../remoting/request-code.js'
+import type { Quota, QuotaSettings, QuotaSubject, QuotaUsage } from './quota-settings.js'
+import {
+  decodeLimits,
+  decodeSubject,
+  decodeUsage,
+  encodeRemoval,
+  encodeSettings,
+  encodeSubject
+} from './quota-settings.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
+import { orIfUnsupported } from './requests.js'
+import { ResponseBody } from './response-body.js'
+
+/**
+ * Limits for users and topics; `admin.quotas`.
+ *
+ * ```ts
+ * await admin.quotas.set({ user: 'shop' }, { sendMessagesPerSecond: 5_000, maxTopics: 20 })
+ * await admin.quotas.set({ topic: 'Clicks' }, { maxBytes: 10 * 2 ** 30, whenFull: 'dropOldest' })
+ * ```
+ *
+ * Every call rejects with NotSupportedError on Apache's brokers.
+ */
+export class QuotaAdmin {
+  readonly #requests: AdminRequests
+
+  constructor(requests: AdminRequests) {
+    this.#requests = requests
+  }
+
+  /**
+   * Changes the limits that `settings` names, on all masters of the cluster. They apply when it resolves. A quota belongs to a name: it
+   * stays when its user or topic is deleted, and a topic need not exist yet.
+   *
+   * @throws InvalidArgumentError for an unknown limit or an invalid value
+   * @throws BrokerError without Update on the cluster, for the caller's own quota, for a user that does not exist or is a super user,
+   * and for a user or the default on a broker without authentication
+   */
+  async set(subject: QuotaSubject, settings: QuotaSettings, options: BrokerChoice = {}): Promise<void> {
+    await this.#change(subject, encodeSettings(subject, settings), options)
+  }
+
+  /** Removes all limits of a quota, if there is one. A user then has those of the default. @throws as {@link set} */
+  async delete(subject: QuotaSubject, options: BrokerChoice = {}): Promise<void> {
+    await this.#change(subject, encodeRemoval(), options)
+  }
+
+  /** The quotas that are set: the default, then topics and users by name. One on which brokers disagree is listed once for each version. */
+  async list(options: BrokerChoice = {}): Promise<Quota[]> {
+    const versions = new Map<string, Quota & { readonly brokers: string[] }>()
+    for (const { brokerName, body } of await this.#survey(options)) {
+      for (const [subject, entry] of body.entries('quotas')) {
+        const limits = decodeLimits(entry)
+        const key = `${subject} ${JSON.stringify(limits)}`
+        if (!versions.has(key)) versions.set(key, { subject: decodeSubject(subject), ...limits, brokers: [] })
+        versions.get(key)!.brokers.push(brokerName)
+      }
+    }
+    return [...versions].sort(([a], [b]) => compareText(a, b)).map(([, quota]) => quota)
+  }
+
+  /** The use of each limit on each master. It covers the users that have a quota of their own or have connected, and existing topics. */
+  async usage(options: BrokerChoice = {}): Promise<QuotaUsage[]> {
+    const found = await this.#survey(options)
+    const all = found.flatMap(({ brokerName, body }) => body.objects('usage').map(it => decodeUsage(it, brokerName)))
+    return all.sort((a, b) => compareText(encodeSubject(a.subject), encodeSubject(b.subject)))
+  }
+
+  async #change(subject: QuotaSubject, body: object, options: BrokerChoice): Promise<void> {
+    const request = { fields: { subject: encodeSubject(subject) }, body }
+    for (const broker of await this.#requests.chosen(options, 'shared')) {
+      const changed = this.#requests.invoke(broker.address, RequestCode.SET_QUOTA, request, options)
+      await orIfUnsupported(changed, () => Promise.reject(noQuotas(broker)))
+    }
+  }
+
+  async #survey(options: BrokerChoice): Promise<{ brokerName: string; body: ResponseBody }[]> {
+    const brokers = await this.#requests.chosenForListing(options)
+    brokers.sort((a, b) => compareText(a.brokerName, b.brokerName))
+    const bodies = await Promise.all(
+      brokers.map(broker =>
+        orIfUnsupported<ResponseBody | undefined>(this.#query(broker, options), async () => undefined)
+      )
+    )
+    const found = brokers.flatMap(({ brokerName }, at) => (bodies[at] ? [{ brokerName, body: bodies[at] }] : []))
+    if (found.length === 0 && brokers.length > 0) throw noQuotas(brokers[0]!)
+    return found
+  }
+
+  async #query({ address }: BrokerAt, options: AdminCallOptions): Promise<ResponseBody> {
+    const { body } = await this.#requests.invoke(address, RequestCode.GET_QUOTAS, {}, options)
+    return ResponseBody.parse('the quotas', body)
+  }
+}
+
+function noQuotas({ brokerName }: BrokerAt): NotSupportedError {
+  return new NotSupportedError(`broker ${brokerName} is Apache's or an earlier release, and has no quotas`)
+}

@@ -1,0 +1,118 @@
+/** The requests with which a backup reads one master. */
+import { randomUUID } from 'node:crypto'
+import type { AdminRequests, BrokerAt } from '../admin/requests.js'
+import { NotSupportedError } from '../errors.js'
+import { RequestCode } from '../remoting/request-code.js'
+import type { RemotingCommand } from '../remoting/types.js'
+
+/** The first line of a state (`role/backup.rs`). */
+export interface Summary {
+  readonly brokerName: string
+  readonly groups: readonly string[]
+  readonly settings: Readonly<Record<string, string>>
+  readonly hasUsers: boolean
+  /** By its clock. */
+  readonly timeMs: number
+  readonly term: string
+  readonly logFileBytes: number
+  readonly logStart: number
+  readonly logEnd: number
+}
+
+/** Whole records. Of the blank that ends a log file, a page has only the head. */
+export interface LogPage {
+  readonly records: Buffer
+  /** Where its last record starts. */
+  readonly last: number
+  /** Where the next page starts. */
+  readonly next: number
+  /** The first range that is lost to damage. The page has fillers in its place. */
+  readonly lost: { readonly start: number; readonly end: number } | undefined
+}
+
+/** An object of the archive. */
+export interface ArchivedObject {
+  readonly name: { readonly logFile: number }
+  /** One line of JSON. */
+  readonly description: Buffer
+  readonly bytes: number
+}
+
+/** The master has changed so much since its state was read that the backup needs a new one. */
+export class OutdatedState extends Error {}
+
+/** A master as it was at one moment. */
+export class Source {
+  private constructor(
+    private readonly requests: AdminRequests,
+    private readonly broker: BrokerAt,
+    readonly state: Buffer,
+    readonly summary: Summary
+  ) {}
+
+  /** @throws NotSupportedError for Apache's broker and earlier releases */
+  static async open(requests: AdminRequests, broker: BrokerAt): Promise<Source> {
+    const state = await readPaged(requests, broker, 'state').catch((error: unknown) => {
+      if (!(error instanceof NotSupportedError)) throw error
+      const message = `broker ${broker.brokerName} is Apache's or an earlier release, and cannot give a backup; stop it and copy its directory`
+      throw new NotSupportedError(message, { cause: error })
+    })
+    return new Source(requests, broker, state, JSON.parse(state.toString('utf8', 0, state.indexOf('\n'))) as Summary)
+  }
+
+  /** `users.json`, encrypted with the caller's password. */
+  users(): Promise<Buffer> {
+    return readPaged(this.requests, this.broker, 'users')
+  }
+
+  /** The page from the record at `from` on, which ends by `to`. It is empty while damage there waits for its repair. */
+  async log(from: number, to: number): Promise<LogPage> {
+    const page = await this.#read('log', { term: this.summary.term, from, to })
+    const [last = 0, next = 0, start = 0, end = 0] = [0, 8, 16, 24].map(at => Number(page.readBigInt64BE(at)))
+    return { last, next, lost: end > 0 ? { start, end } : undefined, records: page.subarray(32) }
+  }
+
+  /** The objects with the messages from before the log. */
+  async objects(): Promise<ArchivedObject[]> {
+    const objects: ArchivedObject[] = []
+    for (let from = 0; ; from = objects.at(-1)!.name.logFile + 1) {
+      const page = await this.#read('archive', { list: [from, this.summary.logStart] })
+      const { objects: names } = JSON.parse(page.toString()) as { objects: ArchivedObject['name'][] }
+      if (names.length === 0) return objects
+      for (const name of names) {
+        const description = await this.#read('archive', { describe: name })
+        const described = JSON.parse(description.toString()) as { bytes: number } | null
+        if (described === null) throw new OutdatedState('retention has changed the archive')
+        objects.push({ name, description, bytes: described.bytes })
+      }
+    }
+  }
+
+  /** The bytes of an object, page by page. */
+  async *content({ name, bytes }: ArchivedObject): AsyncGenerator<Buffer, void, void> {
+    for (let position = 0; position < bytes;) {
+      const page = await this.#read('archive', { read: [name, position] })
+      if (page.length === 0) throw new OutdatedState('retention has changed the archive')
+      position += page.length
+      yield page
+    }
+  }
+
+  async #read(part: string, body: object): Promise<Buffer> {
+    return (await this.requests.invoke(this.broker.address, RequestCode.READ_BACKUP, { fields: { part }, body }, {}))
+      .body
+  }
+}
+
+async function readPaged(requests: AdminRequests, { address }: BrokerAt, part: string): Promise<Buffer> {
+  const [pages, snapshot] = [new Array<Buffer>(), randomUUID()]
+  for (
+    let from = 0, page: RemotingCommand | undefined;
+    page === undefined || from < Number(page.extFields['length']);
+  ) {
+    page = await requests.invoke(address, RequestCode.READ_BACKUP, { fields: { part, snapshot, from } }, {})
+    pages.push(page.body)
+    from += page.body.length
+  }
+  return Buffer.concat(pages)
+}

@@ -1,0 +1,55 @@
+import type { Command } from 'commander'
+import { duration } from '../arguments.js'
+import { print, printErrorWrapped } from '../terminal.js'
+import type { AdminCommandOptions } from './command.js'
+import { adminCommand, done, nodeArgument, withAdmin } from './command.js'
+
+interface Options extends AdminCommandOptions {
+  /** In milliseconds. */
+  readonly timeout?: number
+  readonly cancel?: true
+}
+
+const NOTES = `
+Moves the node's masters to other nodes, and ends when it may be stopped. That
+takes a second, or 32 s if Apache's clients are connected, because they refresh
+their routes every 30 s. The node forwards their requests meanwhile. It takes
+masters again after its restart, or after ten minutes. The exit code is 1 if a
+stop would end the sends, because another node is away.
+
+Example:
+  rocketmq-native drain mq1:10911 && systemctl restart rocketmq`
+
+/** `rocketmq-native drain` */
+export function drainCommand(): Command {
+  return adminCommand('drain', 'prepare a node for a stop that no client notices')
+    .addArgument(nodeArgument())
+    .option('--timeout <duration>', 'fail after this long (default: 60s)', duration)
+    .option('--cancel', 'let a drained node take masters again')
+    .addHelpText('after', NOTES)
+    .action(run)
+}
+
+const onProgress = (waitingFor: string): void => done(`waiting for ${waitingFor}`)
+
+async function run(address: string, options: Options): Promise<void> {
+  if (options.cancel) {
+    await withAdmin(options, ({ replicas }) => replicas.cancelDrain(address))
+    return done(`${address} takes masters again`)
+  }
+  const result = await withAdmin(options, ({ replicas }) =>
+    replicas.drain(address, { timeoutMs: options.timeout, onProgress })
+  )
+  if (result.tooFewReplicas !== undefined) process.exitCode = 1
+  if (options.json) return print(JSON.stringify(result))
+  if (result.kept.length > 0)
+    printErrorWrapped(
+      `warning: no replica can take over ${result.kept.join(', ')}, so sends fail while this node is down`
+    )
+  if (result.handedOver.length > 0) done(`handed over ${result.handedOver.join(', ')}`)
+  if (result.tooFewReplicas !== undefined)
+    throw new Error(
+      `another node is down or being drained, so sends to ${result.tooFewReplicas.join(', ')} fail while this one is down. Wait for that node, or stop this one all the same`
+    )
+  print(`${address} may be stopped`)
+}

@@ -1,0 +1,96 @@
+import type { Command } from 'commander'
+import type { Admin } from '../admin/admin.js'
+import { counted } from '../format.js'
+import { type AdminCommandOptions, adminCommand, withAdmin } from './admin/command.js'
+import { directoryPath } from './arguments.js'
+import { print, terminalWidth, wrapped } from './terminal.js'
+
+interface Options extends AdminCommandOptions {
+  readonly config?: string
+  readonly data?: string
+}
+
+interface Item {
+  /** The broker or file that it is about. */
+  readonly subject: string
+  readonly verdict: 'works' | 'differs' | 'refused'
+  readonly what: string
+  /** Absent if `what` says it, or nothing needs to be done. */
+  readonly remedy?: string
+}
+
+const NOTES = `
+Asks every broker at the name servers, or with -c or --data reads the files of
+one. It changes nothing. The exit code is 1 if something would be refused.
+
+Examples:
+  rocketmq-native check-migration -n mq1:9876
+  rocketmq-native check-migration -c broker.conf --data ~/store`
+
+const MARKS = { works: 'works  ', differs: 'differs', refused: 'REFUSED' } as const
+const INDENT = ' '.repeat(8)
+
+/** `rocketmq-native check-migration` */
+export function checkMigrationCommand(): Command {
+  return adminCommand('check-migration', "list what a move from Apache's brokers would change")
+    .option('-c, --config <file>', 'the broker.conf of one of them')
+    .option('--data <dir>', 'its data directory (default: as in that file)', directoryPath)
+    .addHelpText('after', NOTES)
+    .action(run)
+}
+
+async function run(options: Options): Promise<void> {
+  const items = await ((options.config ?? options.data) === undefined
+    ? withAdmin(options, ofCluster)
+    : ofFiles(options))
+  const count = (verdict: Item['verdict']): number => items.filter(item => item.verdict === verdict).length
+  if (count('refused') > 0) process.exitCode = 1
+  if (options.json) return print(JSON.stringify(items))
+  for (const [index, { subject, verdict, what, remedy }] of items.entries()) {
+    if (subject !== items[index - 1]?.subject) {
+      if (index > 0) print()
+      print(subject)
+    }
+    printBeside(`${MARKS[verdict]} `, what)
+    if (remedy !== undefined) printBeside(`${INDENT}-> `, remedy)
+  }
+  print()
+  print(`${counted(count('refused'), 'refusal')}, ${counted(count('differs'), 'difference')}`)
+}
+
+function printBeside(mark: string, text: string): void {
+  for (const [index, line] of wrapped(text, terminalWidth() - mark.length).entries())
+    print((index === 0 ? mark : ' '.repeat(mark.length)) + line.trimStart())
+}
+
+async function examine(subject: string, settings: string, topics?: Buffer): Promise<Item[]> {
+  const { checkMigration } = await import('../native.js')
+  const items = JSON.parse(checkMigration(settings, topics).toString()) as Omit<Item, 'subject'>[]
+  return items.map(item => Object.assign({ subject }, item))
+}
+
+async function ofFiles({ config, data }: Options): Promise<Item[]> {
+  const [{ readUncheckedConf }, { brokerConf }] = await Promise.all([
+    import('./broker-conf.js'),
+    import('../server/broker.js')
+  ])
+  const text = config === undefined ? '' : await readUncheckedConf(config)
+  return examine((config ?? data)!, `${text}\n\n${brokerConf({ storePathRootDir: data })}`)
+}
+
+async function ofCluster({ brokers, requests }: Admin): Promise<Item[]> {
+  const { RequestCode } = await import('../remoting/request-code.js')
+  const items: Item[] = []
+  for (const { brokerName, brokerAddrs } of await brokers.list()) {
+    for (const address of brokerAddrs.values()) {
+      const read = async (code: number): Promise<Buffer> => (await requests.invoke(address, code, {}, {})).body
+      // Apache's broker does not escape the values that it lists.
+      const settings = (await read(RequestCode.GET_BROKER_CONFIG)).toString().replaceAll('\\', '\\\\')
+      items.push(
+        ...(await examine(`broker ${brokerName} at ${address}`, settings, await read(RequestCode.GET_ALL_TOPIC_CONFIG)))
+      )
+    }
+  }
+  if (items.length === 0) throw new Error('no broker is registered at these name servers')
+  return items
+}

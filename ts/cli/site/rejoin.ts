@@ -1,0 +1,66 @@
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Admin } from '../../admin/admin.js'
+import { counted, grouped } from '../../format.js'
+import { findUnreplicated, rejoinStore } from '../../native.js'
+import { RequestCode } from '../../remoting/request-code.js'
+import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
+import { type AdminCommandOptions, withAdmin } from '../admin/command.js'
+import { quotedAddress } from '../shell.js'
+import { table } from '../table.js'
+import { print, terminalWidth } from '../terminal.js'
+import { type SetAside, setAside } from './set-aside.js'
+import { rootsOf, startCommand } from './stopped-node.js'
+
+/** `rocketmq-native site rejoin` */
+export async function rejoin(directory: string, options: AdminCommandOptions): Promise<void> {
+  const roots = rootsOf(directory)
+  const [takeOvers, controllers] = await withAdmin(options, admin =>
+    Promise.all([readTakeOvers(admin), admin.replicas.controllers()])
+  )
+  // Nothing changes before every group is known to belong to that site.
+  const positions = await Promise.all(roots.map(root => unreplicatedFrom(root, takeOvers)))
+  for (const [index, root] of roots.entries()) {
+    const position = positions[index]!
+    if (position !== null) report(root, await setAside(root, position))
+    await writeStandbyOf(root, options.nameServer)
+    await rejoinStore(root, position)
+  }
+  await rm(join(directory, 'namesrv', 'controller'), { recursive: true, force: true })
+  const condition = controllers.length === 0 ? 'once the other site runs with --peers, ' : ''
+  print(`${condition}start it as a standby, under its former broker name:`)
+  print(`${startCommand(directory)} --join ${quotedAddress(options.nameServer.join(';'))} --standby`)
+}
+
+/** `null` if it has rejoined already. */
+async function unreplicatedFrom(root: string, takeOvers: Buffer[]): Promise<number | null> {
+  const position = await findUnreplicated(root, takeOvers)
+  if (position !== null || (await readStandbyOf(root)) !== undefined) return position
+  // It has taken over and run alone.
+  const own = await readTakeOver(root)
+  if (own === undefined) throw new Error(`${root} is not the directory of a cluster's node. Nothing was changed`)
+  return own.logEnd
+}
+
+/** Only the nodes that were standbys have one. */
+async function readTakeOvers({ brokers, requests }: Admin): Promise<Buffer[]> {
+  const addresses = (await brokers.list()).flatMap(({ brokerAddrs }) => Array.from(brokerAddrs.values()))
+  const request = { fields: { part: 'takeOver' } }
+  const responses = await Promise.all(
+    addresses.map(address => requests.invoke(address, RequestCode.EXCHANGE_BROKER_HA_INFO, request, {}))
+  )
+  return responses.map(({ body }) => body).filter(({ length }) => length > 0)
+}
+
+function report(root: string, { folder, files, changes }: SetAside): void {
+  const total = [...files.values()].reduce((sum, count) => sum + count, 0)
+  if (total === 0) print(`${root}: the other site has all of its messages`)
+  else {
+    print(`${root}: ${counted(total, 'message')} that the other site lacks, set aside in`)
+    print(folder)
+    const rows = [...files].map(([name, count]) => [name, grouped(count)])
+    for (const line of table(['FILE', 'MESSAGES'], rows, terminalWidth())) print(line)
+    print('send them again with: rocketmq-native messages import -t <topic> <file>')
+  }
+  if (changes > 0) print(`dropped ${counted(changes, 'change')} of topics, groups, users or offsets that it lacks too`)
+}

@@ -1,0 +1,43 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { takeOverStore } from '../../native.js'
+import { FIRST_GROUP, parsePeer } from '../../server/peers.js'
+import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
+import { clock, confirm, done } from '../admin/command.js'
+import { print } from '../terminal.js'
+import { rootsOf, startCommand } from './stopped-node.js'
+
+const CONNECT_TIMEOUT_MS = 3_000
+
+interface Options {
+  readonly force?: true
+  readonly yes?: true
+}
+
+/** `rocketmq-native site take-over` */
+export async function takeOver(directory: string, options: Options): Promise<void> {
+  const controllers = await readStandbyOf(directory)
+  if (controllers === undefined)
+    throw new Error(`${directory} is not the directory of a standby, or has taken over already`)
+  const roots = rootsOf(directory)
+  const running = options.force ? undefined : await Promise.any(controllers.map(reach)).catch(() => undefined)
+  if (running !== undefined)
+    throw new Error(`the first site still runs at ${running}. Nothing was changed; stop its nodes, or pass --force`)
+  await confirm(`Take over from ${controllers.join(';')}? What this standby has not copied will be missing.`, options)
+  // The first group comes last, because it stops the first site.
+  for (const root of roots.toReversed())
+    done(`${root} has the messages up to ${clock(await takeOverStore(root, root === directory ? controllers : []))}`)
+  await writeStandbyOf(directory, undefined)
+  const { brokerName } = (await readTakeOver(directory))!
+  print('taken over; start it together with two empty nodes:')
+  print(`${startCommand(directory, brokerName)} --peers <nodes>`)
+  if (brokerName !== FIRST_GROUP) print('for a further set, add --join with the nodes of the new first set')
+}
+
+/** It sends no request, because one that fails for its TLS or credentials would look like a lost site. */
+async function reach(address: string): Promise<string> {
+  const { host, port } = parsePeer(address, 0)
+  const socket = connect({ host, port })
+  await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) }).finally(() => socket.destroy())
+  return address
+}

@@ -1,0 +1,39 @@
+/** Writing files so that they outlive a power failure. */
+import { mkdir, open } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
+
+/** Makes the creation, renaming and removal of a directory's entries durable. Windows neither needs nor allows that. */
+export async function syncDirectory(path: string): Promise<void> {
+  if (process.platform === 'win32') return
+  await using directory = await openFile(path, 'r')
+  await directory.handle.sync()
+}
+
+/** Durably creates a directory and its parents, for their owner only. */
+export async function makePrivateDirectory(path: string): Promise<void> {
+  const first = await mkdir(resolve(path), { recursive: true, mode: 0o700 })
+  if (first === undefined) return
+  for (let made = resolve(path); made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made))
+}
+
+/** Durably writes or extends a file that only its owner can read. A crash can leave a part of it. */
+export async function writePrivateFile(
+  path: string,
+  content: string | readonly Buffer[],
+  flags: 'w' | 'a' = 'w'
+): Promise<void> {
+  await makePrivateDirectory(dirname(path))
+  await using file = await openFile(path, flags)
+  for (const part of typeof content === 'string' ? [content] : content) await file.handle.writeFile(part)
+  await file.handle.sync()
+  await syncDirectory(dirname(path))
+}
+
+/** Before Node.js 20.4 a `FileHandle` is not disposable. */
+export async function openFile(
+  path: string,
+  flags: string
+): Promise<AsyncDisposable & { readonly handle: Awaited<ReturnType<typeof open>> }> {
+  const handle = await open(path, flags, 0o600)
+  return { handle, [Symbol.asyncDispose]: () => handle.close() }
+}
