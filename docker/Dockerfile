@@ -1,7 +1,7 @@
 # A name server and a broker with no JVM:
 #
 #   docker build -f docker/Dockerfile -t rocketmq-native .
-#   docker run -p 9876:9876 -p 10911:10911 -p 8081:8081 -v rocketmq:/data rocketmq-native
+#   docker run -p 9876:9876 -p 10911:10911 -p 10909:10909 -p 8081:8081 -v rocketmq:/data rocketmq-native
 #
 # Clients get the broker's address from the name server. ADVERTISE is the host name in that address, so pass
 # -e ADVERTISE=mq.example for clients on other machines. Published ports must equal the container's ports,
@@ -25,7 +25,7 @@ RUN install -d -o node -g node /data
 USER 1000
 WORKDIR /data
 VOLUME /data
-EXPOSE 9876 10911 8081
+EXPOSE 9876 10911 10909 8081
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5m \
   CMD ["node", "-e", "require('node:net').connect(10911, '127.0.0.1', () => process.exit(0)).on('error', () => process.exit(1))"]
 # `exec` makes the broker the process that gets SIGTERM: it completes the requests in flight and flushes.

@@ -7,6 +7,7 @@
 #   docker compose -f docker/compose.cluster.yaml up --build --wait mq1
 #
 # With REPLICA_GROUPS=3 in the environment or in docker/.env, every node is a master (docs/replica-groups.md). Set it for each command.
+# Choose that for Apache's remoting clients, whose sends otherwise fail for up to 30 s after a crash of the master (docs/cluster.md).
 #
 # Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'. gRPC clients use port 8081 (docs/grpc.md).
 

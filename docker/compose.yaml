@@ -16,6 +16,7 @@ services:
     ports:
       - '${LISTEN:-127.0.0.1}:9876:9876'
       - '${LISTEN:-127.0.0.1}:10911:10911'
+      - '${LISTEN:-127.0.0.1}:10909:10909' # for Java clients up to 4.5.0
       - '${LISTEN:-127.0.0.1}:8081:8081' # gRPC
       - '127.0.0.1:8080:8080' # of the dashboard
     volumes:

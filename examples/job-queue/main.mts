@@ -13,14 +13,11 @@ const namesrvAddr = server?.nameServerAddress
 
 await using admin = new Admin({ namesrvAddr })
 await admin.start()
-if (!(await admin.topics.list()).includes('Jobs')) {
-  await admin.topics.create('Jobs', { readQueueNums: 4, writeQueueNums: 4, attributes: { 'message.type': 'PRIORITY' } })
-  await admin.groups.create('workers', { maxInFlight: 8, rateLimit: 100 }) // for all worker processes together
-}
-await admin.schedules.set('cleanup', {
-  everyMs: 1_000,
-  catchUp: 'all',
-  message: { topic: 'Jobs', tags: 'cleanup', body: '{}' }
+// Every instance may do this at its start.
+await admin.apply({
+  topics: { Jobs: { queues: 4, attributes: { 'message.type': 'PRIORITY' } } },
+  groups: { workers: { maxInFlight: 8, rateLimit: 100 } }, // for all worker processes together
+  schedules: { cleanup: { everyMs: 1_000, catchUp: 'all', message: { topic: 'Jobs', tags: 'cleanup', body: '{}' } } }
 })
 
 // A real worker runs until it gets a signal. This one stops at the first cleanup after the last job.

@@ -77,6 +77,43 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} cannot write to its disk. Run "rocketmq-native doctor".
 
+      # From 10 points below the limit. Both are whole percents.
+      - alert: RocketMQDiskFilling
+        expr: rocketmq_disk_used_ratio >= rocketmq_disk_limit_ratio - 0.105
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of broker {{ $labels.instance }} is {{ $value | humanizePercentage }} full.
+
+      - alert: RocketMQDiskFull
+        expr: rocketmq_disk_used_ratio >= rocketmq_disk_limit_ratio
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of broker {{ $labels.instance }} has reached the limit at which unread messages are deleted.
+
+      - alert: RocketMQCertificateExpires
+        expr: rocketmq_certificate_expiry_timestamp_seconds - time() < 21 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.file }} of broker {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+
+      # A scrape may take 10 s, and its samples have the time of its start.
+      - alert: RocketMQClockSkew
+        expr: abs(rocketmq_clock_seconds - timestamp(rocketmq_clock_seconds)) > 10 or rocketmq_clock_error_seconds != 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of broker {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}.
+
+      - alert: RocketMQMixedVersions
+        expr: count by (cluster) (count by (cluster, version) (rocketmq_build_info)) > 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The brokers of cluster {{ $labels.cluster }} run different versions. Run "rocketmq-native doctor".
+
   # Only replicated brokers have these metrics. Replicas share the node_id label, which is their brokerName.
   - name: rocketmq-replication
     rules:
@@ -94,6 +131,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Broker {{ $labels.node_id }} has only {{ $value }} in-sync replicas.
+
+      - alert: RocketMQReplicationLag
+        expr: rocketmq_replication_lag_seconds > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is {{ $value | humanizeDuration }} behind the master of {{ $labels.node_id }}.'
 
       # A slave has the cause "not_master", which is normal.
       - alert: RocketMQSendsNotAccepted

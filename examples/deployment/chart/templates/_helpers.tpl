@@ -1,0 +1,101 @@
+{{- define "rocketmq.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{/* The name of the Service, and the end of the pods' names. It is complete, so that routes work in every namespace. */}}
+{{- define "rocketmq.domain" -}}
+{{ include "rocketmq.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "rocketmq.namesrvAddr" -}}
+{{- range $index := until (int .Values.replicas) -}}
+{{ if $index }};{{ end }}{{ include "rocketmq.name" $ }}-{{ $index }}.{{ include "rocketmq.domain" $ }}:9876
+{{- end }}
+{{- end }}
+
+{{- define "rocketmq.labels" -}}
+app.kubernetes.io/name: rocketmq-native
+app.kubernetes.io/instance: {{ include "rocketmq.name" . | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{/* The brokers' pods, without that of the Job. */}}
+{{- define "rocketmq.selector" -}}
+app.kubernetes.io/name: rocketmq-native
+app.kubernetes.io/instance: {{ include "rocketmq.name" . | quote }}
+app.kubernetes.io/component: broker
+{{- end }}
+
+{{/* The ports of a node by name. Those of each further replica group are 10 higher. */}}
+{{- define "rocketmq.ports" -}}
+namesrv: 9876
+metrics: 5557
+{{- range $index := until (int .Values.replicaGroups) }}
+{{- $suffix := ternary "" (printf "-%c" (add 97 $index)) (eq $index 0) }}
+broker{{ $suffix }}: {{ add 10911 (mul 10 $index) }}
+vip{{ $suffix }}: {{ add 10909 (mul 10 $index) }}
+grpc{{ $suffix }}: {{ add 8081 (mul 10 $index) }}
+{{- if gt (int $.Values.replicas) 1 }}
+replication{{ $suffix }}: {{ add 10912 (mul 10 $index) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Helm reads numbers as floats, and would print a large one with an exponent unless it goes through JSON. */}}
+{{- define "rocketmq.brokerConf" -}}
+metricsPromExporterHost={{ .Values.config.metricsPromExporterHost | default "0.0.0.0" }}
+{{- range $key, $value := omit .Values.config "metricsPromExporterHost" }}
+{{ $key }}={{ if kindIs "string" $value }}{{ replace "\\" "\\\\" $value }}{{ else }}{{ toJson $value }}{{ end }}
+{{- end }}
+{{ end }}
+
+{{/* The file for `apply`; empty if nothing is declared. */}}
+{{- define "rocketmq.declaration" -}}
+{{- with .Values.apply.declaration }}{{ toYaml . }}{{ else }}{{ .Values.apply.file }}{{ end }}
+{{- end }}
+
+{{/* What the brokers' pods and that of the Job have in common. */}}
+{{- define "rocketmq.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{ toJson . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- define "rocketmq.container" -}}
+{{- $repository := required "set image.repository: build docker/Dockerfile, and push it to your registry" .Values.image.repository -}}
+image: "{{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext: {{ toJson .Values.securityContext }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* With these, every command reaches the nodes as the administrator. */}}
+{{- define "rocketmq.clientEnv" -}}
+- name: NAMESRV_ADDR
+  value: {{ include "rocketmq.namesrvAddr" . | quote }}
+{{- if .Values.tls.existingSecret }}
+- name: ROCKETMQ_TLS_CA
+  value: /etc/rocketmq/tls/ca.crt
+{{- end }}
+{{- with .Values.auth }}
+{{- if .existingSecret }}
+- name: ROCKETMQ_ACCESS_KEY
+  value: {{ quote .adminUser }}
+- name: ROCKETMQ_SECRET_KEY
+  valueFrom:
+    secretKeyRef: { name: {{ quote .existingSecret }}, key: {{ quote .adminPasswordKey }} }
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,75 @@
+{{- if include "rocketmq.declaration" . }}
+{{- $name := include "rocketmq.name" . }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-apply
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "rocketmq.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation
+spec:
+  # A node may restart during an attempt, and `apply` is safe to repeat.
+  backoffLimit: 3
+  activeDeadlineSeconds: {{ .Values.apply.timeoutSeconds }}
+  # Its log shows what it has changed, or why it has failed.
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      labels:
+        {{- include "rocketmq.labels" . | nindent 8 }}
+        app.kubernetes.io/component: apply
+    spec:
+      {{- include "rocketmq.pod" . | nindent 6 }}
+      restartPolicy: Never
+      # Without --wait, Helm starts this Job before the nodes run. One node is ready only once the others are in sync too.
+      initContainers:
+        - name: wait
+          {{- include "rocketmq.container" . | nindent 10 }}
+          command: [rocketmq-native, ready]
+          args:
+            - {{ $name }}-0.{{ include "rocketmq.domain" . }}:10911
+            - --wait={{ .Values.apply.timeoutSeconds }}s
+          env: {{- include "rocketmq.clientEnv" . | nindent 12 }}
+          resources: {{ toJson .Values.apply.resources }}
+          {{- if .Values.tls.existingSecret }}
+          volumeMounts:
+            - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
+          {{- end }}
+      containers:
+        - name: apply
+          {{- include "rocketmq.container" . | nindent 10 }}
+          command: [rocketmq-native, apply]
+          args:
+            - /etc/rocketmq/config/declaration.yaml
+            {{- if .Values.apply.allowDeletions }}
+            - --allow-deletions
+            {{- end }}
+          env:
+            {{- include "rocketmq.clientEnv" . | nindent 12 }}
+            {{- range $variable, $secret := .Values.apply.passwords }}
+            - name: {{ quote $variable }}
+              valueFrom:
+                secretKeyRef: {{ toJson $secret }}
+            {{- end }}
+          resources: {{ toJson .Values.apply.resources }}
+          volumeMounts:
+            - { name: config, mountPath: /etc/rocketmq/config, readOnly: true }
+            {{- if .Values.tls.existingSecret }}
+            - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
+            {{- end }}
+      volumes:
+        - name: config
+          configMap: { name: {{ $name }} }
+        {{- with .Values.tls }}
+        {{- if .existingSecret }}
+        # Without the nodes' private key.
+        - name: tls
+          secret:
+            secretName: {{ quote .existingSecret }}
+            items:
+              - { key: {{ quote .caKey }}, path: ca.crt }
+        {{- end }}
+        {{- end }}
+{{- end }}

@@ -1,0 +1,57 @@
+{{- /* Refuses what values.schema.json cannot express or explain. It renders nothing. */}}
+{{- $name := include "rocketmq.name" . }}
+{{- $replicas := int .Values.replicas }}
+{{- $groups := int .Values.replicaGroups }}
+
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,50}[a-z0-9])?$" $name) }}
+{{- fail (printf "%s cannot name a Service and its pods: set fullnameOverride to at most 52 small letters, digits and dashes, with a letter first" $name) }}
+{{- end }}
+{{- if and (eq $replicas 1) (gt $groups 1) }}
+{{- fail "replicaGroups above 1 needs replicas: 3" }}
+{{- end }}
+{{- if eq .Values.auth.adminUser .Values.auth.nodesUser }}
+{{- fail "auth.adminUser and auth.nodesUser must differ" }}
+{{- end }}
+
+{{- $secrets := list "initAuthenticationUser" "innerClientAuthenticationCredentials" "namesrvCredentials" }}
+{{- $own := list "bindAddress" "brokerIP1" "brokerIP2" "listenPort" "haListenPort" "grpcPort" "metricsPromExporterPort" "metricsExporterType" "storePathRootDir" "namesrvAddr" "controllerAddr" "enableControllerMode" }}
+{{- range $key, $_ := .Values.config }}
+{{- if or (has $key $secrets) (hasSuffix "Password" $key) }}
+{{- fail (printf "config.%s would put a password into a ConfigMap: use auth.existingSecret, or a Secret in extraEnv" $key) }}
+{{- else if has $key $own }}
+{{- fail (printf "config.%s cannot be set, because the chart chooses the addresses, the ports and the data directory" $key) }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.apply.declaration .Values.apply.file }}
+{{- fail "set either apply.declaration or apply.file" }}
+{{- end }}
+{{- $declared := include "rocketmq.declaration" . | fromYaml }}
+{{- if hasKey $declared "Error" }}
+{{- fail "apply.file is not a YAML or JSON map: `rocketmq-native apply --dry-run` names the line" }}
+{{- end }}
+{{- if and $declared.users (not .Values.auth.existingSecret) }}
+{{- fail "users are declared, but nobody would be asked for a password: set auth.existingSecret" }}
+{{- end }}
+{{- range $user, $entry := $declared.users }}
+{{- if and (kindIs "map" $entry) (hasKey $entry "password") }}
+{{- if not (and (kindIs "map" $entry.password) (hasKey $.Values.apply.passwords (toString $entry.password.env))) }}
+{{- fail (printf "the password of user %s must be { env: NAME }, with a Secret for NAME in apply.passwords" $user) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* `helm template` looks nothing up. The StatefulSet's selector then makes the API server refuse another number of nodes. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $had := dig "spec" "selector" "matchLabels" "rocketmq-native/nodes" $replicas . | int }}
+{{- if ne $had $replicas }}
+{{- fail (printf "replicas cannot change from %d to %d in an upgrade: see \"Changing the number of nodes\" in docs/kubernetes.md" $had $replicas) }}
+{{- end }}
+{{- $hadGroups := dig "metadata" "annotations" "rocketmq-native/replica-groups" $groups . | int }}
+{{- if gt $hadGroups $groups }}
+{{- fail (printf "replicaGroups cannot be lowered from %d to %d, because each group has messages of its own" $hadGroups $groups) }}
+{{- end }}
+{{- end }}
+{{- if and (eq $replicas 1) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-1" $name)) }}
+{{- fail (printf "the volume data-%s-1 is left of three nodes: set replicas: 3, or see \"Changing the number of nodes\" in docs/kubernetes.md" $name) }}
+{{- end }}

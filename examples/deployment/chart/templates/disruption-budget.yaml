@@ -1,0 +1,14 @@
+{{- if and .Values.podDisruptionBudget.enabled (gt (int .Values.replicas) 1) }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "rocketmq.name" . }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "rocketmq.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  # While one node is down, the two that serve are not ready. AlwaysAllow would let them be evicted.
+  unhealthyPodEvictionPolicy: IfHealthyBudget
+  selector:
+    matchLabels: {{- include "rocketmq.selector" . | nindent 6 }}
+{{- end }}

@@ -1,0 +1,150 @@
+{{- $name := include "rocketmq.name" . }}
+{{- $host := printf "$(POD_NAME).%s" (include "rocketmq.domain" .) }}
+{{- $isCluster := gt (int .Values.replicas) 1 }}
+{{- $selector := include "rocketmq.selector" . | fromYaml }}
+{{- $nodes := dict "rocketmq-native/nodes" (toString .Values.replicas) }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "rocketmq.labels" . | nindent 4 }}
+  annotations:
+    rocketmq-native/replica-groups: {{ quote .Values.replicaGroups }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ .Values.replicas }}
+  # No pod is ready before all three run, so they must not wait for each other to start.
+  podManagementPolicy: Parallel
+  # Replaces the next pod only when the last one is ready.
+  updateStrategy: { type: RollingUpdate }
+  selector:
+    # A selector cannot change, so the API server refuses manifests for another number of nodes.
+    matchLabels: {{- merge (dict) $selector $nodes | toYaml | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- merge (dict) $selector $nodes .Values.podLabels | toYaml | nindent 8 }}
+      annotations:
+        # The broker reads its settings at the start, so a change must replace the pods.
+        checksum/config: {{ include "rocketmq.brokerConf" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      {{- include "rocketmq.pod" . | nindent 6 }}
+      # It includes the time of the preStop hook.
+      terminationGracePeriodSeconds: {{ add .Values.drainTimeoutSeconds 60 }}
+      {{- if and $isCluster (ne .Values.antiAffinity.mode "none") }}
+      {{- $term := dict "topologyKey" .Values.antiAffinity.topologyKey "labelSelector" (dict "matchLabels" $selector) }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.antiAffinity.mode "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution: {{- list $term | toYaml | nindent 12 }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {{- toYaml $term | nindent 16 }}
+          {{- end }}
+      {{- end }}
+      containers:
+        - name: broker
+          {{- include "rocketmq.container" . | nindent 10 }}
+          command: [rocketmq-native, broker]
+          args:
+            - --host=0.0.0.0
+            - --advertise={{ $host }}
+            - --name-server-port=9876
+            - --port=10911
+            - --grpc-port=8081
+            - --metrics-port=5557
+            - --data=/data
+            - --config=/etc/rocketmq/config/broker.conf
+            - --log-format=json
+            {{- if $isCluster }}
+            - --peers={{ include "rocketmq.namesrvAddr" . | replace ";" "," }}
+            - --replica-groups={{ .Values.replicaGroups }}
+            {{- end }}
+            {{- if .Values.tls.existingSecret }}
+            - --tls-mode={{ .Values.tls.mode }}
+            - --tls-cert=/etc/rocketmq/tls/tls.crt
+            - --tls-key=/etc/rocketmq/tls/tls.key
+            {{- if $isCluster }}
+            - --name-server-ca=/etc/rocketmq/tls/ca.crt
+            {{- end }}
+            {{- end }}
+            {{- if .Values.auth.existingSecret }}
+            - --auth
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            {{- include "rocketmq.clientEnv" . | nindent 12 }}
+            {{- if .Values.tls.existingSecret }}
+            # Commands in the pod connect to 127.0.0.1, which the certificate does not name. All nodes have the same one.
+            - name: ROCKETMQ_TLS_SERVER_NAME
+              value: {{ $host }}
+            {{- end }}
+            {{- with .Values.auth }}
+            {{- if .existingSecret }}
+            - name: ROCKETMQ_NAMESRV_ACCESS_KEY
+              value: {{ quote .nodesUser }}
+            - name: ROCKETMQ_NAMESRV_SECRET_KEY
+              valueFrom:
+                secretKeyRef: { name: {{ quote .existingSecret }}, key: {{ quote .nodesPasswordKey }} }
+            {{- end }}
+            {{- end }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            {{- range $name, $port := include "rocketmq.ports" . | fromYaml }}
+            - { name: {{ $name }}, containerPort: {{ $port }} }
+            {{- end }}
+          # Ready means "in sync, and the next pod may be stopped".
+          # There is no liveness probe, because it could interrupt a long crash recovery.
+          readinessProbe:
+            httpGet: { path: /ready, port: metrics }
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 2
+          lifecycle:
+            preStop:
+              exec:
+                command: [rocketmq-native, drain, "127.0.0.1:10911", --timeout={{ .Values.drainTimeoutSeconds }}s]
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: config, mountPath: /etc/rocketmq/config, readOnly: true }
+            {{- if .Values.tls.existingSecret }}
+            # Without subPath, so that a renewed certificate arrives. The broker then loads it.
+            - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
+            {{- end }}
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - name: config
+          configMap: { name: {{ $name }} }
+        {{- with .Values.tls }}
+        {{- if .existingSecret }}
+        - name: tls
+          secret:
+            secretName: {{ quote .existingSecret }}
+            items:
+              - { key: tls.crt, path: tls.crt }
+              - { key: tls.key, path: tls.key }
+              - { key: {{ quote .caKey }}, path: ca.crt }
+        {{- end }}
+        {{- end }}
+        - name: tmp
+          emptyDir: {}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.storage.size }} }

@@ -1,0 +1,130 @@
+# docs/kubernetes.md has a complete example. values.schema.json refuses the names that this file does not have.
+
+image:
+  # Required. Build docker/Dockerfile, and push it to your registry.
+  repository: ''
+  # By default the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+  # Such as [{ name: registry }].
+  pullSecrets: []
+
+# 3 is a cluster in which any one node may fail, and 1 a single broker. An upgrade cannot change it.
+replicas: 3
+# The number of masters, up to 8. More than 1 needs three nodes. An upgrade can raise it, but not lower it.
+# Choose 3 for Apache's remoting clients: with one master, their sends fail for up to 30 s after a crash of its pod. Each group takes
+# its own memory and ports, and adding groups later moves ordering keys.
+replicaGroups: 1
+
+# Clients and nodes reach a pod as <name>-0.<name>.<namespace>.svc.<clusterDomain>. The name is by default that of the release.
+fullnameOverride: ''
+clusterDomain: cluster.local
+
+# The settings of broker.conf (docs/settings.md). The chart sets addresses, ports, the data directory and credentials itself.
+config:
+  # It identifies the queues to clients, so never change it after the first start.
+  brokerName: broker-a
+  flushDiskType: SYNC_FLUSH
+
+# Further flags of `rocketmq-native broker`, such as --log-level=debug.
+extraArgs: []
+# Further variables of the broker, in the form of a container's `env`.
+extraEnv: []
+
+# The volume of each node. Kubernetes refuses to change these values later. The volumes outlive the release.
+storage:
+  size: 100Gi
+  # By default the cluster's default class.
+  className: ''
+
+tls:
+  # A Secret with tls.crt, tls.key and the CA's certificate. Naming one turns TLS on.
+  # The certificate must be valid for *.<name>.<namespace>.svc.<clusterDomain>, and for gRPC clients also without the "*.".
+  existingSecret: ''
+  caKey: ca.crt
+  # `permissive` also accepts plain connections.
+  mode: enforcing
+
+auth:
+  # A Secret with the two passwords below. Naming one turns authentication and authorization on.
+  existingSecret: ''
+  # The first super user. The apply Job, the drain and commands in `kubectl exec` act as this user.
+  adminUser: admin
+  adminPasswordKey: admin-password
+  # The user as which the nodes sign their requests to each other.
+  nodesUser: nodes
+  nodesPasswordKey: nodes-password
+
+# After each install and upgrade, a Job runs `rocketmq-native apply` (docs/apply.md), if something is declared.
+apply:
+  # Topics, groups, users, quotas and schedules.
+  declaration: {}
+  # Or the text of such a file, from --set-file apply.file=cluster.yaml. Errors then name the lines of that file.
+  file: ''
+  # The Secret for each `password: { env: NAME }`, such as SHOP_PASSWORD: { name: shop, key: password }.
+  passwords: {}
+  # Lets it delete what is declared absent, and make changes that drop messages.
+  allowDeletions: false
+  # How long the Job may take, including its wait for the nodes.
+  timeoutSeconds: 600
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 256Mi }
+
+# Before a pod stops, it hands over its masters and waits at most this long for its clients to move.
+# Its grace period is 60 s longer, for the requests in flight and the last flush.
+drainTimeoutSeconds: 60
+
+# Lets evictions take one of three pods at a time. A single node has no budget, because that could only block them for good.
+podDisruptionBudget:
+  enabled: true
+
+# The page cache counts toward the memory limit, and serves consumers that are behind. There is no CPU limit, because a throttled
+# master can miss its heartbeats.
+resources:
+  requests: { cpu: 1, memory: 2Gi }
+  limits: { memory: 2Gi }
+
+# These two pass the Pod Security level `restricted`. Where the platform assigns the ids, set the three to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  # Otherwise each start would visit every file of the store.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+
+antiAffinity:
+  # `required` keeps a pod pending rather than put two in one place. `preferred` and `none` suit a test cluster.
+  mode: required
+  # topology.kubernetes.io/zone spreads the pods over zones.
+  topologyKey: kubernetes.io/hostname
+
+# These apply to the Job's pod too.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ''
+
+# These apply only to the brokers' pods.
+podLabels: {}
+podAnnotations: {}
+
+monitoring:
+  # These two need the Prometheus Operator. The labels are those by which your Prometheus selects them.
+  podMonitor:
+    enabled: false
+    interval: 30s
+    labels: {}
+  # The rules of files/alerts.yaml. They cover all brokers that a Prometheus scrapes, so enable them in one release only.
+  alerts:
+    enabled: false
+    labels: {}
+  # files/grafana-board.json in a ConfigMap, with the label that Grafana's sidecar looks for.
+  dashboard:
+    enabled: false
+    labels: { grafana_dashboard: '1' }
