@@ -42,6 +42,13 @@ impl VirtualClock {
         while self.step(target) {}
     }
 
+    /// Moves time forward at once, as after a suspension, and then fires what is due. Unlike during [`advance`](Self::advance), a
+    /// woken thread never sees a time in between.
+    pub fn jump(&self, by: Duration) {
+        self.state.lock().uptime += by;
+        self.advance(Duration::ZERO);
+    }
+
     /// Advances to the earliest timer due by `target` and fires only that one. If there is none, advances to `target`
     /// and returns false. This lets a test wait between timers until the woken thread sleeps again.
     pub fn step(&self, target: Duration) -> bool {

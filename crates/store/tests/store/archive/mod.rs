@@ -72,7 +72,7 @@ impl World {
     }
 
     fn jump(&self, by: Duration) {
-        self.running.clock.advance(by);
+        self.running.clock.jump(by);
         settle_threads(&self.running.clock, STORE_THREADS);
     }
 
