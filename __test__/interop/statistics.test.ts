@@ -174,6 +174,7 @@ describe('of the same work', () => {
       'lastDropReason',
       'lastRemovalReason',
       'latestMessageTimeStamp',
+      'memoryBytes',
       'packageVersion',
       'removedMessages',
       'repairedPlaces',

@@ -8,6 +8,7 @@ import { numbered, sendTexts, startProducer } from '../integration/helpers/clien
 import { Site, succeeds } from '../integration/helpers/site.js'
 import { bodiesIn } from '../integration/helpers/stored.js'
 import { ApacheBroker, ApacheNameServer } from '../interop/helpers/apache-server.js'
+import { writeProperties } from '../interop/helpers/server-process.js'
 import { until } from '../interop/helpers/until.js'
 
 const topic = 'Orders'
@@ -44,7 +45,8 @@ it("Apache's master becomes three nodes, and one of those Apache's master again"
     await admin.topics.delete('Table')
     await apache.stop()
   }
-  assert.match((await succeeds(['check-migration', '--data', storeDirectory])).stdout, /are taken over/)
+  const config = writeProperties(site.path('apache.conf'), FILES)
+  assert.match((await succeeds(['check-migration', '-c', config, '--data', storeDirectory])).stdout, /are taken over/)
 
   await site.start()
   await send(site.nameServerAddress, after)
