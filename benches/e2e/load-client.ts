@@ -4,7 +4,8 @@
  * the program, as the end of stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
 import { createInterface } from 'node:readline'
-import type { ArrivalRequest, DrainRequest } from './load.js'
+import { type Connection, connectionOf } from './connection.js'
+import type { ArrivalRequest, DrainRequest, FollowRequest } from './load.js'
 import { arrivals, drain, follow } from './load-consumer.js'
 import { LoadProducer } from './load-producer.js'
 import type { SendMeasure } from './measures.js'
@@ -19,14 +20,15 @@ type Request = { readonly id: number } & (
   | ({ readonly op: 'arrivals' } & ArrivalRequest)
   | ({ readonly op: 'prepare' } & RowRequest)
   | { readonly op: 'saturate'; readonly seconds: number }
-  | { readonly op: 'follow'; readonly topic: string }
+  | ({ readonly op: 'follow' } & FollowRequest)
   | { readonly op: 'followed' }
 )
 
 let prepared: Sender | undefined
 let followed = 0
 
-async function perform(request: Request, producer: LoadProducer, nameServer: string): Promise<unknown> {
+async function perform(request: Request, producer: LoadProducer, connection: Connection): Promise<unknown> {
+  const nameServer = connection.namesrvAddr
   switch (request.op) {
     case 'send':
       return producer.send(request, request.seconds)
@@ -37,12 +39,12 @@ async function perform(request: Request, producer: LoadProducer, nameServer: str
     case 'arrivals':
       return arrivals(nameServer, request)
     case 'prepare':
-      prepared = await startSender(nameServer, request)
+      prepared = await startSender(connection, request)
       return null
     case 'saturate':
       return saturate(prepared!, request.seconds)
     case 'follow':
-      return follow(nameServer, request.topic, count => (followed += count))
+      return follow(connection, request, count => (followed += count))
     case 'followed':
       return followed
   }
@@ -50,16 +52,12 @@ async function perform(request: Request, producer: LoadProducer, nameServer: str
 
 async function main(): Promise<void> {
   const [nameServer = '', topic = '', bodyBytes = '', accessKey, secretKey = ''] = process.argv.slice(2)
-  const producer = new LoadProducer(
-    nameServer,
-    topic,
-    Number(bodyBytes),
-    accessKey === undefined ? undefined : { accessKey, secretKey }
-  )
+  const connection = connectionOf(nameServer, accessKey === undefined ? undefined : { accessKey, secretKey })
+  const producer = new LoadProducer(connection, topic, Number(bodyBytes))
   await producer.start()
   for await (const line of createInterface({ input: process.stdin })) {
     const request = JSON.parse(line) as Request
-    const result = (await perform(request, producer, nameServer)) ?? null
+    const result = (await perform(request, producer, connection)) ?? null
     process.stdout.write(`${JSON.stringify({ id: request.id, result })}\n`)
   }
   await producer.shutdown()

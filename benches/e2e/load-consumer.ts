@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { type MessageExt, Producer, PushConsumer } from '../../ts/index.js'
-import type { ArrivalOutcome, ArrivalRequest, DrainOutcome, DrainRequest } from './load.js'
+import type { Connection } from './connection.js'
+import type { ArrivalOutcome, ArrivalRequest, DrainOutcome, DrainRequest, FollowRequest } from './load.js'
 
 const DRAIN_TIMEOUT_MS = 120_000
 
@@ -41,15 +42,22 @@ export async function drain(
 }
 
 /** Consumes a topic for as long as this process lives. */
-export async function follow(namesrvAddr: string, topic: string, received: (count: number) => void): Promise<void> {
+export async function follow(
+  connection: Connection,
+  { topic, group, parses }: FollowRequest,
+  received: (count: number) => void
+): Promise<void> {
   const consumer = new PushConsumer({
-    namesrvAddr,
-    consumerGroup: 'follower',
+    ...connection,
+    consumerGroup: group,
     consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
     consumeMessageBatchMaxSize: 32
   })
   consumer.subscribe(topic)
-  consumer.registerMessageListener(messages => void received(messages.length))
+  consumer.registerMessageListener(messages => {
+    if (parses) for (const { body } of messages) JSON.parse(body.toString())
+    received(messages.length)
+  })
   await consumer.start()
 }
 

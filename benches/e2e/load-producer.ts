@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
-import { Producer, type SendCallback, type SessionCredentialsInit } from '../../ts/index.js'
+import { Producer, type SendCallback } from '../../ts/index.js'
+import type { Connection } from './connection.js'
 import type { SendOutcome } from './load.js'
 import { BATCH_SIZE, type SendMeasure } from './measures.js'
 import { mainThreadSeconds } from './process-usage.js'
@@ -14,15 +15,10 @@ export class LoadProducer {
   readonly #topic: string
   readonly #body: Buffer
 
-  constructor(nameServer: string, topic: string, bodyBytes: number, credentials?: SessionCredentialsInit) {
+  constructor(connection: Connection, topic: string, bodyBytes: number) {
     this.#topic = topic
     this.#body = randomBytes(bodyBytes)
-    const options = {
-      namesrvAddr: nameServer,
-      sendMsgTimeout: 10_000,
-      credentials,
-      tls: credentials && { rejectUnauthorized: false }
-    }
+    const options = { ...connection, sendMsgTimeout: 10_000 }
     this.#producer = new Producer({ ...options, producerGroup: 'load_producer' })
     this.#batching = new Producer({ ...options, producerGroup: 'load_batching', autoBatch: true })
   }

@@ -63,6 +63,14 @@ export interface DrainOutcome {
   readonly seconds: number
 }
 
+/** A consumer that stays. */
+export interface FollowRequest {
+  readonly topic: string
+  readonly group: string
+  /** Whether its handler parses the JSON of each body. */
+  readonly parses: boolean
+}
+
 /** A load client in a process of its own, connected to one name server for as long as it lives. */
 export class Load implements AsyncDisposable {
   private constructor(
@@ -121,6 +129,11 @@ export class Load implements AsyncDisposable {
     return new Load(new LineProcess("Kafka's load client", node, [program, packageDirectory, broker]))
   }
 
+  /** Kafka's own client: kafka/KafkaLoad.java. @param access the file of the CA, user and password */
+  static kafkaJava(classPath: string, brokers: string, access: string[] = []): Load {
+    return new Load(new LineProcess("Kafka's Java client", 'java', ['-cp', classPath, 'KafkaLoad', brokers, ...access]))
+  }
+
   /** The ids of its processes: the client, and the proxy if there is one. */
   get pids(): number[] {
     return this.proxy === undefined ? [this.process.pid] : [this.process.pid, this.proxy.pid]
@@ -156,9 +169,14 @@ export class Load implements AsyncDisposable {
     return this.process.ask('saturate', { seconds })
   }
 
-  /** Starts a consumer that stays; of our client only. */
-  follow(topic: string): Promise<void> {
-    return this.process.ask('follow', { topic })
+  /** Creates a topic, and lets a user send to it and read it; of Kafka's Java client only. */
+  setUp(names: { topic: string; group: string; user: string }): Promise<void> {
+    return this.process.ask('setUp', names)
+  }
+
+  /** Starts a consumer that stays. */
+  follow(request: FollowRequest): Promise<void> {
+    return this.process.ask('follow', request)
   }
 
   /** How many messages that consumer has received. */

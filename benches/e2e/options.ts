@@ -1,17 +1,18 @@
 import { parseArgs } from 'node:util'
 import type { Client } from './load.js'
+import { CLUSTER_NAMES, type ClusterName } from './production/compare.js'
 import { type Row, rowsWith } from './real/rows.js'
 import { type SystemName, TITLES } from './real/systems.js'
 import type { Side } from './servers.js'
 
-/** A part of a run: bare buffers on all pairs, the same with TLS, real messages on all systems, or those for minutes. */
-export type Part = 'pairs' | 'secure' | 'real' | 'sustained'
+/** A part of a run: bare buffers on all pairs, the same with TLS, real messages on all systems, on clusters, or for minutes. */
+export type Part = 'pairs' | 'secure' | 'real' | 'production' | 'sustained'
 
 /** What a run does. */
 export interface BenchOptions {
-  /** Seconds of warm-up for each pair with a Java client or broker; `--warmup`, 25 by default, and 20 with `--real`, and 2 with `--real` or `--replicated`. */
+  /** Seconds of warm-up for each pair with a Java client or broker; `--warmup`, 25 by default, and 20 with `--real`. */
   readonly warmupSeconds: number
-  /** Seconds of each measured send; `--seconds`, 5 by default. */
+  /** Seconds of each measured send; `--seconds`, 5 by default, and 2 with `--real` or `--replicated`. */
   readonly seconds: number
   /** How often everything is measured; `--rounds`, 3 by default. */
   readonly rounds: number
@@ -33,6 +34,8 @@ export interface BenchOptions {
   readonly rows: readonly Row[]
   /** The systems that get real messages; `--systems`. */
   readonly systems: readonly SystemName[]
+  /** The clusters of the production row; `--clusters`, all by default. */
+  readonly clusters: readonly ClusterName[]
   /** The length of the sustained run; `--minutes`, 10 by default. */
   readonly minutes: number
   /** Only to see it work; `--quick`. */
@@ -41,7 +44,7 @@ export interface BenchOptions {
 
 const HELP = `Measures {our client, Apache's} x {our broker, Apache's}, interleaved, and rocketmq-client-nodejs through Apache's proxy
 on Apache's broker; writes results/e2e-*.json. Then, unless --clients, --brokers or --sends is given, measures real messages
-beside Apache's pair and Kafka; writes results/real-*.json.
+beside Apache's pair and Kafka, on one node and on secured clusters; writes results/real-*.json and production-*.json.
 
 npm run bench -- [options]
   --rounds N       how often everything is measured   (3)
@@ -58,7 +61,9 @@ npm run bench -- [options]
   --real           only real messages: keys, tags, properties, tracing, timers, transactions, compression
   --replicated     only real messages, on one node and on three: --real --systems ours,replicated
   --rows TEXT      only real messages with this in their names, such as autoBatch
-  --systems LIST   of ours, mixed, apache, kafka and replicated, for real messages (all but replicated)
+  --systems LIST   of ours, mixed, apache, kafka, kafka-java and replicated, for real messages (all but replicated)
+  --production     only three replicas with TLS, a user and a live consumer, with and without SYNC_FLUSH
+  --clusters LIST  of ours, apache and kafka, for --production (all)
   --sustained      only real messages with a live consumer and retention; writes results/sustained-*.json
   --minutes N      of the sustained run               (10)
 `
@@ -107,6 +112,8 @@ export function readBenchOptions(): BenchOptions {
       replicated: flag,
       rows: text,
       systems: text,
+      production: flag,
+      clusters: text,
       sustained: flag,
       minutes: text,
       help: flag
@@ -120,13 +127,15 @@ export function readBenchOptions(): BenchOptions {
   const only: Part[] = []
   if (values.secure) only.push('secure')
   if (real) only.push('real')
+  if (values.production) only.push('production')
   if (values.sustained) only.push('sustained')
   const isNarrowed = (values.clients ?? values.brokers ?? values.sends) !== undefined
-  const usual: Part[] = isNarrowed ? ['pairs'] : ['pairs', 'real']
+  const usual: Part[] = isNarrowed ? ['pairs'] : ['pairs', 'real', 'production']
   const given = {
     ...(values.quick ? QUICK : real ? REAL : FULL),
     rows: '',
-    systems: values.replicated ? 'ours,replicated' : 'ours,mixed,apache,kafka',
+    systems: values.replicated ? 'ours,replicated' : 'ours,mixed,apache,kafka,kafka-java',
+    clusters: CLUSTER_NAMES.join(),
     bytes: '128',
     clients: CLIENTS.join(),
     brokers: SIDES.join(),
@@ -146,6 +155,7 @@ export function readBenchOptions(): BenchOptions {
     parts: only.length > 0 ? only : usual,
     rows: rowsWith(given.rows),
     systems: listed('systems', given.systems, Object.keys(TITLES) as SystemName[]),
+    clusters: listed('clusters', given.clusters, CLUSTER_NAMES),
     minutes: positive('minutes', given.minutes),
     quick: given.quick === true
   }

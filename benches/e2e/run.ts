@@ -1,6 +1,6 @@
 /**
  * `npm run bench`: our client and Apache's on our broker and on Apache's, interleaved in one run, and Apache's client for Node.js.
- * Then real messages, which are in real/.
+ * Then real messages, which are in real/, and clusters, which are in production/.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
@@ -23,6 +23,8 @@ import {
 import { type BenchOptions, type Part, readBenchOptions } from './options.js'
 import { alone } from './paused.js'
 import { memoryOf } from './process-usage.js'
+import { compareClusters } from './production/compare.js'
+import { productionReport } from './production/report.js'
 import { progress } from './progress.js'
 import { compare } from './real/compare.js'
 import { comparisonReport, sustainedReport } from './real/report.js'
@@ -185,6 +187,10 @@ const PARTS: Record<Part, (options: BenchOptions, owned: AsyncDisposable[]) => P
   async real(options) {
     const results = { ...runOf(options), ...(await compare(options)) }
     write('real', results, comparisonReport(results))
+  },
+  async production(options) {
+    const results = { ...runOf(options), ...(await compareClusters(options)) }
+    write('production', results, productionReport(results))
   },
   async sustained(options) {
     const results = { ...runOf(options), ...(await sustain(options.minutes)) }

@@ -10,21 +10,22 @@ import { Load } from './load.js'
 import { type Numbers, type Pair, measureSend, sendMeasures } from './measures.js'
 import type { BenchOptions } from './options.js'
 import { alone } from './paused.js'
-import { type BenchServer, type Side, SURVIVES_PAUSES, apacheOptions, apacheServer, nativeServer } from './servers.js'
+import {
+  type BenchServer,
+  type Side,
+  SURVIVES_PAUSES,
+  aclWith,
+  apacheOptions,
+  apacheServer,
+  nativeServer
+} from './servers.js'
 import { median } from './statistics.js'
 
 const TOPIC = 'Load'
 const ADMIN = { accessKey: 'admin', secretKey: 'admin-secret' }
 /** Not a super user, whose policies would be skipped. */
 const SENDER = { accessKey: 'sender', secretKey: 'sender-secret' }
-const AUTH = 'org.apache.rocketmq.auth'
-const ACL = {
-  authenticationEnabled: true,
-  authenticationMetadataProvider: `${AUTH}.authentication.provider.LocalAuthenticationMetadataProvider`,
-  authorizationEnabled: true,
-  authorizationMetadataProvider: `${AUTH}.authorization.provider.LocalAuthorizationMetadataProvider`,
-  innerClientAuthenticationCredentials: JSON.stringify(ADMIN)
-}
+const ACL = aclWith(ADMIN)
 const CERTIFICATE = { 'tls.server.certPath': tlsFixture('server.pem'), 'tls.server.keyPath': tlsFixture('server.key') }
 
 interface Contender extends Pair {

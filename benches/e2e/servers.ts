@@ -43,6 +43,18 @@ const GET_ROUTEINFO_BY_TOPIC = 105
 const SEND_MESSAGE = 10
 const QUEUES = 4
 
+/** The settings of either broker for authentication and authorization, with this super user. */
+export function aclWith(admin: { accessKey: string; secretKey: string }): BrokerProperties {
+  const auth = 'org.apache.rocketmq.auth'
+  return {
+    authenticationEnabled: true,
+    authenticationMetadataProvider: `${auth}.authentication.provider.LocalAuthenticationMetadataProvider`,
+    authorizationEnabled: true,
+    authorizationMetadataProvider: `${auth}.authorization.provider.LocalAuthorizationMetadataProvider`,
+    innerClientAuthenticationCredentials: JSON.stringify(admin)
+  }
+}
+
 /** Our broker and name server, one process, as `rocketmq-native broker` starts them. */
 export async function startNative(properties?: BrokerProperties): Promise<BenchServer> {
   return nativeServer(await NativeServer.start(properties && { properties }))

@@ -6,6 +6,7 @@ import java.io.FileOutputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
+import java.util.concurrent.atomic.LongAdder;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.remoting.RPCHook;
@@ -14,10 +15,12 @@ import org.apache.rocketmq.remoting.protocol.SerializeType;
 
 /**
  * Apache's client as a load; load-client.ts is the same for ours. One JSON request a line on stdin, {"id": n, "op":
- * "send" | "fill" | "drain" | "arrivals" | "prepare" | "saturate", ...}, one JSON answer a line on stdout. Requests run one after
- * another. The program ends when stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
+ * "send" | "fill" | "drain" | "arrivals" | "prepare" | "saturate" | "follow" | "followed", ...}, one JSON answer a line
+ * on stdout. Requests run one after another. The program ends when stdin does.
+ * Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
 public final class JavaLoad {
+    private static final LongAdder FOLLOWED = new LongAdder();
     private static RealProducer prepared;
 
     private JavaLoad() {
@@ -36,7 +39,7 @@ public final class JavaLoad {
             JSONObject answer = new JSONObject();
             answer.put("id", request.getIntValue("id"));
             try {
-                answer.put("result", perform(request, producer, nameServer));
+                answer.put("result", perform(request, producer, nameServer, signer));
             } catch (Throwable e) {
                 e.printStackTrace();
                 answer.put("error", e.toString());
@@ -46,7 +49,7 @@ public final class JavaLoad {
         System.exit(0);
     }
 
-    private static JSONObject perform(JSONObject request, LoadProducer producer, String nameServer) throws Exception {
+    private static Object perform(JSONObject request, LoadProducer producer, String nameServer, RPCHook signer) throws Exception {
         switch (request.getString("op")) {
             case "send":
                 return producer.send(
@@ -61,10 +64,15 @@ public final class JavaLoad {
             case "arrivals":
                 return Arrivals.measure(nameServer, request);
             case "prepare":
-                prepared = RealProducer.of(nameServer, request);
+                prepared = RealProducer.of(nameServer, signer, request);
                 return new JSONObject();
             case "saturate":
                 return prepared.saturate(request.getDoubleValue("seconds"));
+            case "follow":
+                LoadConsumer.follow(nameServer, signer, request, FOLLOWED);
+                return new JSONObject();
+            case "followed":
+                return FOLLOWED.sum();
             default:
                 throw new IllegalArgumentException("no such op: " + request.getString("op"));
         }

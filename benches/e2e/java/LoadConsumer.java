@@ -1,8 +1,10 @@
+import com.alibaba.fastjson2.JSON;
 import com.alibaba.fastjson2.JSONObject;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.LongAdder;
 import java.util.function.Consumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
@@ -11,10 +13,34 @@ import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.remoting.RPCHook;
 
-/** Reads a backlog with a push consumer. */
+/** Reads with a push consumer. */
 final class LoadConsumer {
     private LoadConsumer() {
+    }
+
+    /** Consumes a topic for as long as this process lives, with pulls as large as those of our client. */
+    static void follow(String nameServer, RPCHook signer, JSONObject request, LongAdder received) throws Exception {
+        boolean parses = request.getBooleanValue("parses");
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(request.getString("group"), signer);
+        consumer.setNamesrvAddr(nameServer);
+        consumer.setUseTLS(signer != null);
+        consumer.setMqClientApiTimeout(30_000);
+        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        consumer.setPullBatchSize(512);
+        consumer.setPullBatchSizeInBytes(1024 * 1024);
+        consumer.setPullThresholdForQueue(10_000);
+        consumer.setConsumeMessageBatchMaxSize(32);
+        consumer.subscribe(request.getString("topic"), "*");
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+            if (parses) {
+                messages.forEach(message -> JSON.parseObject(message.getBody()));
+            }
+            received.add(messages.size());
+            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
+        consumer.start();
     }
 
     /** Reads count messages as a new group and times from the first message to the last. */

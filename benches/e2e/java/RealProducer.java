@@ -15,6 +15,7 @@ import org.apache.rocketmq.common.compression.CompressionType;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /** Sends the messages of a row of real/rows.ts; real/producer.ts is the same for our client. */
 final class RealProducer {
@@ -31,7 +32,7 @@ final class RealProducer {
     private final DefaultMQProducer producer;
     private final List<MessageQueue> queues;
 
-    private RealProducer(String nameServer, JSONObject request) throws Exception {
+    private RealProducer(String nameServer, RPCHook signer, JSONObject request) throws Exception {
         JSONObject row = request.getJSONObject("row");
         topic = request.getString("topic");
         shape = row.getString("shape");
@@ -39,9 +40,11 @@ final class RealProducer {
         bodies = request.getList("bodies", String.class).stream().map(Base64.getDecoder()::decode).toArray(byte[][]::new);
         String group = "real_" + BY_ROW.size();
         producer = row.getBooleanValue("transaction")
-            ? committing(group)
-            : new DefaultMQProducer(group, row.getBooleanValue("enableTrace"), null);
+            ? committing(group, signer)
+            : new DefaultMQProducer(group, signer, row.getBooleanValue("enableTrace"), null);
         producer.setNamesrvAddr(nameServer);
+        producer.setUseTLS(signer != null);
+        producer.setMqClientApiTimeout(30_000);
         producer.setSendMsgTimeout(20_000);
         producer.setAutoBatch(row.getBooleanValue("autoBatch"));
         if (row.containsKey("compressType")) {
@@ -51,16 +54,19 @@ final class RealProducer {
         queues = producer.fetchPublishMessageQueues(topic);
     }
 
-    static RealProducer of(String nameServer, JSONObject request) throws Exception {
-        String name = request.getJSONObject("row").getString("name");
+    static RealProducer of(String nameServer, RPCHook signer, JSONObject request) throws Exception {
+        JSONObject row = request.getJSONObject("row");
+        String name = row.getString("name");
         if (!BY_ROW.containsKey(name)) {
-            BY_ROW.put(name, new RealProducer(nameServer, request));
+            BY_ROW.put(name, new RealProducer(nameServer, signer, request));
         }
+        // It is a setting of the shared accumulator.
+        BY_ROW.get(name).producer.batchMaxBytes(row.getIntValue("batchBytes", 32 * 1024));
         return BY_ROW.get(name);
     }
 
-    private static TransactionMQProducer committing(String group) {
-        TransactionMQProducer committing = new TransactionMQProducer(group);
+    private static TransactionMQProducer committing(String group, RPCHook signer) {
+        TransactionMQProducer committing = new TransactionMQProducer(group, signer);
         committing.setTransactionListener(new TransactionListener() {
             @Override
             public LocalTransactionState executeLocalTransaction(Message message, Object argument) {

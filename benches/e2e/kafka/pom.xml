@@ -1,5 +1,5 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
-  <!-- Kafka's broker: mvn dependency:copy-dependencies -DoutputDirectory=DIR -->
+  <!-- Kafka's broker and Java client: mvn dependency:copy-dependencies -DoutputDirectory=DIR -->
   <modelVersion>4.0.0</modelVersion>
   <groupId>rocketmq-native</groupId>
   <artifactId>bench-kafka</artifactId>

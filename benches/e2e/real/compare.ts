@@ -5,7 +5,7 @@ import { warmMemory } from '../../warm-memory.js'
 import { checkRoom, gibOfMeasure } from '../disk.js'
 import type { BenchOptions } from '../options.js'
 import { whilePaused } from '../paused.js'
-import { cpuSeconds } from '../process-usage.js'
+import { cpuSecondsOfAll } from '../process-usage.js'
 import { progress } from '../progress.js'
 import { requestFor } from './messages.js'
 import { type Row, isReadLater, rowsWith } from './rows.js'
@@ -47,20 +47,18 @@ interface Contender {
   readonly column: Column
 }
 
-const cpuOf = (pids: readonly number[]) => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
-
 function measure({ hasJvm }: System, server: Server, row: Row, { seconds, quick }: BenchOptions): Promise<Measured> {
   const leadIn = Math.min(LEAD_IN_SECONDS[hasJvm ? 'jvm' : 'native'], seconds)
   return server.withLoad(async load => {
     await load.prepare(requestFor(row))
     if (!quick) warmMemory((leadIn + seconds) * WARM_GIB_A_SECOND)
     await load.saturate(leadIn)
-    const before = { client: cpuOf(load.pids), server: cpuOf(server.pids) }
+    const before = { client: cpuSecondsOfAll(load.pids), server: cpuSecondsOfAll(server.pids) }
     const sent = await load.saturate(seconds)
     return {
       ...sent,
-      clientCpuUs: ((cpuOf(load.pids) - before.client) / sent.acked) * 1e6,
-      serverCpuUs: ((cpuOf(server.pids) - before.server) / sent.acked) * 1e6
+      clientCpuUs: ((cpuSecondsOfAll(load.pids) - before.client) / sent.acked) * 1e6,
+      serverCpuUs: ((cpuSecondsOfAll(server.pids) - before.server) / sent.acked) * 1e6
     }
   })
 }
@@ -68,9 +66,9 @@ function measure({ hasJvm }: System, server: Server, row: Row, { seconds, quick 
 /** Waits up to 5 s for the work that a row has left behind, such as commits. */
 async function settle({ pids }: Server): Promise<void> {
   for (let tries = 0; tries < 20; tries++) {
-    const before = cpuOf(pids)
+    const before = cpuSecondsOfAll(pids)
     await pause(250)
-    if (cpuOf(pids) - before < AT_REST * 0.25) return
+    if (cpuSecondsOfAll(pids) - before < AT_REST * 0.25) return
   }
 }
 

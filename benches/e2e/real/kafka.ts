@@ -1,4 +1,4 @@
-/** Kafka as a rival: one node in KRaft mode, and `@platformatic/kafka`. */
+/** Kafka as a rival: its nodes in KRaft mode, and `@platformatic/kafka`. Its Java client is kafka/KafkaLoad.java. */
 import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -7,10 +7,10 @@ import { ownClassPath } from '../../../__test__/interop/helpers/java-peer.js'
 import { OwnedProcess, TemporaryDirectory } from '../../../__test__/interop/helpers/owned.js'
 import { freePort } from '../../../__test__/interop/helpers/ports.js'
 import { repositoryRoot } from '../../../__test__/interop/helpers/repository.js'
-import { writeProperties } from '../../../__test__/interop/helpers/server-process.js'
+import { type BrokerProperties, writeProperties } from '../../../__test__/interop/helpers/server-process.js'
 import { until } from '../../../__test__/interop/helpers/until.js'
 import { installPackages } from '../../install-packages.js'
-import { type Program, nodeOfAtLeast } from '../../install-programs.js'
+import { nodeOfAtLeast } from '../../install-programs.js'
 
 const CLIENT = '@platformatic/kafka@2.15.0'
 /** As in kafka-server-start.sh. */
@@ -18,51 +18,56 @@ const HEAP = ['-Xms1g', '-Xmx1g', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20', '-X
 /** The node is paused while others are measured. Its controller would fence its broker after 9 s of that. */
 const SURVIVES_PAUSES = { 'broker.session.timeout.ms': 3_600_000 }
 
-/** What Kafka and its client need. */
-export interface KafkaInstallation {
-  readonly classPath: string
-  readonly clientDirectory: string
-  readonly node: Program
-  readonly versions: string
-}
-
-/** Installs them into .cache on first use. */
-export async function installKafka(): Promise<KafkaInstallation> {
-  const node = await nodeOfAtLeast(22)
-  const clientDirectory = await installPackages(CLIENT)
+/** Installs the broker and its Java client into .cache on first use. */
+export async function installKafka(): Promise<{ classPath: string; version: string }> {
   const classPath = await ownClassPath(join(repositoryRoot, 'benches', 'e2e', 'kafka'))
   const jars = readdirSync(dirname(classPath.split(delimiter).at(-1)!))
-  const broker = jars.find(name => name.startsWith('kafka_'))?.replace('.jar', '')
-  return { classPath, clientDirectory, node, versions: `${broker}, ${CLIENT} on Node.js ${node.version}` }
+  return { classPath, version: jars.find(name => name.startsWith('kafka_'))!.replace('.jar', '') }
 }
 
-/** Starts a node with default settings, and resolves once it listens. */
-export async function startKafka({ classPath }: KafkaInstallation) {
+/** Installs the client for Node.js into .cache on first use. */
+export async function installNodeClient(): Promise<{ node: string; directory: string; version: string }> {
+  const { command, version } = await nodeOfAtLeast(22)
+  return { node: command, directory: await installPackages(CLIENT), version: `${CLIENT} on Node.js ${version}` }
+}
+
+/** Starts the one of the nodes at `ports` that has `port`, adds it to `owned`, and resolves once it listens. */
+export async function startKafkaNode(
+  classPath: string,
+  port: number,
+  ports: readonly number[],
+  properties: BrokerProperties,
+  owned: AsyncDisposable[]
+): Promise<{ pid: number; address: string }> {
   const home = new TemporaryDirectory()
-  const port = await freePort()
-  const [address, controller] = [`127.0.0.1:${port}`, `127.0.0.1:${port + 1}`]
+  const address = `127.0.0.1:${port}`
   const config = writeProperties(join(home.path, 'server.properties'), {
     'process.roles': 'broker,controller',
-    'node.id': 1,
-    'controller.quorum.voters': `1@${controller}`,
+    'node.id': ports.indexOf(port),
+    'controller.quorum.voters': ports.map((each, id) => `${id}@127.0.0.1:${each + 1}`).join(),
     'controller.listener.names': 'CONTROLLER',
-    listeners: `PLAINTEXT://${address},CONTROLLER://${controller}`,
+    'inter.broker.listener.name': 'BROKER',
+    'listener.security.protocol.map': 'BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT',
+    listeners: `BROKER://${address},CONTROLLER://127.0.0.1:${port + 1}`,
     'log.dirs': join(home.path, 'log'),
-    ...SURVIVES_PAUSES
+    'num.partitions': 4,
+    ...SURVIVES_PAUSES,
+    ...properties
   })
   const node = new OwnedProcess('java', [...HEAP, '-cp', classPath, 'LoopbackKafka', config])
+  owned.push({ [Symbol.asyncDispose]: () => node.kill().then(() => home[Symbol.dispose]()) })
   const listens = () => {
     const socket = connect(port, '127.0.0.1')
     return once(socket, 'connect').then(() => Boolean(socket.end()))
   }
-  await until('Kafka listens', () => !node.running || listens())
+  await until('Kafka listens', () => !node.running || listens(), { timeoutMs: 120_000 })
   if (!node.running) throw new Error(`Kafka left:\n${node.output}`)
-  return {
-    pids: [node.pid],
-    address,
-    async [Symbol.asyncDispose]() {
-      await node.kill()
-      home[Symbol.dispose]()
-    }
-  }
+  return { pid: node.pid, address }
+}
+
+/** Starts a single node with default settings. */
+export async function startKafka(classPath: string) {
+  const [port, owned] = [await freePort(), [] as AsyncDisposable[]]
+  const { pid, address } = await startKafkaNode(classPath, port, [port], {}, owned)
+  return { pids: [pid], address, [Symbol.asyncDispose]: async () => owned[0]![Symbol.asyncDispose]() }
 }

@@ -30,7 +30,8 @@ function order(lineCount: number): Buffer {
 export function requestFor(row: Row): RowRequest {
   const lines = row.compressType === undefined ? LINES.small : LINES.large
   const bodies = row.shape === 'bare' ? [randomBytes(1_024)] : Array.from({ length: BODIES }, () => order(lines))
-  return { row, topic: REAL_TOPIC, inFlight: IN_FLIGHT, bodies: bodies.map(body => body.toString('base64')) }
+  const { inFlight = IN_FLIGHT } = row
+  return { row, topic: REAL_TOPIC, inFlight, bodies: bodies.map(body => body.toString('base64')) }
 }
 
 /** The body of the n-th message. */

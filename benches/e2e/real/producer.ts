@@ -1,5 +1,6 @@
 /** Our client as the sender of a row; RealProducer.java is the same for Apache's. */
 import { type MessageInit, Producer, TransactionProducer } from '../../../ts/index.js'
+import type { Connection } from '../connection.js'
 import { type RowRequest, bodiesOf, customerOf, keyOf, tagOf, tenantOf } from './messages.js'
 import type { Row } from './rows.js'
 import type { Sender } from './saturate.js'
@@ -38,10 +39,11 @@ function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => Mess
 }
 
 /** Starts a producer that lives as long as its process. */
-export async function startSender(namesrvAddr: string, request: RowRequest): Promise<Sender> {
-  const { shape, autoBatch, enableTrace, compressType, openTelemetry, transaction } = request.row
+export async function startSender(connection: Connection, request: RowRequest): Promise<Sender> {
+  const { shape, autoBatch, batchBytes, enableTrace, compressType, openTelemetry, transaction } = request.row
   if (openTelemetry) (await import('./sampled-tracing.js')).traceSampled(0.01)
-  const options = { namesrvAddr, producerGroup: 'real', sendMsgTimeout: 20_000, autoBatch, enableTrace, compressType }
+  const ofRow = { autoBatch, batchMaxBytes: batchBytes, enableTrace, compressType }
+  const options = { ...connection, ...ofRow, producerGroup: 'real', sendMsgTimeout: 20_000 }
   const message = shapesOf(request)[shape]
   const calls = { callsInFlight: request.inFlight, messagesPerCall: 1 }
   let next = 0

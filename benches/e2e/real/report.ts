@@ -1,23 +1,25 @@
 /** The results for real messages, in Markdown. */
 import { figure, markdownTable } from '../../markdown-table.js'
-import type { Column, Comparison, Measured } from './compare.js'
+import type { Comparison, Measured } from './compare.js'
 import { EVENT, IN_FLIGHT, ROWS } from './rows.js'
+import type { Saturation } from './saturate.js'
 import type { Minute, Sustained } from './sustained.js'
 import { type SystemName, TITLES } from './systems.js'
 
 const NOTES: Partial<Record<SystemName, string>> = {
   apache: `Transactions are sent by ${IN_FLIGHT} threads.`,
   kafka:
-    'acks=all. The rows with autoBatch or 8 KiB are calls of 32 messages, which are compressed together; zlib is gzip.',
+    'acks=all. The rows with batches or 8 KiB are calls of 32 or 256 messages, which are compressed together; zlib is gzip.',
+  'kafka-java': 'acks=all. In every row it makes batches of up to 256 KiB, and compresses those; zlib is gzip.',
   replicated: 'One replica group. The CPU of the server is that of all nodes.'
 }
 
 /** A rate without its failures would be half the truth. */
-function failures({ name, rows }: Column): string[] {
+export function failures(title: string, rows: Record<string, readonly Saturation[]>): string[] {
   return Object.entries(rows).flatMap(([row, rounds]) => {
     const failed = rounds.reduce((sum, round) => sum + round.failed, 0)
     const error = rounds.find(round => round.firstError !== undefined)?.firstError?.split('\n')[0]
-    return failed === 0 ? [] : [`- FAILED: ${failed} sends, ${TITLES[name]}, ${row}. ${error ?? ''}`]
+    return failed === 0 ? [] : [`- FAILED: ${failed} sends, ${title}, ${row}. ${error ?? ''}`]
   })
 }
 
@@ -36,7 +38,7 @@ export function comparisonReport({ columns, leftOut }: Comparison): string {
     table('Event loop delay, p99 in ms', ({ loopDelayP99Ms }) => loopDelayP99Ms),
     ...columns.map(({ name, versions }) => `- ${TITLES[name]}: ${versions}. ${NOTES[name] ?? ''}`.trimEnd()),
     ...leftOut.map(({ name, reason }) => `- LEFT OUT: ${TITLES[name]}. ${reason}`),
-    ...columns.flatMap(failures),
+    ...columns.flatMap(({ name, rows }) => failures(TITLES[name], rows)),
     ''
   ].join('\n')
 }

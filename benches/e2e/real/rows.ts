@@ -1,6 +1,6 @@
 /** Messages as applications send them: the rows of the comparison. */
 
-/** Sends in flight in every row. */
+/** Sends in flight, unless a row has its own number. */
 export const IN_FLIGHT = 1_024
 
 /** The topic of all rows. It has four queues, or partitions. */
@@ -12,6 +12,9 @@ export interface Row {
   /** `event` has a key, one of 8 tags and 3 properties. The shapes after it add to that. */
   readonly shape: 'bare' | 'event' | 'ordered' | 'spread' | 'timer'
   readonly autoBatch?: true
+  readonly inFlight?: number
+  /** The producer's `batchMaxBytes`. */
+  readonly batchBytes?: number
   readonly openTelemetry?: true
   readonly enableTrace?: true
   readonly transaction?: true
@@ -19,18 +22,29 @@ export interface Row {
   readonly compressType?: 'ZLIB' | 'LZ4'
   /** Set if Java's client has nothing like it. */
   readonly notInJava?: true
-  /** Messages in each `send()` of Kafka's client, which does not batch separate calls. Unset if it has nothing like this row. */
+  /** Messages in each `send()` of Kafka's client for Node.js, which does not batch separate calls. Unset if Kafka has nothing like this row. */
   readonly kafkaCall?: number
 }
 
 /** The usual message of an application. */
 export const EVENT: Row = { name: 'key, tags and properties', shape: 'event', kafkaCall: 1 }
 
+/** A producer that is tuned for throughput. */
+export const LARGE_BATCHES: Row = {
+  name: 'batches of 256 KiB, 8,192 in flight',
+  shape: 'event',
+  autoBatch: true,
+  inFlight: 8_192,
+  batchBytes: 256 * 1024,
+  kafkaCall: 256
+}
+
 /** Transactions and timers come last, because they leave a broker with work that would slow the rows after them. */
 export const ROWS: readonly Row[] = [
   { name: 'bare buffer', shape: 'bare', kafkaCall: 1 },
   EVENT,
   { name: 'with autoBatch', shape: 'event', autoBatch: true, kafkaCall: 32 },
+  LARGE_BATCHES,
   { name: 'ordering key, autoBatch', shape: 'ordered', autoBatch: true, kafkaCall: 32 },
   { name: 'object spread', shape: 'spread', notInJava: true, kafkaCall: 1 },
   { name: 'OpenTelemetry, 1 % sampled', shape: 'event', openTelemetry: true, notInJava: true },

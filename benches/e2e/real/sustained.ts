@@ -114,7 +114,10 @@ export async function sustain(minuteCount: number): Promise<Sustained> {
   await createTopic(server, REAL_TOPIC)
   await using producer = await ourLoad(`127.0.0.1:${server.nameServerPort}`)
   await using consumer = await ourLoad(`127.0.0.1:${server.nameServerPort}`)
-  await Promise.all([producer.prepare(requestFor(EVENT)), consumer.follow(REAL_TOPIC)])
+  await Promise.all([
+    producer.prepare(requestFor(EVENT)),
+    consumer.follow({ topic: REAL_TOPIC, group: 'follower', parses: false })
+  ])
   progress(`waiting ${FIRST_DELETION_SECONDS} s for the broker's retention to begin`)
   await pause(FIRST_DELETION_SECONDS * 1_000)
 

@@ -4,7 +4,7 @@ import { ProcessCluster } from '../../../__test__/interop/helpers/process-cluste
 import { freeLog } from '../disk.js'
 import { Load } from '../load.js'
 import { type BenchServer, createTopic, startApache, startNative, untilRouted } from '../servers.js'
-import { installKafka, startKafka } from './kafka.js'
+import { installKafka, installNodeClient, startKafka } from './kafka.js'
 import { REAL_TOPIC, type Row } from './rows.js'
 
 /** The systems by their names on the command line, with their titles. */
@@ -12,7 +12,8 @@ export const TITLES = {
   ours: 'ours',
   mixed: "ours on Apache's broker",
   apache: "Apache's pair",
-  kafka: 'Kafka',
+  kafka: 'Kafka, Node.js',
+  'kafka-java': 'Kafka, Java',
   replicated: 'ours, three nodes'
 } as const
 
@@ -75,19 +76,23 @@ async function withOurClient(server: BenchServer): Promise<Server> {
 }
 
 /** One JVM sends all rows, because it needs many seconds to compile its code. */
-async function startApachesPair(): Promise<Server> {
-  const server = await startApache()
-  const common = await withOurClient(server)
-  const load = await Load.start('apache', `127.0.0.1:${server.nameServerPort}`, REAL_TOPIC, 1)
+function withJvm(server: Omit<Server, 'pausedPids' | 'withLoad'>, load: Load, isReady = async () => {}): Server {
   return {
-    ...common,
+    ...server,
     pausedPids: [...server.pids, ...load.pids],
-    withLoad: work => untilRouted(server, REAL_TOPIC).then(() => work(load)),
+    withLoad: work => isReady().then(() => work(load)),
     async [Symbol.asyncDispose]() {
       await load[Symbol.asyncDispose]()
       await server[Symbol.asyncDispose]()
     }
   }
+}
+
+async function startApachesPair(): Promise<Server> {
+  const server = await startApache()
+  const common = await withOurClient(server)
+  const load = await Load.start('apache', `127.0.0.1:${server.nameServerPort}`, REAL_TOPIC, 1)
+  return withJvm(common, load, () => untilRouted(server, REAL_TOPIC))
 }
 
 async function startReplicated(): Promise<Server> {
@@ -128,13 +133,21 @@ export const INSTALL: Record<SystemName, () => Promise<System>> = {
     return { versions: APACHE, hasJvm: true, has: row => !row.notInJava, start: startApachesPair }
   },
   async kafka() {
-    const kafka = await installKafka()
+    const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]
     const start = async () => {
-      const server = await startKafka(kafka)
-      const withLoad = eachInNew(() => Load.kafka(kafka.node.command, kafka.clientDirectory, server.address))
+      const server = await startKafka(classPath)
+      const withLoad = eachInNew(() => Load.kafka(client.node, client.directory, server.address))
       return { ...server, pausedPids: server.pids, withLoad }
     }
-    return { versions: kafka.versions, hasJvm: true, has: row => row.kafkaCall !== undefined, start }
+    return { versions: `${version}, ${client.version}`, hasJvm: true, has: row => row.kafkaCall !== undefined, start }
+  },
+  async 'kafka-java'() {
+    const { classPath, version } = await installKafka()
+    const start = async () => {
+      const server = await startKafka(classPath)
+      return withJvm(server, Load.kafkaJava(classPath, server.address))
+    }
+    return { versions: version, hasJvm: true, has: row => row.kafkaCall !== undefined && !row.notInJava, start }
   },
   replicated: async () => ({ versions: NODE, hasJvm: false, has: everyRow, start: startReplicated })
 }
