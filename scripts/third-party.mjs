@@ -26,12 +26,14 @@ export function linkedCrates(target) {
 }
 
 /**
- * Includes the licences of bundled C libraries, in their subfolders. `COPYING` is skipped: zstd has the GPL there, and
- * is used under its other licence.
+ * Includes the licences of bundled C libraries, in their subfolders. The `COPYING` of zstd is skipped: it has the GPL, and
+ * zstd is used under its other licence.
  */
 function licenceTexts(crate) {
   const entries = readdirSync(dirname(crate.manifest_path), { recursive: true, withFileTypes: true })
-  const files = entries.filter(entry => entry.isFile() && /^(licen[cs]e|notice|copyright)/i.test(entry.name))
+  const names =
+    crate.name === 'zstd-sys' ? /^(licen[cs]e|notice|copyright)/i : /^(licen[cs]e|notice|copyright|copying)/i
+  const files = entries.filter(entry => entry.isFile() && names.test(entry.name))
   return files.map(file => readFileSync(join(file.parentPath, file.name), 'utf8').trim())
 }
 

@@ -17,11 +17,14 @@ const flawFile = target => join(ADDONS, `${addonOf(target)}.flaw`)
 /** Why the addon of `target` must not be published, if there is a reason. */
 export const flawOf = target => (existsSync(flawFile(target)) ? readFileSync(flawFile(target), 'utf8') : undefined)
 
+/** Zig turns off 512-bit vectors for all functions, also for those of libdeflate that are only called if the CPU has them. */
+const NO_AVX512 = ['VPCLMULQDQ', 'AVX512VNNI'].map(name => `-DLIBDEFLATE_ASSEMBLER_DOES_NOT_SUPPORT_${name}`).join(' ')
+
 /** How Linux builds for `target`. Zig links, so that the addons for glibc run with 2.17. */
 function crossBuild(target) {
   const { bin, zig } = zigTools()
   const { sysroot, buildsStd } = rustFor(target)
-  const env = { PATH: [bin, join(sysroot, 'bin'), process.env.PATH].join(delimiter) }
+  const env = { PATH: [bin, join(sysroot, 'bin'), process.env.PATH].join(delimiter), CFLAGS: NO_AVX512 }
   // Its own directory, or cargo would rebuild everything whenever the compiler or the linker changes.
   const build = { directory: join('target/zig', basename(sysroot)), args: ['zigbuild', '--target', target], env }
   switch (parseTriple(target).platform) {

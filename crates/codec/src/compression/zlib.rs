@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::io::Read;
 
 use flate2::bufread::MultiGzDecoder;
-use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, Status};
+use flate2::{Decompress, FlushDecompress, Status};
+use libdeflater::{CompressionLvl, Compressor};
 
 use super::{CompressionError, CompressionType, next_room};
 
@@ -13,7 +14,7 @@ thread_local! {
     static INFLATE: RefCell<Decompress> = RefCell::new(Decompress::new(true));
     /// Deflating state is hundreds of kilobytes, and costs more to map and clear than compressing a small body; cached
     /// with its level.
-    static DEFLATE: RefCell<Option<(u32, Compress)>> = const { RefCell::new(None) };
+    static DEFLATE: RefCell<Option<(CompressionLvl, Compressor)>> = const { RefCell::new(None) };
 }
 
 fn malformed(what: impl ToString) -> CompressionError {
@@ -21,31 +22,18 @@ fn malformed(what: impl ToString) -> CompressionError {
 }
 
 pub(super) fn compress(data: &[u8], level: i32) -> Result<Vec<u8>, CompressionError> {
-    let level = level.clamp(0, 9).unsigned_abs();
-    DEFLATE.with_borrow_mut(|kept| {
-        let (kept_level, state) = kept.get_or_insert_with(|| (level, Compress::new(Compression::new(level), true)));
-        if *kept_level == level {
-            state.reset();
-        } else {
-            (*kept_level, *state) = (level, Compress::new(Compression::new(level), true));
-        }
-        deflate(state, data)
-    })
-}
-
-fn deflate(state: &mut Compress, data: &[u8]) -> Result<Vec<u8>, CompressionError> {
     let failed = |what: String| CompressionError::Compress { kind: CompressionType::Zlib, what };
-    let mut out = Vec::with_capacity(data.len() / 2 + 64);
-    loop {
-        let consumed = usize::try_from(state.total_in()).unwrap_or(usize::MAX);
-        let rest = data.get(consumed..).unwrap_or_default();
-        let status =
-            state.compress_vec(rest, &mut out, FlushCompress::Finish).map_err(|error| failed(error.to_string()))?;
-        if status == Status::StreamEnd {
-            return Ok(out);
-        }
-        out.reserve(out.len().max(64));
-    }
+    let level = CompressionLvl::new(level.clamp(0, 9)).map_err(|error| failed(format!("{error:?}")))?;
+    DEFLATE.with_borrow_mut(|kept| {
+        kept.take_if(|(kept_level, _)| *kept_level != level);
+        let (_, compressor) = kept.get_or_insert_with(|| (level, Compressor::new(level)));
+        let mut out = vec![0; compressor.zlib_compress_bound(data.len())];
+        let bytes = compressor.zlib_compress(data, &mut out).map_err(|error| failed(error.to_string()))?;
+        out.truncate(bytes);
+        // A send keeps it until it is acknowledged.
+        out.shrink_to_fit();
+        Ok(out)
+    })
 }
 
 pub(super) fn decompress(data: &[u8], max_bytes: usize, out: &mut Vec<u8>) -> Result<(), CompressionError> {
