@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use rocketmq_codec::message::properties::{NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
+use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
 
 use super::sender_properties::Setter;
 
@@ -60,15 +60,9 @@ impl BrokerProperties {
         let mut parsed = ParsedProperties::default();
         out.clear();
         out.reserve(source.len() + self.text.len() + 64);
-        for entry in source.split(PROPERTY_SEPARATOR) {
-            // Entries that Java's reader drops are dropped here too.
-            let Some((name, value)) = entry.split_once(NAME_VALUE_SEPARATOR) else { continue };
-            if name.is_empty() || value.is_empty() || !sender.may_set(name) {
-                continue;
-            }
-            if parsed.note(name, value, out.len() + name.len() + 1) {
-                out.push_str(entry);
-                out.push(PROPERTY_SEPARATOR);
+        for (name, value) in properties::iter(source) {
+            if sender.may_set(name) && parsed.note(name, value, out.len() + name.len() + 1) {
+                push(out, name, value);
             }
         }
         out.push_str(&self.text);
@@ -78,9 +72,9 @@ impl BrokerProperties {
 
 impl ParsedProperties {
     /// Parses the properties of a stored message.
-    pub(crate) fn of(properties: &str) -> Self {
+    pub(crate) fn of(text: &str) -> Self {
         let mut parsed = Self::default();
-        for (name, value) in rocketmq_codec::message::properties::iter(properties) {
+        for (name, value) in properties::iter(text) {
             parsed.note(name, value, 0);
         }
         Self { uniq_key: None, ..parsed }

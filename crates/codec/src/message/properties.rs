@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::bytes::{each_place, text};
+use crate::bytes::{each_place, find_either, text};
 
 /// Between name and value.
 pub const NAME_VALUE_SEPARATOR: char = '\u{1}';
@@ -129,14 +129,24 @@ pub mod name {
 }
 
 /// Names and values in order.
+#[inline]
 pub fn iter(properties: &str) -> impl Iterator<Item = (&str, &str)> {
-    properties.split(PROPERTY_SEPARATOR).filter_map(|entry| {
-        let (name, value) = entry.split_once(NAME_VALUE_SEPARATOR)?;
-        (!name.is_empty() && !value.is_empty()).then_some((name, value))
+    // Every message that is sent passes here, and `str::split` takes several times as long for entries this short.
+    let (ends_name, ends_value) = (NAME_VALUE_SEPARATOR as u8, PROPERTY_SEPARATOR as u8);
+    let mut rest = properties;
+    std::iter::from_fn(move || {
+        loop {
+            let (name, behind) = rest.split_at_checked(find_either(rest.as_bytes(), ends_name, ends_value)?)?;
+            let end = find_either(behind.as_bytes(), ends_value, ends_value).unwrap_or(behind.len());
+            rest = behind.get(end + 1..).unwrap_or_default();
+            if !name.is_empty() && end > 1 {
+                return Some((name, behind.get(1..end)?));
+            }
+        }
     })
 }
 
-/// The value of a property, the last if there are several. Only looks at names that fit, so is cheaper than [`iter`].
+/// The value of a property, the last if there are several.
 pub fn get<'a>(properties: &'a str, name: &str) -> Option<&'a str> {
     let [value] = get_each(properties, [name]);
     value
