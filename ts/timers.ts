@@ -3,6 +3,10 @@ import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } fr
 
 const { timeOrigin } = performance
 const elapsed = performance.now.bind(performance)
+const nextTick = process.nextTick.bind(process)
+
+/** Schedules microtasks. `queueMicrotask()` is slower, because it creates an async resource each time. */
+export const SOON = Promise.resolve()
 
 /**
  * The real timers, captured when the package is loaded. Applications install fake timers in their tests, but brokers
@@ -14,6 +18,8 @@ export const timers = {
   setInterval,
   clearInterval,
   setImmediate,
+  /** Monotonic time in milliseconds, with a fraction. */
+  elapsed,
   /** Monotonic time in whole milliseconds, for durations. It starts at the wall clock and ignores later clock steps. */
   now: (): number => Math.floor(timeOrigin + elapsed())
 }
@@ -21,6 +27,11 @@ export const timers = {
 /** Resolves after so many milliseconds of real time. */
 export function pause(ms: number): Promise<void> {
   return new Promise(resolve => timers.setTimeout(resolve, ms))
+}
+
+/** Runs `task` once no microtask is left, and before any timer or socket gets its turn. */
+export function afterMicrotasks(task: () => void): void {
+  void SOON.then(() => nextTick(task))
 }
 
 /** Returns a function that runs `task` after the current event loop iteration, once however often it is called until then. */

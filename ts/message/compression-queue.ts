@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { InvalidArgumentError, addonError } from '../errors.js'
 import { compressAsync } from '../native.js'
+import { afterMicrotasks } from '../timers.js'
 import type { CompressionType } from './sys-flag.js'
 
 /** One thread of libuv's pool stays free for the application's file access and DNS lookups. */
@@ -8,6 +9,11 @@ const MAX_TASKS = Math.max(1, Math.min(availableParallelism(), (Number(process.e
 
 /** A task's first body waits for its last one: with zlib, about 80 ms at this size. */
 const MAX_TASK_BYTES = 8 * 1024 * 1024
+
+/** So many bytes take about a third of a millisecond with zlib. Waking another thread, and then this one again, costs more. */
+const QUICK_BYTES = 32 * 1024
+/** Higher levels can be many times slower. */
+const MAX_QUICK_LEVEL = 6
 
 interface Job {
   readonly type: CompressionType
@@ -20,6 +26,19 @@ interface Job {
 
 let waiting: Job[] = []
 let runningTasks = 0
+let bytesOfTick = 0
+
+/**
+ * Whether to compress a body on the main thread. That holds for the first few of a tick, which this call counts, and for every small one
+ * with LZ4, which takes no longer than handing it over.
+ */
+export function mayCompressAtOnce(type: CompressionType, level: number, bytes: number): boolean {
+  if (type === 'LZ4') return bytes <= QUICK_BYTES
+  if (level > MAX_QUICK_LEVEL || bytesOfTick + bytes > QUICK_BYTES) return false
+  if (bytesOfTick === 0) afterMicrotasks(() => (bytesOfTick = 0))
+  bytesOfTick += bytes
+  return true
+}
 
 /**
  * Like `compressBody`, but off the main thread. It starts at once if a thread is free; bodies that have to wait share a task. Do not

@@ -37,7 +37,7 @@ import type {
   SendTemplate,
   SendTemplateFields
 } from './types.js'
-import { timers } from '../timers.js'
+import { SOON, afterMicrotasks, timers } from '../timers.js'
 
 /** Handles a request from a broker; `undefined` means that the code is unknown. */
 export type RequestHandler = (
@@ -50,11 +50,12 @@ const REQUEST_CODE_NOT_SUPPORTED = 3
 /** Response code for a handler that threw. */
 const SYSTEM_ERROR = 1
 /**
- * The bytes of responses dispatched per event loop iteration; 14 sends take 1 KiB. A callback that sends again may get
- * its response before the other callbacks have run, so without a limit a fast producer would starve the timers and
- * sockets of its process.
+ * How long responses, and the code that awaits them, may keep the event loop. Code that sends again may get its response before the
+ * others have been dispatched, so without a limit a fast producer would starve the timers and sockets of its process.
  */
-const COMPLETION_BYTES = 16 * 1024
+const TURN_MS = 2
+/** The bytes of responses between two looks at the clock; 14 sends take 1 KiB. */
+const COMPLETION_BYTES = 4 * 1024
 /**
  * The first requests of a tick are submitted at this count, and the rest in chunks of this many bytes, so that sockets
  * and broker work while the remaining requests are being written. Smaller chunks cost more than they gain.
@@ -63,9 +64,6 @@ const FIRST_RECORDS = 24
 const PART_BYTES = 64 * 1024
 /** How long an unclosed, idle client may keep the process alive after its last response. */
 const KEEP_ALIVE_MS = 200
-
-/** Schedules microtasks. `queueMicrotask()` is slower, because it creates an async resource each time. */
-const SOON = Promise.resolve()
 
 /** The channel to one address. */
 class Channel {
@@ -97,7 +95,8 @@ export class RemotingClient {
   #completions = Buffer.allocUnsafeSlow(COMPLETION_BYTES)
   /** Its first part. The rest is for single responses that are larger. */
   #part = this.#completions.subarray(0, COMPLETION_BYTES)
-  #turnBytes = 0
+  /** The time that responses have taken since the event loop last had its turn. */
+  #turnMs = 0
   readonly #calls: (SendWaiter | undefined)[] = []
   readonly #freeTokens: number[] = []
   #pendingCount = 0
@@ -262,7 +261,7 @@ export class RemotingClient {
     this.#closed = true
     for (const channel of this.#byIndex) this.#submit(channel)
     this.#native.close()
-    this.#drain()
+    while (this.#dispatchPart());
     timers.clearInterval(this.#keepAlive)
     this.#keepAlive = undefined
     this.#channels.clear()
@@ -357,30 +356,31 @@ export class RemotingClient {
     return advice === undefined ? response : { ...response, remark: `${remark} (${advice})` }
   }
 
-  /** Fetches and dispatches completions until none are left, or it must yield to the event loop. */
+  /** Dispatches completions until none is left. The addon does not signal again before a fetch has returned nothing. */
   #drain(): void {
-    let into = this.#part
-    for (;;) {
-      const bytes = this.#fetch(into)
-      if (bytes === 0) return
-      if (bytes > into.length) {
-        if (bytes > this.#completions.length) {
-          this.#completions = Buffer.allocUnsafeSlow(bytes)
-          this.#reader.use(this.#completions)
-          this.#part = this.#completions.subarray(0, COMPLETION_BYTES)
-        }
-        into = this.#completions
-        continue
+    const beganMs = timers.elapsed()
+    if (!this.#dispatchPart()) return
+    afterMicrotasks(() => {
+      this.#turnMs += timers.elapsed() - beganMs
+      if (this.#turnMs < TURN_MS) return this.#drain()
+      this.#turnMs = 0
+      timers.setImmediate(() => this.#drain())
+    })
+  }
+
+  /** Returns false if there was no completion. */
+  #dispatchPart(): boolean {
+    let bytes = this.#fetch(this.#part)
+    if (bytes > this.#part.length) {
+      if (bytes > this.#completions.length) {
+        this.#completions = Buffer.allocUnsafeSlow(bytes)
+        this.#reader.use(this.#completions)
+        this.#part = this.#completions.subarray(0, COMPLETION_BYTES)
       }
-      this.#reader.read(bytes)
-      this.#turnBytes += bytes
-      if (this.#turnBytes >= COMPLETION_BYTES && !this.#closed) {
-        this.#turnBytes = 0
-        // The addon does not signal again until a fetch has returned nothing.
-        timers.setImmediate(() => this.#drain())
-        return
-      }
+      bytes = this.#fetch(this.#completions.subarray(0, bytes))
     }
+    this.#reader.read(bytes)
+    return bytes > 0
   }
 
   #fetch(into: Buffer): number {

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import { finished } from 'node:stream/promises'
 import { describe, it } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { InvalidArgumentError, SendError, TimeoutError } from '../../../ts/errors.js'
 import { decompressBody } from '../../../ts/message/compression.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
@@ -68,6 +69,17 @@ describe('a large message', () => {
     assert.deepEqual(words, ['0 one', '0 one', '0 two', '0 two', '0 three', '0 three'])
     assert.equal(remoting.onewaySends.length, 3)
     assert.equal(producer.state, 'RUNNING')
+    await producer.shutdown()
+  })
+
+  it('needs no other thread if it is small and alone, but the rest of a burst does', async t => {
+    const { producer } = await setUp()
+    const { mock } = t.mock.method(binding, 'compressAsync')
+    const send = () => producer.send({ topic: 'T', body: LARGE.subarray(0, 16 * 1024) })
+    for (let alone = 0; alone < 5; alone++) await send().then(() => nextTurn())
+    assert.equal(mock.callCount(), 0)
+    await Promise.all(Array.from({ length: 10 }, send))
+    assert.equal(mock.calls.flatMap(call => call.arguments[2]).length, 8)
     await producer.shutdown()
   })
 

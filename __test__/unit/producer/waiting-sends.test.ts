@@ -94,7 +94,7 @@ describe('a send that finds no broker', () => {
 
   for (const [what, body] of [
     ['an open batch', 'later'],
-    ['a body that is being compressed', 'later'.repeat(2_000)]
+    ['a body that is being compressed', 'later'.repeat(20_000)]
   ] as const) {
     it(`resumes ahead of ${what}`, async () => {
       const outage = new Outage('a')

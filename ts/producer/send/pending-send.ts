@@ -12,7 +12,7 @@ import type { AbortListener } from '../../abort-listeners.js'
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import { mayHaveArrived } from '../../client/retry-rule.js'
 import { compressBody } from '../../message/compression.js'
-import { compressBodyAsync } from '../../message/compression-queue.js'
+import { compressBodyAsync, mayCompressAtOnce } from '../../message/compression-queue.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { MessageConst } from '../../message/properties.js'
 import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
@@ -51,9 +51,6 @@ import { timers } from '../../timers.js'
 
 /** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
 const MAX_TRANSIT_MS = 10_000
-
-/** LZ4 compresses so many bytes in less time than another thread would cost. */
-const MAX_QUICK_BYTES = 32 * 1024
 
 let nextSerial = 0
 
@@ -187,8 +184,7 @@ export class PendingSend implements SendWaiter, SendFields, HeldSend, WaitingSen
     const { compressType, compressLevel } = this.#context.config
     this.#compressing = true
     try {
-      const isQuick = compressType === 'LZ4' && this.body.length <= MAX_QUICK_BYTES
-      const compressed = isQuick
+      const compressed = mayCompressAtOnce(compressType, compressLevel, this.body.length)
         ? compressBody(compressType, this.body, compressLevel)
         : await compressBodyAsync(compressType, this.body, compressLevel, () => this.#settled)
       if (compressed.length < this.body.length) this.body = compressed
