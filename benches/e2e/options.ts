@@ -49,7 +49,7 @@ beside Apache's pair and Kafka, on one node and on secured clusters; writes resu
 npm run bench -- [options]
   --rounds N       how often everything is measured   (3)
   --seconds N      of each measured send              (5; 2 with --real or --replicated)
-  --warmup N       seconds, where a JVM is involved   (25; 20 with --real)
+  --warmup N       seconds, where a JVM is involved   (25; 20 with --real); a cluster repeats them while its rate rises
   --backlog N      messages to drain                  (1000000)
   --bytes N        of a body                          (128)
   --idle N         seconds to watch idle servers      (10)

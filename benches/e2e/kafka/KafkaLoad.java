@@ -106,6 +106,8 @@ public final class KafkaLoad {
     private void follow(JsonNode request) {
         Map<String, Object> config = new HashMap<>(connection);
         config.putAll(Map.of("group.id", request.get("group").asText(), "auto.offset.reset", "earliest"));
+        // This process is paused while other systems are measured.
+        config.putAll(Map.of("session.timeout.ms", 1_800_000, "max.poll.interval.ms", 1_800_000));
         boolean parses = request.get("parses").asBoolean();
         try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(request.get("topic").asText()));

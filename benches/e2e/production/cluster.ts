@@ -13,6 +13,8 @@ export const ADMIN = { accessKey: 'admin', secretKey: 'admin-secret' }
 export const USER = { accessKey: 'shop', secretKey: 'shop-secret' }
 export const USER_KEYS = [USER.accessKey, USER.secretKey]
 export const GROUP = 'follower'
+/** Longer than a cluster is ever paused. */
+export const PAUSE_MS = 1_800_000
 
 /** A running cluster with its topic and its user. */
 export interface Cluster {

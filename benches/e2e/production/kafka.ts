@@ -5,7 +5,7 @@ import { tlsFixture } from '../../../__test__/interop/helpers/secured-flags.js'
 import { Load } from '../load.js'
 import { startKafkaNode } from '../real/kafka.js'
 import { REAL_TOPIC } from '../real/rows.js'
-import { ADMIN, type Cluster, type Flush, GROUP, NODES, USER, USER_KEYS } from './cluster.js'
+import { ADMIN, type Cluster, type Flush, GROUP, NODES, PAUSE_MS, USER, USER_KEYS } from './cluster.js'
 
 /** A PEM file as the value of a property, which has one line. */
 const pem = (name: string) => readFileSync(tlsFixture(name), 'utf8').replaceAll('\n', String.raw`\n`)
@@ -34,6 +34,9 @@ export async function startKafkas(classPath: string, flush: Flush, owned: AsyncD
     'min.insync.replicas': 2,
     'offsets.topic.replication.factor': NODES,
     'offsets.topic.num.partitions': 1,
+    // After a pause, no replica may have left the in-sync set, nor the consumer its group.
+    'replica.lag.time.max.ms': PAUSE_MS,
+    'group.max.session.timeout.ms': PAUSE_MS,
     ...(flush === 'SYNC_FLUSH' ? { 'log.flush.interval.messages': 1 } : {})
   }
   const nodes = await Promise.all(ports.map(port => startKafkaNode(classPath, port, ports, properties, owned)))

@@ -2,7 +2,7 @@
 import { figure, markdownTable } from '../../markdown-table.js'
 import { failures } from '../real/report.js'
 import { LARGE_BATCHES } from '../real/rows.js'
-import { type ClusterName, type Delivered, FLUSHES, type Production } from './compare.js'
+import { type ClusterName, type Delivered, FLUSHES, type Production, rateOf } from './compare.js'
 
 const TITLES: Record<ClusterName, string> = { ours: 'ours', apache: "Apache's pair", kafka: "Kafka, Java's client" }
 
@@ -13,7 +13,7 @@ const NOTES: Record<ClusterName, string> = {
 }
 
 const FIGURES: Record<string, (delivered: Delivered) => number> = {
-  'messages a second': ({ acked, seconds }) => acked / seconds,
+  'messages a second': rateOf,
   'CPU of all servers, µs': ({ serverCpuUs }) => serverCpuUs,
   'CPU of the producer, µs': ({ producerCpuUs }) => producerCpuUs,
   'CPU of the consumer, µs': ({ consumerCpuUs }) => consumerCpuUs
