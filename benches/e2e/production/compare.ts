@@ -80,7 +80,7 @@ interface Running {
   readonly consumer: Load
 }
 
-async function start(system: ClusterSystem, flush: Flush, owned: AsyncDisposable[]): Promise<Running> {
+async function startWithClients(system: ClusterSystem, flush: Flush, owned: AsyncDisposable[]): Promise<Running> {
   const cluster = await system.start(flush, owned)
   const [producer, consumer] = [await cluster.load(), await cluster.load()]
   owned.push(producer, consumer)
@@ -138,13 +138,13 @@ async function measureRounds(contenders: readonly Contender[], flush: Flush, opt
   await withOwned(async jvms => {
     for (const { system, column } of contenders.filter(each => each.system.hasJvm)) {
       progress(`start and warm-up: ${column.name} with ${flush}`)
-      warm.set(system, await alone(system, () => start(system, flush, jvms)))
+      warm.set(system, await alone(system, () => startWithClients(system, flush, jvms)))
       await alone(system, () => warmUp(warm.get(system)!, options))
     }
     for (let round = 1; round <= options.rounds; round++) {
       for (const { system, column } of contenders) {
         const delivered = await alone(system, () =>
-          withOwned(async owned => measure(warm.get(system) ?? (await start(system, flush, owned)), options))
+          withOwned(async owned => measure(warm.get(system) ?? (await startWithClients(system, flush, owned)), options))
         )
         column.rounds[flush].push(delivered)
         progress(`round ${round} of ${options.rounds}: ${column.name}, ${flush}, ${rateOf(delivered).toFixed(0)} msg/s`)
