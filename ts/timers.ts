@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks'
-import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
+import { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
 
 const { timeOrigin } = performance
 const elapsed = performance.now.bind(performance)
@@ -18,6 +18,7 @@ export const timers = {
   setInterval,
   clearInterval,
   setImmediate,
+  clearImmediate,
   /** Monotonic time in milliseconds, with a fraction. */
   elapsed,
   /** Monotonic time in whole milliseconds, for durations. It starts at the wall clock and ignores later clock steps. */
@@ -31,7 +32,16 @@ export function pause(ms: number): Promise<void> {
 
 /** Runs `task` once no microtask is left, and before any timer or socket gets its turn. */
 export function afterMicrotasks(task: () => void): void {
-  void SOON.then(() => nextTick(task))
+  let isDone = false
+  const run = (): void => {
+    if (isDone) return
+    isDone = true
+    timers.clearImmediate(fallback)
+    task()
+  }
+  // Fake timers that were installed before this package was loaded have replaced `nextTick`, and no module has the real one.
+  const fallback = timers.setImmediate(run)
+  void SOON.then(() => nextTick(run))
 }
 
 /** Returns a function that runs `task` after the current event loop iteration, once however often it is called until then. */
