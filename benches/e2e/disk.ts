@@ -11,7 +11,7 @@ import { rawCommand } from '../../__test__/interop/helpers/raw-command.js'
 import { until } from '../../__test__/interop/helpers/until.js'
 import { decodeOffsetMessageId } from '../../ts/index.js'
 import type { BenchOptions } from './options.js'
-import { type BenchServer, sendOne } from './servers.js'
+import { type BenchServer, createTopic, sendOne } from './servers.js'
 
 const GIB = 1024 ** 3
 /** `diskSpaceCleanForciblyRatio` of both brokers. */
@@ -63,15 +63,19 @@ export function checkRoom(neededGib: number): void {
 }
 
 /**
- * Gives back the room of what was sent to be measured, which nobody reads: holes in the files of the log, of which the broker need not
- * know. Behind the backlog, and as far as the broker has its queues and its index.
- *
- * @returns the bytes
+ * Frees the disk space of what was sent to `topic`, which nobody reads. Our server is replaced and loses its backlog, because it would
+ * find holes in its log and spend the next measurements on the damage.
  */
-export async function freeLog({ brokerPort, storeDirectory }: BenchServer, options: Backlog): Promise<number> {
+export async function freeLog(server: BenchServer, topic: string, options: Backlog): Promise<void> {
+  if (server.replace === undefined) return punchHoles(server, options)
+  await server.replace()
+  await createTopic(server, topic)
+}
+
+/** After the backlog, and as far as the broker has its queues and its index. */
+async function punchHoles({ brokerPort, storeDirectory }: BenchServer, options: Backlog): Promise<void> {
   const end = await processedTo(brokerPort)
   const directory = join(storeDirectory, 'commitlog')
-  const before = usedBytes(directory)
   for (const name of readdirSync(directory)) {
     const start = Number(name)
     const from = Math.max(0, backlogBytes(options) - start)
@@ -79,7 +83,6 @@ export async function freeLog({ brokerPort, storeDirectory }: BenchServer, optio
     if (bytes <= 0) continue
     execFileSync('fallocate', ['--punch-hole', `--offset=${from}`, `--length=${bytes}`, join(directory, name)])
   }
-  return before - usedBytes(directory)
 }
 
 /** The place in the log up to which the broker has done all its work: that of a new message which the index finds. */
@@ -95,10 +98,6 @@ async function processedTo(brokerPort: number): Promise<number> {
   }
   await until('the index is complete', async () => (await rawCommand(brokerPort, QUERY_MESSAGE, query)).code === 0)
   return decodeOffsetMessageId(extFields!['msgId']!).commitLogOffset.toNumber()
-}
-
-function usedBytes(directory: string): number {
-  return readdirSync(directory).reduce((sum, name) => sum + statSync(join(directory, name)).blocks * 512, 0)
 }
 
 /** @throws Error when the broker has deleted a part of the backlog: a drain would wait for it in vain */

@@ -8,7 +8,7 @@ import { installPackages } from '../install-packages.js'
 
 /** The directory of the package; npm installs it there on first use. */
 export function nodejsClient(): Promise<string> {
-  return installPackages('rocketmq-client-nodejs@1.0.8')
+  return installPackages(['rocketmq-client-nodejs@1.0.8'])
 }
 
 /** Apache's proxy in a process of its own. */

@@ -3,7 +3,6 @@
  * one of `Request`, ...}, one JSON answer a line on stdout. Requests run one after another; a failure ends
  * the program, as the end of stdin does. Arguments: NAME_SERVER TOPIC BODY_BYTES [ACCESS_KEY SECRET_KEY].
  */
-import { createInterface } from 'node:readline'
 import { type Connection, connectionOf } from './connection.js'
 import type { ArrivalRequest, DrainRequest, FollowRequest } from './load.js'
 import { arrivals, drain, follow } from './load-consumer.js'
@@ -12,8 +11,9 @@ import type { SendMeasure } from './measures.js'
 import type { RowRequest } from './real/messages.js'
 import { startSender } from './real/producer.js'
 import { type Sender, saturate } from './real/saturate.js'
+import { serveRequests } from './serve-requests.js'
 
-type Request = { readonly id: number } & (
+type Request =
   | ({ readonly op: 'send'; readonly seconds: number } & Omit<SendMeasure, 'name'>)
   | { readonly op: 'fill'; readonly topic: string; readonly count: number }
   | ({ readonly op: 'drain' } & DrainRequest)
@@ -22,7 +22,6 @@ type Request = { readonly id: number } & (
   | { readonly op: 'saturate'; readonly seconds: number }
   | ({ readonly op: 'follow' } & FollowRequest)
   | { readonly op: 'followed' }
-)
 
 let prepared: Sender | undefined
 let followed = 0
@@ -55,11 +54,7 @@ async function main(): Promise<void> {
   const connection = connectionOf(nameServer, accessKey === undefined ? undefined : { accessKey, secretKey })
   const producer = new LoadProducer(connection, topic, Number(bodyBytes))
   await producer.start()
-  for await (const line of createInterface({ input: process.stdin })) {
-    const request = JSON.parse(line) as Request
-    const result = (await perform(request, producer, connection)) ?? null
-    process.stdout.write(`${JSON.stringify({ id: request.id, result })}\n`)
-  }
+  await serveRequests((request: Request) => perform(request, producer, connection))
   await producer.shutdown()
   process.exit(0) // the clients of "prepare" and "follow" are still running
 }

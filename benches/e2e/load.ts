@@ -134,6 +134,12 @@ export class Load implements AsyncDisposable {
     return new Load(new LineProcess("Kafka's Java client", 'java', ['-cp', classPath, 'KafkaLoad', brokers, ...access]))
   }
 
+  /** `node-rdkafka`: production/librdkafka-load-client.ts. @param access the file of the CA, user and password */
+  static librdkafka(packageDirectory: string, brokers: string, access: string[]): Load {
+    const program = join(__dirname, 'production', 'librdkafka-load-client.js')
+    return new Load(new LineProcess('node-rdkafka', process.execPath, [program, packageDirectory, brokers, ...access]))
+  }
+
   /** The ids of its processes: the client, and the proxy if there is one. */
   get pids(): number[] {
     return this.proxy === undefined ? [this.process.pid] : [this.process.pid, this.proxy.pid]

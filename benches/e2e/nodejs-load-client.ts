@@ -4,9 +4,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import { createRequire } from 'node:module'
-import { createInterface } from 'node:readline'
 import { mainThreadSeconds } from './process-usage.js'
 import { sendWaiting } from './waiting-senders.js'
+import { serveRequests } from './serve-requests.js'
 
 /** What is used of the package. */
 interface Rival {
@@ -25,8 +25,7 @@ async function main(): Promise<void> {
   const producer = new Producer({ endpoints, topics: [topic], requestTimeout: 10_000, logger })
   await producer.startup()
   const message = { topic, tag: 'TagA', body: randomBytes(Number(bodyBytes)) }
-  for await (const line of createInterface({ input: process.stdin })) {
-    const { id, inFlight, seconds } = JSON.parse(line) as { id: number; inFlight: number; seconds: number }
+  await serveRequests(async ({ inFlight, seconds }: { inFlight: number; seconds: number }) => {
     const cpuBefore = mainThreadSeconds()
     const start = performance.now()
     // A broker that is busy refuses messages. The client logs that.
@@ -37,9 +36,8 @@ async function main(): Promise<void> {
       )
     const counted = await sendWaiting(inFlight, start + seconds * 1_000, send)
     const took = (performance.now() - start) / 1_000
-    const result = { ...counted, seconds: took, mainThreadSeconds: mainThreadSeconds() - cpuBefore }
-    process.stdout.write(`${JSON.stringify({ id, result })}\n`)
-  }
+    return { ...counted, seconds: took, mainThreadSeconds: mainThreadSeconds() - cpuBefore }
+  })
   process.exit(0)
 }
 

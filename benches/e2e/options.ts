@@ -63,7 +63,7 @@ npm run bench -- [options]
   --rows TEXT      only real messages with this in their names, such as autoBatch
   --systems LIST   of ours, mixed, apache, kafka, kafka-java and replicated, for real messages (all but replicated)
   --production     only three replicas with TLS, a user and a live consumer, with and without SYNC_FLUSH
-  --clusters LIST  of ours, apache and kafka, for --production (all)
+  --clusters LIST  of ours, apache, kafka and librdkafka, for --production (all)
   --sustained      only real messages with a live consumer and retention; writes results/sustained-*.json
   --minutes N      of the sustained run               (10)
 `

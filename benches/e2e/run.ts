@@ -58,7 +58,6 @@ async function measureStartUp(side: Side, options: BenchOptions): Promise<number
 /** Starts the clients of a server, with the topics they use and the backlog they drain. */
 async function startPairs(server: BenchServer, options: BenchOptions, owned: AsyncDisposable[]): Promise<Pair[]> {
   await createTopic(server, LOAD_TOPIC)
-  await createTopic(server, BACKLOG_TOPIC)
   const nameServer = `127.0.0.1:${server.nameServerPort}`
   const pairs: Pair[] = []
   for (const client of options.clients) {
@@ -68,10 +67,20 @@ async function startPairs(server: BenchServer, options: BenchOptions, owned: Asy
     owned.push(load)
     pairs.push({ client, server, load })
   }
-  progress(`backlog of ${options.backlog} messages for the broker of ${server.side}`)
-  await pairs.find(drains)?.load.fill(BACKLOG_TOPIC, options.backlog)
+  await fillBacklog(pairs, options)
   return pairs
 }
+
+/** Fills the backlog of the server that these pairs share. */
+async function fillBacklog(pairs: readonly Pair[], options: BenchOptions): Promise<void> {
+  const pair = pairs.find(drains)
+  if (pair === undefined) return
+  progress(`backlog of ${options.backlog} messages for the broker of ${pair.server.side}`)
+  await createTopic(pair.server, BACKLOG_TOPIC)
+  await pair.load.fill(BACKLOG_TOPIC, options.backlog)
+}
+
+const isReplaced = ({ server }: Pair) => server.replace !== undefined
 
 function nameOf({ client, server }: Pair): string {
   return `client of ${client}, broker of ${server.side}`
@@ -87,16 +96,11 @@ async function warmUp(pair: Pair, options: BenchOptions): Promise<void> {
   const end = performance.now() + seconds * 1_000
   const sends = measuresOf(pair, options)
   for (const measure of sends) await pair.load.send(measure, seconds / 2 / sends.length)
-  await free(pair.server, options)
+  await freeLog(pair.server, LOAD_TOPIC, options)
   if (!drains(pair)) return
+  if (isReplaced(pair)) await fillBacklog([pair], options)
   do await pair.load.drain({ topic: BACKLOG_TOPIC, group: `warm_up_${++groups}`, count: options.backlog })
   while (performance.now() < end)
-}
-
-/** Gives back the room of what was sent. */
-async function free(server: BenchServer, options: BenchOptions): Promise<void> {
-  const bytes = await freeLog(server, options)
-  progress(`freed ${Math.round(bytes / 1e6)} MB that the broker of ${server.side} had written`)
 }
 
 async function measureRound(pairs: readonly Pair[], options: BenchOptions): Promise<Numbers[]> {
@@ -109,9 +113,10 @@ async function measureRound(pairs: readonly Pair[], options: BenchOptions): Prom
       const numbers = await alone(pair, pairs, () => measureSend(pair, measure, options.seconds))
       progress(`${nameOf(pair)}: ${measure.name}, ${numbers[`${measure.name} per s`]?.toFixed(0)} msg/s`)
       Object.assign(rows[i]!, numbers)
-      await free(pair.server, options)
+      await freeLog(pair.server, LOAD_TOPIC, options)
     }
   }
+  await fillBacklog(pairs.filter(isReplaced), options)
   for (const [i, pair] of pairs.entries()) {
     if (!drains(pair)) continue
     await checkBacklog(pair.server, BACKLOG_TOPIC, options)

@@ -1,6 +1,5 @@
 /** `npm run bench -- --secure`: each maker's client on its own broker, plain and with TLS and signatures, interleaved. */
 import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/apache-server.js'
-import { NativeServer } from '../../__test__/interop/helpers/native-server.js'
 import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
 import { tlsFixture, tlsFlags } from '../../__test__/interop/helpers/secured-flags.js'
 import { Admin } from '../../ts/index.js'
@@ -17,7 +16,7 @@ import {
   aclWith,
   apacheOptions,
   apacheServer,
-  nativeServer
+  startNative
 } from './servers.js'
 import { median } from './statistics.js'
 
@@ -34,8 +33,7 @@ interface Contender extends Pair {
 }
 
 async function startServer(side: Side, isSecure: boolean, directory: TemporaryDirectory): Promise<BenchServer> {
-  if (side === 'ours')
-    return nativeServer(await NativeServer.start(isSecure ? { properties: { ...ACL, ...CERTIFICATE } } : {}))
+  if (side === 'ours') return startNative(isSecure ? { ...ACL, ...CERTIFICATE } : {})
   const flags = tlsFlags(directory, { mode: 'permissive', clientAuth: false })
   const nameServer = await ApacheNameServer.start(flags, undefined, SURVIVES_PAUSES)
   const options = apacheOptions(nameServer.port)

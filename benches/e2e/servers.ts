@@ -19,6 +19,8 @@ export interface BenchServer extends AsyncDisposable {
   readonly brokerPort: number
   /** Where the broker keeps its data. */
   readonly storeDirectory: string
+  /** Puts an empty server in its place. A JVM has no such method, because it would have to warm up again. */
+  replace?(): Promise<void>
 }
 
 /** The heap that Apache's own scripts would give on a small machine. */
@@ -56,19 +58,25 @@ export function aclWith(admin: { accessKey: string; secretKey: string }): Broker
 }
 
 /** Our broker and name server, one process, as `rocketmq-native broker` starts them. */
-export async function startNative(properties?: BrokerProperties): Promise<BenchServer> {
-  return nativeServer(await NativeServer.start(properties && { properties }))
-}
-
-/** Our server as the driver sees it. */
-export function nativeServer(server: NativeServer): BenchServer {
+export async function startNative(properties: BrokerProperties = {}): Promise<BenchServer> {
+  let server = await NativeServer.start({ properties })
   return {
     side: 'ours',
-    pid: server.process.pid,
-    pids: [server.process.pid],
+    get pid() {
+      return server.process.pid
+    },
+    get pids() {
+      return [server.process.pid]
+    },
+    get storeDirectory() {
+      return server.storeDirectory
+    },
     nameServerPort: server.nameServerPort,
     brokerPort: server.port,
-    storeDirectory: server.storeDirectory,
+    async replace() {
+      await server[Symbol.asyncDispose]()
+      server = await NativeServer.start({ properties, replaces: server })
+    },
     [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }
 }

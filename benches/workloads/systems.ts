@@ -98,7 +98,7 @@ let nats: Promise<NatsInstallation | string> | undefined
 
 /** Installs NATS on first use. Resolves with a line that says why if it cannot be installed. */
 export function installNats(): Promise<NatsInstallation | string> {
-  nats ??= Promise.all([natsServer(), installPackages('nats@2.29.3')]).then(
+  nats ??= Promise.all([natsServer(), installPackages(['nats@2.29.3'])]).then(
     ([server, client]) => ({ ...server, client }),
     (error: unknown) => `NATS is left out: ${reasonOf(error)}`
   )

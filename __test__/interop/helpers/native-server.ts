@@ -16,6 +16,8 @@ export interface NativeServerOptions {
   readonly properties?: BrokerProperties
   /** Join the name server at this port of 127.0.0.1 instead of starting one. */
   readonly nameServerPort?: number
+  /** A server that has ended, and whose ports this one takes over. */
+  readonly replaces?: NativeServer
 }
 
 /** Our name server and broker in one process, or our broker alone with somebody else's name server. */
@@ -52,8 +54,8 @@ export class NativeServer implements ServerProcess {
   static async launch(options: NativeServerOptions = {}): Promise<NativeServer> {
     const home = new TemporaryDirectory()
     const storeDirectory = options.storeDirectory ?? join(home.path, 'store')
-    const port = await freePort()
-    const nameServerPort = options.nameServerPort ?? (await freePort())
+    const port = options.replaces?.port ?? (await freePort())
+    const nameServerPort = options.nameServerPort ?? options.replaces?.nameServerPort ?? (await freePort())
     const nameServer =
       options.nameServerPort === undefined
         ? ['--name-server-port', String(nameServerPort)]

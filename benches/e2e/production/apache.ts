@@ -7,8 +7,8 @@ import { tlsFlags } from '../../../__test__/interop/helpers/secured-flags.js'
 import { until } from '../../../__test__/interop/helpers/until.js'
 import { Load } from '../load.js'
 import { REAL_TOPIC } from '../real/rows.js'
-import { APACHE_BROKER_HEAP, SURVIVES_PAUSES, aclWith, untilRouted } from '../servers.js'
-import { ADMIN, type Cluster, type Flush, NODES, PAUSE_MS, USER_KEYS, setUp } from './cluster.js'
+import { APACHE_BROKER_HEAP, aclWith, untilRouted } from '../servers.js'
+import { ADMIN, type Cluster, type Flush, NODES, USER_KEYS, setUp } from './cluster.js'
 
 const GET_REPLICA_INFO = 1004
 const NAMES = { clusterName: 'DefaultCluster', brokerName: 'broker-apache' }
@@ -18,11 +18,8 @@ const REPLICA = {
   brokerId: -1,
   allAckInSyncStateSet: true,
   minInSyncReplicas: 2,
-  // After a pause, no replica may have left the in-sync set, and the master must still be one.
-  controllerHeartBeatTimeoutMills: PAUSE_MS,
-  haMaxTimeSlaveNotCatchup: PAUSE_MS,
-  haHousekeepingInterval: PAUSE_MS,
-  ...SURVIVES_PAUSES
+  // Six JVMs share the cores. A heartbeat that is late because of that must not cause an election.
+  controllerHeartBeatTimeoutMills: 120_000
 }
 /** By default a pull returns 32 messages, and a frame to a slave has 32 KiB. These are the sizes that our broker uses. */
 const TUNED = {
@@ -37,7 +34,6 @@ export async function startApaches(flushDiskType: Flush, owned: AsyncDisposable[
   const flags = tlsFlags(home, { mode: 'permissive', clientAuth: false })
   const controllerPort = await freePort()
   const nameServer = await ApacheNameServer.start(flags, undefined, {
-    ...SURVIVES_PAUSES,
     enableControllerInNamesrv: true,
     controllerDLegerGroup: 'controllers',
     controllerDLegerPeers: `n0-127.0.0.1:${controllerPort}`,

@@ -13,8 +13,6 @@ export const ADMIN = { accessKey: 'admin', secretKey: 'admin-secret' }
 export const USER = { accessKey: 'shop', secretKey: 'shop-secret' }
 export const USER_KEYS = [USER.accessKey, USER.secretKey]
 export const GROUP = 'follower'
-/** Longer than a cluster is ever paused. */
-export const PAUSE_MS = 1_800_000
 
 /** A running cluster with its topic and its user. */
 export interface Cluster {
@@ -26,7 +24,11 @@ export interface Cluster {
 /** A system that is installed. */
 export interface ClusterSystem {
   readonly versions: string
-  readonly hasJvm: boolean
+  /**
+   * How it makes way for the other systems. JVMs take minutes to warm up, so they are `paused` if they recover from that, and otherwise
+   * run all their rounds `alone`. A cluster that starts quickly is `restarted` for each round.
+   */
+  readonly turns: 'restarted' | 'paused' | 'alone'
   /** Adds all that it starts to `owned`, also if it fails. */
   start(flush: Flush, owned: AsyncDisposable[]): Promise<Cluster>
 }

@@ -4,7 +4,7 @@ import { until } from '../../../__test__/interop/helpers/until.js'
 import { reasonOf } from '../../install-programs.js'
 import { warmMemory } from '../../warm-memory.js'
 import { checkRoom, gibOfMeasure } from '../disk.js'
-import type { Load } from '../load.js'
+import { Load } from '../load.js'
 import type { BenchOptions } from '../options.js'
 import { whilePaused } from '../paused.js'
 import { cpuSecondsOfAll } from '../process-usage.js'
@@ -16,18 +16,29 @@ import type { Saturation } from '../real/saturate.js'
 import { startApaches } from './apache.js'
 import { type Cluster, type ClusterSystem, type Flush, GROUP } from './cluster.js'
 import { startKafkas } from './kafka.js'
+import { installLibrdkafka } from './librdkafka.js'
 import { startOurs } from './ours.js'
 
 /** Each installs what its system needs, or rejects. */
 const INSTALL = {
-  ours: async () => ({ versions: `Node.js ${process.version}`, hasJvm: false, start: startOurs }),
+  ours: async () => ({ versions: `Node.js ${process.version}`, turns: 'restarted', start: startOurs }),
   async apache() {
     await peerClassPath()
-    return { versions: `Apache RocketMQ ${PEER_VERSION}`, hasJvm: true, start: startApaches }
+    return { versions: `Apache RocketMQ ${PEER_VERSION}`, turns: 'alone', start: startApaches }
   },
   async kafka() {
     const { classPath, version } = await installKafka()
-    return { versions: version, hasJvm: true, start: (flush, owned) => startKafkas(classPath, flush, owned) }
+    const client = Load.kafkaJava.bind(Load, classPath)
+    return { versions: version, turns: 'paused', start: (flush, owned) => startKafkas(classPath, client, flush, owned) }
+  },
+  async librdkafka() {
+    const [{ classPath, version }, { directory, versions }] = [await installKafka(), await installLibrdkafka()]
+    const client = Load.librdkafka.bind(Load, directory)
+    return {
+      versions: `${version}, ${versions}`,
+      turns: 'paused',
+      start: (flush, owned) => startKafkas(classPath, client, flush, owned)
+    }
   }
 } satisfies Record<string, () => Promise<ClusterSystem>>
 
@@ -122,10 +133,7 @@ async function withOwned<T>(work: (owned: AsyncDisposable[]) => Promise<T>): Pro
   }
 }
 
-/**
- * The JVMs are warmed up once, and paused while others are measured. Ours keeps its default timeouts, so it would hold an election after
- * a pause. It starts anew in each round instead.
- */
+/** Interleaves the rounds of these systems. */
 async function measureRounds(contenders: readonly Contender[], flush: Flush, options: BenchOptions): Promise<void> {
   const warm = new Map<ClusterSystem, Running>()
   const alone = <T>(system: ClusterSystem, work: () => Promise<T>) => {
@@ -136,7 +144,7 @@ async function measureRounds(contenders: readonly Contender[], flush: Flush, opt
     return whilePaused(pids, work)
   }
   await withOwned(async jvms => {
-    for (const { system, column } of contenders.filter(each => each.system.hasJvm)) {
+    for (const { system, column } of contenders.filter(each => each.system.turns !== 'restarted')) {
       progress(`start and warm-up: ${column.name} with ${flush}`)
       warm.set(system, await alone(system, () => startWithClients(system, flush, jvms)))
       await alone(system, () => warmUp(warm.get(system)!, options))
@@ -169,6 +177,10 @@ export async function compareClusters(options: BenchOptions): Promise<Production
       progress(`${name} is left out: ${reasonOf(error)}`)
     }
   }
-  for (const flush of FLUSHES) await measureRounds(contenders, flush, options)
+  const interleaved = contenders.filter(({ system }) => system.turns !== 'alone')
+  const series = [interleaved, ...contenders.filter(each => !interleaved.includes(each)).map(each => [each])]
+  for (const flush of FLUSHES) {
+    for (const together of series) await measureRounds(together, flush, options)
+  }
   return { columns: contenders.map(({ column }) => column), leftOut }
 }

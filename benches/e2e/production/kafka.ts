@@ -5,7 +5,10 @@ import { tlsFixture } from '../../../__test__/interop/helpers/secured-flags.js'
 import { Load } from '../load.js'
 import { startKafkaNode } from '../real/kafka.js'
 import { REAL_TOPIC } from '../real/rows.js'
-import { ADMIN, type Cluster, type Flush, GROUP, NODES, PAUSE_MS, USER, USER_KEYS } from './cluster.js'
+import { ADMIN, type Cluster, type Flush, GROUP, NODES, USER, USER_KEYS } from './cluster.js'
+
+/** Longer than a cluster is ever paused. */
+const PAUSE_MS = 1_800_000
 
 /** A PEM file as the value of a property, which has one line. */
 const pem = (name: string) => readFileSync(tlsFixture(name), 'utf8').replaceAll('\n', String.raw`\n`)
@@ -26,7 +29,13 @@ const SECURITY = {
   'super.users': `User:${ADMIN.accessKey};User:ANONYMOUS`
 }
 
-export async function startKafkas(classPath: string, flush: Flush, owned: AsyncDisposable[]): Promise<Cluster> {
+/** @param client starts a load for the brokers, with the file of the CA, user and password */
+export async function startKafkas(
+  classPath: string,
+  client: (brokers: string, access: string[]) => Load,
+  flush: Flush,
+  owned: AsyncDisposable[]
+): Promise<Cluster> {
   const ports = await Promise.all(Array.from({ length: NODES }, freePort))
   const properties = {
     ...SECURITY,
@@ -45,6 +54,6 @@ export async function startKafkas(classPath: string, flush: Flush, owned: AsyncD
   await admin.setUp({ topic: REAL_TOPIC, group: GROUP, user: USER.accessKey })
   return {
     pids: nodes.map(({ pid }) => pid),
-    load: async () => Load.kafkaJava(classPath, brokers, [tlsFixture('ca.pem'), ...USER_KEYS])
+    load: async () => client(brokers, [tlsFixture('ca.pem'), ...USER_KEYS])
   }
 }

@@ -4,12 +4,19 @@ import { failures } from '../real/report.js'
 import { LARGE_BATCHES } from '../real/rows.js'
 import { type ClusterName, type Delivered, FLUSHES, type Production, rateOf } from './compare.js'
 
-const TITLES: Record<ClusterName, string> = { ours: 'ours', apache: "Apache's pair", kafka: "Kafka, Java's client" }
+const TITLES: Record<ClusterName, string> = {
+  ours: 'ours',
+  apache: "Apache's pair",
+  kafka: "Kafka, Java's client",
+  librdkafka: 'Kafka, node-rdkafka'
+}
 
 const NOTES: Record<ClusterName, string> = {
   ours: 'Default settings.',
-  apache: 'Controller mode, allAckInSyncStateSet, larger pulls and replication frames. It replicates without TLS.',
-  kafka: 'acks=all, min.insync.replicas=2. SYNC_FLUSH is log.flush.interval.messages=1.'
+  apache:
+    'Controller mode, allAckInSyncStateSet, larger pulls and replication frames. It replicates without TLS, and its rounds are not interleaved.',
+  kafka: 'acks=all, min.insync.replicas=2. SYNC_FLUSH is log.flush.interval.messages=1.',
+  librdkafka: "The brokers are set up as for Java's client."
 }
 
 const FIGURES: Record<string, (delivered: Delivered) => number> = {

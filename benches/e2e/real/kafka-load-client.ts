@@ -3,7 +3,7 @@
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
+import { serveRequests } from '../serve-requests.js'
 import { type RowRequest, bodiesOf, customerOf, keyOf, tagOf, tenantOf } from './messages.js'
 import type { Row } from './rows.js'
 import { type Sender, saturate } from './saturate.js'
@@ -18,9 +18,7 @@ interface Kafka {
   Producer: new (options: object) => { send(options: object): Promise<object> }
 }
 
-type Request = { readonly id: number } & (
-  ({ readonly op: 'prepare' } & RowRequest) | { readonly op: 'saturate'; readonly seconds: number }
-)
+type Request = ({ readonly op: 'prepare' } & RowRequest) | { readonly op: 'saturate'; readonly seconds: number }
 
 const ALL_REPLICAS = -1
 const COMPRESSION = { ZLIB: 'gzip', LZ4: 'lz4' }
@@ -72,12 +70,10 @@ async function startSender(request: RowRequest): Promise<Sender> {
 
 async function main(): Promise<void> {
   let sender: Sender | undefined
-  for await (const line of createInterface({ input: process.stdin })) {
-    const request = JSON.parse(line) as Request
+  await serveRequests(async (request: Request) => {
     if (request.op === 'prepare') sender = await startSender(request)
-    const result = request.op === 'saturate' ? await saturate(sender!, request.seconds) : null
-    process.stdout.write(`${JSON.stringify({ id: request.id, result })}\n`)
-  }
+    return request.op === 'saturate' ? saturate(sender!, request.seconds) : null
+  })
   process.exit(0)
 }
 

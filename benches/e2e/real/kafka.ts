@@ -28,7 +28,7 @@ export async function installKafka(): Promise<{ classPath: string; version: stri
 /** Installs the client for Node.js into .cache on first use. */
 export async function installNodeClient(): Promise<{ node: string; directory: string; version: string }> {
   const { command, version } = await nodeOfAtLeast(22)
-  return { node: command, directory: await installPackages(CLIENT), version: `${CLIENT} on Node.js ${version}` }
+  return { node: command, directory: await installPackages([CLIENT]), version: `${CLIENT} on Node.js ${version}` }
 }
 
 /** Starts the one of the nodes at `ports` that has `port`, adds it to `owned`, and resolves once it listens. */

@@ -64,13 +64,17 @@ export const ourLoad = (nameServer: string): Promise<Load> => Load.start('ours',
 async function withOurClient(server: BenchServer): Promise<Server> {
   await createTopic(server, REAL_TOPIC)
   return {
-    pids: server.pids,
-    pausedPids: server.pids,
+    get pids() {
+      return server.pids
+    },
+    get pausedPids() {
+      return server.pids
+    },
     withLoad: eachInNew(async () => {
       await untilRouted(server, REAL_TOPIC)
       return ourLoad(`127.0.0.1:${server.nameServerPort}`)
     }),
-    free: () => freeLog(server, { backlog: 0, bodyBytes: 0 }),
+    free: () => freeLog(server, REAL_TOPIC, { backlog: 0, bodyBytes: 0 }),
     [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }
 }
