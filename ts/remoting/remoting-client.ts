@@ -53,7 +53,7 @@ const SYSTEM_ERROR = 1
  * How long responses, and the code that awaits them, may keep the event loop. Code that sends again may get its response before the
  * others have been dispatched, so without a limit a fast producer would starve the timers and sockets of its process.
  */
-const TURN_MS = 2
+const TURN_MS = 3
 /** The bytes of responses between two looks at the clock; 14 sends take 1 KiB. */
 const COMPLETION_BYTES = 4 * 1024
 /**
@@ -97,6 +97,8 @@ export class RemotingClient {
   #part = this.#completions.subarray(0, COMPLETION_BYTES)
   /** The time that responses have taken since the event loop last had its turn. */
   #turnMs = 0
+  /** This turn has several parts. The requests that they cause are submitted like those of one tick, which halves the system calls. */
+  #isLongTurn = false
   readonly #calls: (SendWaiter | undefined)[] = []
   readonly #freeTokens: number[] = []
   #pendingCount = 0
@@ -261,7 +263,7 @@ export class RemotingClient {
     this.#closed = true
     for (const channel of this.#byIndex) this.#submit(channel)
     this.#native.close()
-    while (this.#dispatchPart());
+    while (this.#dispatchPart() > 0);
     timers.clearInterval(this.#keepAlive)
     this.#keepAlive = undefined
     this.#channels.clear()
@@ -319,7 +321,7 @@ export class RemotingClient {
     }
     if (channel.scheduled) return
     channel.scheduled = true
-    void SOON.then(() => this.#submitRest(channel))
+    void SOON.then(() => this.#isLongTurn || this.#submitRest(channel))
   }
 
   #submitRest(channel: Channel): void {
@@ -359,17 +361,26 @@ export class RemotingClient {
   /** Dispatches completions until none is left. The addon does not signal again before a fetch has returned nothing. */
   #drain(): void {
     const beganMs = timers.elapsed()
-    if (!this.#dispatchPart()) return
+    const bytes = this.#dispatchPart()
+    if (bytes === 0) return this.#endTurn()
+    this.#isLongTurn ||= bytes > COMPLETION_BYTES / 2
     afterMicrotasks(() => {
       this.#turnMs += timers.elapsed() - beganMs
       if (this.#turnMs < TURN_MS) return this.#drain()
       this.#turnMs = 0
+      this.#endTurn()
       timers.setImmediate(() => this.#drain())
     })
   }
 
-  /** Returns false if there was no completion. */
-  #dispatchPart(): boolean {
+  #endTurn(): void {
+    if (!this.#isLongTurn) return
+    this.#isLongTurn = false
+    for (const channel of this.#byIndex) this.#submitRest(channel)
+  }
+
+  /** Returns the size of the completions, which is 0 if there were none. */
+  #dispatchPart(): number {
     let bytes = this.#fetch(this.#part)
     if (bytes > this.#part.length) {
       if (bytes > this.#completions.length) {
@@ -380,7 +391,7 @@ export class RemotingClient {
       bytes = this.#fetch(this.#completions.subarray(0, bytes))
     }
     this.#reader.read(bytes)
-    return bytes > 0
+    return bytes
   }
 
   #fetch(into: Buffer): number {
