@@ -47,6 +47,8 @@ const connection = {
 }
 /** This process is paused while other systems are measured. */
 const SURVIVES_PAUSES = { 'session.timeout.ms': 1_800_000, 'max.poll.interval.ms': 1_800_000 }
+/** As librdkafka's introduction advises for throughput. With the default of 5 ms, its batches have only a few messages. */
+const TUNED_PRODUCER = { 'linger.ms': 100, 'socket.nagle.disable': true }
 /** With the default of a second, a consumer whose queue was full would rest that long. */
 const TUNED_CONSUMER = { 'fetch.queue.backoff.ms': 10 }
 
@@ -57,7 +59,7 @@ async function connect(client: Client): Promise<void> {
 
 /** Its batches have up to 1 MB by default. */
 async function startSender(request: RowRequest): Promise<Sender> {
-  const producer = new Producer({ ...connection, 'enable.idempotence': true, dr_cb: true })
+  const producer = new Producer({ ...connection, ...TUNED_PRODUCER, 'enable.idempotence': true, dr_cb: true })
   producer.on('delivery-report', (error: Error | null, { opaque }: { opaque: Report }) => opaque(error))
   await connect(producer)
   producer.setPollInterval(1)

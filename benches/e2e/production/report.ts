@@ -16,7 +16,7 @@ const NOTES: Record<ClusterName, string> = {
   apache:
     'Controller mode, allAckInSyncStateSet, larger pulls and replication frames. It replicates without TLS, and its rounds are not interleaved.',
   kafka: 'acks=all, min.insync.replicas=2. SYNC_FLUSH is log.flush.interval.messages=1.',
-  librdkafka: "The brokers are set up as for Java's client."
+  librdkafka: "The brokers are set up as for Java's client. linger.ms=100."
 }
 
 const FIGURES: Record<string, (delivered: Delivered) => number> = {
