@@ -1,5 +1,6 @@
 import { performance } from 'node:perf_hooks'
-import { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
+import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
+import { scheduler } from 'node:timers/promises'
 
 const { timeOrigin } = performance
 const elapsed = performance.now.bind(performance)
@@ -18,7 +19,6 @@ export const timers = {
   setInterval,
   clearInterval,
   setImmediate,
-  clearImmediate,
   /** Monotonic time in milliseconds, with a fraction. */
   elapsed,
   /** Monotonic time in whole milliseconds, for durations. It starts at the wall clock and ignores later clock steps. */
@@ -30,17 +30,22 @@ export function pause(ms: number): Promise<void> {
   return new Promise(resolve => timers.setTimeout(resolve, ms))
 }
 
+/** Like `setImmediate`, but fake timers do not replace it, even if they were installed before this package was loaded. */
+export function inNextTurn(task: () => void): void {
+  void scheduler.yield().then(task)
+}
+
 /** Runs `task` once no microtask is left, and before any timer or socket gets its turn. */
 export function afterMicrotasks(task: () => void): void {
   let isDone = false
   const run = (): void => {
     if (isDone) return
     isDone = true
-    timers.clearImmediate(fallback)
     task()
   }
   // Fake timers that were installed before this package was loaded have replaced `nextTick`, and no module has the real one.
-  const fallback = timers.setImmediate(run)
+  // This is not cancelled: clearing an immediate from a tick makes Node.js 20 loop for ever if a later tick throws.
+  inNextTurn(run)
   void SOON.then(() => nextTick(run))
 }
 

@@ -1,5 +1,7 @@
 /** A producer that sends as fast as it can is not alone in its process. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { it } from 'node:test'
 import type { RocketMQError } from '../../ts/index.js'
 import { startServer } from '../../ts/index.js'
@@ -61,4 +63,21 @@ it('callbacks that send again leave a consumer its turns of the event loop', asy
   })
   assert.ok(seen.mostInTurn < 1_000, `${seen.mostInTurn} results were handed out in one turn`)
   await consumer.untilReceived(COUNT)
+})
+
+it('a one-way send that follows a burst of results is written while the caller blocks', async () => {
+  await using server = await startServer()
+  await using producer = await startProducer(server, { sendMsgTimeout: 120_000 })
+  await producer.send({ topic: 'Burst', body: 'x' })
+  const blockUntilStored = (text: string): void => {
+    const log = join(server.dataDir, 'commitlog', '0'.repeat(20))
+    for (const end = performance.now() + 30_000; !readFileSync(log).includes(text);) assert.ok(performance.now() < end)
+  }
+  const burst = Array.from({ length: 50 }, (_, n) => producer.send({ topic: 'Burst', body: `send ${n}` }))
+  await Promise.resolve().then().then()
+  // The responses then arrive in one turn.
+  blockUntilStored('send 49')
+  await Promise.all(burst)
+  await producer.sendOneway({ topic: 'Burst', body: 'the last one' })
+  blockUntilStored('the last one')
 })

@@ -17,3 +17,22 @@ it('a task after the microtasks runs once, behind nested ones and before the nex
 it('a task after the microtasks runs although fake timers replaced nextTick before the package was loaded', () => {
   assert.equal(run('process.nextTick = () => {}', `afterMicrotasks(() => print('ran'))`), 'ran')
 })
+
+it('a task after the microtasks runs although fake timers replaced setImmediate too', () => {
+  const fakes = `require('node:timers').setImmediate = setImmediate = process.nextTick = () => {}`
+  assert.equal(run(fakes, `afterMicrotasks(() => print('ran'))`), 'ran')
+})
+
+it('the event loop survives uncaught exceptions in the ticks around a task', () => {
+  const program = `
+    process.on('uncaughtException', error => error.message === 'expected' || process.exit(1))
+    const failSoon = () => process.nextTick(() => { throw new Error('expected') })
+    setTimeout(() => {
+      setImmediate(() => {})
+      afterMicrotasks(() => print('ran'))
+      failSoon()
+      failSoon()
+      Promise.resolve().then(failSoon)
+    })`
+  assert.equal(run('', program), 'ran')
+})

@@ -37,7 +37,7 @@ import type {
   SendTemplate,
   SendTemplateFields
 } from './types.js'
-import { SOON, afterMicrotasks, timers } from '../timers.js'
+import { SOON, afterMicrotasks, inNextTurn, timers } from '../timers.js'
 
 /** Handles a request from a broker; `undefined` means that the code is unknown. */
 export type RequestHandler = (
@@ -62,6 +62,8 @@ const COMPLETION_BYTES = 4 * 1024
  */
 const FIRST_RECORDS = 24
 const PART_BYTES = 64 * 1024
+/** Once a turn has acknowledged this many sends, new ones are submitted together until it ends, which halves the system calls. */
+const BURST_SENDS = 32
 /** How long an unclosed, idle client may keep the process alive after its last response. */
 const KEEP_ALIVE_MS = 200
 
@@ -97,8 +99,8 @@ export class RemotingClient {
   #part = this.#completions.subarray(0, COMPLETION_BYTES)
   /** The time that responses have taken since the event loop last had its turn. */
   #turnMs = 0
-  /** This turn has several parts. The requests that they cause are submitted like those of one tick, which halves the system calls. */
-  #isLongTurn = false
+  /** The sends that this turn has acknowledged. */
+  #turnSends = 0
   readonly #calls: (SendWaiter | undefined)[] = []
   readonly #freeTokens: number[] = []
   #pendingCount = 0
@@ -166,7 +168,8 @@ export class RemotingClient {
       const token = this.#register(hooked === undefined ? pending : new HookedSend(pending, hooks!, address, hooked))
       channel.writer.invoke(token, timeoutMs, request.code, this.#withCommon(request.extFields), request.body)
     }
-    this.#submitSoon(channel)
+    if (this.#turnSends < BURST_SENDS) this.#submitSoon(channel)
+    else this.#submitIfFull(channel)
   }
 
   /** Sends a one-way message. */
@@ -263,7 +266,7 @@ export class RemotingClient {
     this.#closed = true
     for (const channel of this.#byIndex) this.#submit(channel)
     this.#native.close()
-    while (this.#dispatchPart() > 0);
+    while (this.#dispatchPart());
     timers.clearInterval(this.#keepAlive)
     this.#keepAlive = undefined
     this.#channels.clear()
@@ -312,16 +315,20 @@ export class RemotingClient {
     return pending
   }
 
-  /** Submits at the end of the current run of microtasks, so that the requests of one tick share system calls. */
-  #submitSoon(channel: Channel): void {
+  #submitIfFull(channel: Channel): void {
     const { writer } = channel
     if (writer.used >= PART_BYTES || (writer.records >= FIRST_RECORDS && !channel.begun)) {
       channel.begun = true
       this.#submit(channel)
     }
+  }
+
+  /** Submits at the end of the current run of microtasks, so that the requests of one tick share system calls. */
+  #submitSoon(channel: Channel): void {
+    this.#submitIfFull(channel)
     if (channel.scheduled) return
     channel.scheduled = true
-    void SOON.then(() => this.#isLongTurn || this.#submitRest(channel))
+    void SOON.then(() => this.#submitRest(channel))
   }
 
   #submitRest(channel: Channel): void {
@@ -361,26 +368,23 @@ export class RemotingClient {
   /** Dispatches completions until none is left. The addon does not signal again before a fetch has returned nothing. */
   #drain(): void {
     const beganMs = timers.elapsed()
-    const bytes = this.#dispatchPart()
-    if (bytes === 0) return this.#endTurn()
-    this.#isLongTurn ||= bytes > COMPLETION_BYTES / 2
+    if (!this.#dispatchPart()) return this.#endTurn()
     afterMicrotasks(() => {
       this.#turnMs += timers.elapsed() - beganMs
       if (this.#turnMs < TURN_MS) return this.#drain()
       this.#turnMs = 0
       this.#endTurn()
-      timers.setImmediate(() => this.#drain())
+      inNextTurn(() => this.#drain())
     })
   }
 
   #endTurn(): void {
-    if (!this.#isLongTurn) return
-    this.#isLongTurn = false
-    for (const channel of this.#byIndex) this.#submitRest(channel)
+    if (this.#turnSends >= BURST_SENDS) for (const channel of this.#byIndex) this.#submitRest(channel)
+    this.#turnSends = 0
   }
 
-  /** Returns the size of the completions, which is 0 if there were none. */
-  #dispatchPart(): number {
+  /** Returns false if there was no completion. */
+  #dispatchPart(): boolean {
     let bytes = this.#fetch(this.#part)
     if (bytes > this.#part.length) {
       if (bytes > this.#completions.length) {
@@ -391,7 +395,7 @@ export class RemotingClient {
       bytes = this.#fetch(this.#completions.subarray(0, bytes))
     }
     this.#reader.read(bytes)
-    return bytes
+    return bytes > 0
   }
 
   #fetch(into: Buffer): number {
@@ -436,8 +440,10 @@ export class RemotingClient {
 
   #sink(): CompletionSink {
     return {
-      sent: (token, code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle) =>
-        this.#take(token)?.onSent(code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle),
+      sent: (token, code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle) => {
+        this.#turnSends++
+        this.#take(token)?.onSent(code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle)
+      },
       responded: (token, response) => {
         const pending = this.#take(token)
         pending?.onResponse(response.code === ResponseCode.NO_PERMISSION ? this.#advised(response, pending) : response)
