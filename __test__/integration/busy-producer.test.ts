@@ -74,7 +74,7 @@ it('a one-way send that follows a burst of results is written while the caller b
     for (const end = performance.now() + 30_000; !readFileSync(log).includes(text);) assert.ok(performance.now() < end)
   }
   const burst = Array.from({ length: 50 }, (_, n) => producer.send({ topic: 'Burst', body: `send ${n}` }))
-  await Promise.resolve().then().then()
+  await new Promise(resolve => process.nextTick(resolve))
   // The responses then arrive in one turn.
   blockUntilStored('send 49')
   await Promise.all(burst)

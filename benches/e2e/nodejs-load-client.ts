@@ -25,15 +25,15 @@ async function main(): Promise<void> {
   const producer = new Producer({ endpoints, topics: [topic], requestTimeout: 10_000, logger })
   await producer.startup()
   const message = { topic, tag: 'TagA', body: randomBytes(Number(bodyBytes)) }
+  // A broker that is busy refuses messages. The client logs that.
+  const send = () =>
+    producer.send(message).then(
+      () => true,
+      () => false
+    )
   await serveRequests(async ({ inFlight, seconds }: { inFlight: number; seconds: number }) => {
     const cpuBefore = mainThreadSeconds()
     const start = performance.now()
-    // A broker that is busy refuses messages. The client logs that.
-    const send = () =>
-      producer.send(message).then(
-        () => true,
-        () => false
-      )
     const counted = await sendWaiting(inFlight, start + seconds * 1_000, send)
     const took = (performance.now() - start) / 1_000
     return { ...counted, seconds: took, mainThreadSeconds: mainThreadSeconds() - cpuBefore }
