@@ -154,8 +154,9 @@ export function nameServerSource(config: ClientConfig): NameServerSource {
     const what = 'the environment variable NAMESRV_ADDR'
     return new ListedNameServers(what, parseNameServerList(what, listed), lookup)
   }
-  const domain = namesrvDomain ?? (env['ROCKETMQ_NAMESRV_DOMAIN'] || 'jmenv.tbsite.net')
-  if (domain.includes('@')) throw new ConfigError(`the address server must be host or host:port, not ${quoted(domain)}`)
+  const domain = namesrvDomain ?? (env['ROCKETMQ_NAMESRV_DOMAIN'] || undefined)
+  if (domain?.includes('@'))
+    throw new ConfigError(`the address server must be host or host:port, not ${quoted(domain)}`)
   const subgroup = namesrvDomainSubgroup ?? (env['ROCKETMQ_NAMESRV_DOMAIN_SUBGROUP'] || 'nsaddr')
   return new HttpNameServers(domain, subgroup, unitName, lookup, logger)
 }

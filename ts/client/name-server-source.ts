@@ -18,6 +18,10 @@ const FUNCTION_TIMEOUT_MS = 10_000
 /** The timeout of a DNS lookup; a slower name is left for the connection to resolve. */
 const LOOKUP_TIMEOUT_MS = 3_000
 
+/** Apache's default address server, which is an outside host. */
+const DEFAULT_ADDRESS_SERVER = 'jmenv.tbsite.net'
+let hasWarnedOfDefault = false
+
 /** Where a client gets its name servers from. */
 export interface NameServerSource {
   /** A description for error messages. */
@@ -129,19 +133,22 @@ export class HttpNameServers implements NameServerSource {
   readonly mayChange = true
   readonly #url: string
   readonly #lookup: Lookup
+  readonly #isChosen: boolean
   #logger: Logger | undefined
 
   /**
-   * @param domain its name; port 8080 unless it has one
-   * @param logger logs the server once, because users may not know about the default
+   * @param chosenDomain its name, with port 8080 unless it has one; undefined for Apache's default
+   * @param logger logs the server once
    */
   constructor(
-    domain: string,
+    chosenDomain: string | undefined,
     subgroup: string,
     unitName: string | undefined,
     lookupHost: Lookup = systemLookup,
     logger?: Logger
   ) {
+    const domain = chosenDomain ?? DEFAULT_ADDRESS_SERVER
+    this.#isChosen = chosenDomain !== undefined
     const host = domain.indexOf(':') > 0 ? domain : `${domain}:8080`
     const unit = unitName === undefined || unitName.trim() === '' ? '' : `-${unitName}?nofix=1`
     this.#url = `http://${host}/rocketmq/${subgroup}${unit}`
@@ -152,10 +159,7 @@ export class HttpNameServers implements NameServerSource {
   }
 
   async fetch(): Promise<readonly string[]> {
-    const text = `no name server is given (namesrvAddr, NAMESRV_ADDR): requesting them from ${this.description} by HTTP`
-    const logger = this.#logger
-    this.#logger = undefined
-    if (logger !== undefined) guarded(() => logger.info({ url: this.#url }, text))
+    this.#announce()
     const body = await this.#fetch().catch((thrown: unknown) => {
       const { message, cause } = toError(thrown)
       const reason = isError(cause) ? `${message}, ${cause.message}` : message
@@ -168,6 +172,21 @@ export class HttpNameServers implements NameServerSource {
     const firstLine = body.trim().split(/[\r\n]/, 1)[0] ?? ''
     if (firstLine === '') throw noNameServer(`${this.description} names no server`)
     return resolveAll(parseNameServerList(`the response of ${this.description}`, firstLine), this.#lookup)
+  }
+
+  /** Whoever controls the default host could send this process to any broker, so a user who has not chosen it gets a warning. */
+  #announce(): void {
+    const text = `no name server is given (namesrvAddr, NAMESRV_ADDR): requesting them from ${this.description} by HTTP`
+    const [logger, fields] = [this.#logger, { url: this.#url }]
+    this.#logger = undefined
+    if (this.#isChosen || hasWarnedOfDefault) {
+      if (logger !== undefined) guarded(() => logger.info(fields, text))
+      return
+    }
+    hasWarnedOfDefault = true
+    const warning = `${text}. That is an outside host: set namesrvAddr, or choose an address server with namesrvDomain`
+    if (logger === undefined) process.emitWarning(warning)
+    else guarded(() => logger.warn(fields, warning))
   }
 
   async #fetch(): Promise<string> {

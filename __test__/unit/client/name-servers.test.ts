@@ -128,8 +128,18 @@ describe('the address server', () => {
     assert.deepEqual(lines, [[{ url }, text, 0]])
   })
 
+  it('causes one warning for the process if nobody has chosen it, and none if somebody has', async t => {
+    t.mock.method(globalThis, 'fetch', async () => new Response('10.0.0.1:9876'))
+    const warned = t.mock.method(process, 'emitWarning', () => {}).mock
+    await new HttpNameServers('jmenv.tbsite.net', 'nsaddr', undefined).fetch()
+    assert.equal(warned.callCount(), 0)
+    for (let n = 0; n < 2; n++) await new HttpNameServers(undefined, 'nsaddr', undefined).fetch()
+    assert.equal(warned.callCount(), 1)
+    assert.match(String(warned.calls[0]!.arguments[0]), /jmenv\.tbsite\.net.*set namesrvAddr/)
+  })
+
   it('is the last resort, on port 8080 unless the domain has one', () => {
-    assert.match(new HttpNameServers('jmenv.tbsite.net', 'nsaddr', undefined).description, /tbsite\.net:8080\/rocketmq/)
+    assert.match(new HttpNameServers(undefined, 'nsaddr', undefined).description, /tbsite\.net:8080\/rocketmq/)
   })
 
   it('finds the name servers of a client that was told none, by option or environment', async t => {
