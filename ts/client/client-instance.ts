@@ -412,7 +412,9 @@ export class ClientInstance {
       this.#forgetUnusedRoutes()
       void this.#heartbeats.toAll()
     })
-    this.#tasks.every(FIRST_OFFSETS_MS, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
+    // Java always waits for the first delay, so a crash in that time would repeat more than one interval's messages.
+    const firstOffsetsMs = Math.min(FIRST_OFFSETS_MS, persistConsumerOffsetInterval)
+    this.#tasks.every(firstOffsetsMs, persistConsumerOffsetInterval, () => this.#persistAllConsumerOffsets())
     // A generated name is unique. Consumers detect duplicate ids at each rebalance.
     if (this.config.instanceName !== 'DEFAULT') {
       const consequence = 'replies and transaction checks may reach the wrong one'

@@ -81,6 +81,19 @@ async function rebalancing(
   return { instance, rounds, pass }
 }
 
+it('the first commit comes after one interval', async t => {
+  mockTimers(t)
+  const instance = instanceOf(new FakeRemoting())
+  const persistConsumerOffset = t.mock.fn(() => undefined)
+  instance.registerConsumer('CG', { ...consumer(), persistConsumerOffset })
+  await instance.start()
+  t.mock.timers.tick(5_000)
+  await settle()
+  assert.equal(persistConsumerOffset.mock.callCount(), 1)
+  instance.unregisterConsumer('CG')
+  await instance.shutdownIfUnused()
+})
+
 describe('the client registry', () => {
   it('has one instance for one client id, and forgets it when its last member leaves', async () => {
     const registry = registryOf(new FakeRemoting())
