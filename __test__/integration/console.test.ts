@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { Console } from '../../ts/console/console.js'
-import type { GroupPage, SearchStep } from '../../ts/console/types.js'
-import { Admin, type Server, startServer } from '../../ts/index.js'
+import type { GroupPage, SearchStep, TopicDetails } from '../../ts/console/types.js'
+import { Admin, LiteTopicConsumer, type Server, startServer } from '../../ts/index.js'
 import { ask, describeConsole, startConsole, tokenOf } from '../interop/helpers/console.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
@@ -57,6 +57,44 @@ describe('the console', () => {
       assert.equal(status, 400)
       assert.match(text, /has 251 characters; the limit is 250/)
     })
+  })
+
+  const priorities = async (topic: string) =>
+    (JSON.parse((await ask(`${page.url}/api/topic?topic=${topic}`)).text) as TopicDetails).queues.map(
+      ({ priority }) => priority
+    )
+
+  it('shows the priority of each queue of a priority topic', async () => {
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+    await admin.start()
+    await admin.apply({
+      topics: { Urgent: { queues: 3, attributes: { 'message.type': 'PRIORITY' } }, Plain: { queues: 1 } }
+    })
+    assert.deepEqual([await priorities('Urgent'), await priorities('Plain')], [[0, 1, 2], [undefined]])
+  })
+
+  it('does not claim that a consuming lite group has no members', async () => {
+    await using own = await startServer()
+    await using producer = await startProducer(own)
+    await producer.send({ topic: 'Chats', liteTopic: 'one', body: 'x' })
+    await using consumer = new LiteTopicConsumer({
+      namesrvAddr: own.nameServerAddress,
+      consumerGroup: 'agents',
+      topic: 'Chats'
+    })
+    const received = new Promise(resolve => consumer.eachMessage(resolve))
+    await consumer.start()
+    await Promise.all([consumer.subscribe(['one']), received])
+    const shown = await startConsole(own.nameServerAddress)
+    try {
+      const health = await until('the group was checked', async () => {
+        const { rows } = JSON.parse((await ask(`${shown.url}/api/groups`)).text) as GroupPage
+        return rows.find(({ group }) => group === 'agents')?.health
+      })
+      assert.equal(health.members, null)
+    } finally {
+      await shown.close()
+    }
   })
 
   it('shows the groups of its last look while a broker does not answer', async () => {

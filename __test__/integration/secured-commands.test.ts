@@ -51,7 +51,7 @@ describe('commands on a secured broker', () => {
     await failing.untilReceived(1)
     await failing.consumer.shutdown()
     for (const [line, expected] of Object.entries({
-      cluster: /V5_5_0/,
+      cluster: / \d+\.\d+\.\d+ /,
       config: /brokerName/,
       'doctor -t T': /topic T has 4 queues/,
       lag: /group g: 1 dead letter/,
@@ -87,6 +87,6 @@ describe('commands on a secured broker', () => {
     await using page = new Cli(['console', '--console-port', '0'], secured())
     await page.untilServing()
     const response = await fetch(`${/http:\S+/.exec(page.stdout)![0]}/api/brokers`)
-    assert.match(await response.text(), /"version":"V5_5_0"/)
+    assert.match(await response.text(), /"version":"\d+\.\d+\.\d+"/)
   })
 })

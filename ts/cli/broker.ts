@@ -76,7 +76,7 @@ export function brokerCommand(): Command {
     )
     .option('--grpc-port <port>', "gRPC port for Apache's 5.x SDKs, usually 8081 (default: off)", port)
     .option('--metrics-port <port>', 'port for Prometheus metrics, at /metrics', port)
-    .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all (default: 127.0.0.1)')
+    .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all (default: 127.0.0.1, but all with --peers)')
     .option('--advertise <host>', 'host name or address that clients connect to')
     .option('--data <dir>', 'data directory (default: ./rocketmq-data)')
     .option('-n, --name-server <list>', 'use these name servers (host:port;...) instead of starting one', addresses)

@@ -39,7 +39,7 @@ async function runtimeOf(admin: Admin, address: string, options: AdminCallOption
   const obstacle = sendObstacle(facts)
   const number = (name: string): number => Number(facts[name] ?? 0) || 0
   return {
-    version: facts['brokerVersionDesc'] ?? '',
+    version: facts['packageVersion'] ?? facts['brokerVersionDesc'] ?? '',
     bootTimestamp: number('bootTimestamp'),
     putTps: rate(facts['putTps']),
     getTps: rate(facts['getTransferredTps'] ?? facts['getTransferedTps']),

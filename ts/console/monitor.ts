@@ -9,7 +9,7 @@ import { unexamined } from '../doctor/finding.js'
 import type { GroupContext, GroupSnapshot } from '../doctor/group.js'
 import { deliveriesOf, judgeGroup, readGroup } from '../doctor/group.js'
 import type { Progress } from '../doctor/progress.js'
-import { lossFindings } from '../doctor/progress.js'
+import { isLite, lossFindings } from '../doctor/progress.js'
 import { examineTopic } from '../doctor/topic.js'
 import { TimeoutError, toError } from '../errors.js'
 import { isError } from '../realm.js'
@@ -183,7 +183,7 @@ function healthOf(group: string, { progress, infos }: GroupSnapshot, problems: r
   const worst = problems.some(({ level }) => level === 'fault') ? 'fault' : 'warning'
   return {
     level: problems.length > 0 ? worst : 'ok',
-    members: infos.length,
+    members: infos.length === 0 && isLite(progress) ? null : infos.length,
     failedTps: deliveriesOf(group, infos).failedTps,
     deadLetters: isError(progress.deadLetters) ? null : progress.deadLetters
   }

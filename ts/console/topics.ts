@@ -3,6 +3,8 @@ import { addressOf } from '../admin/broker-address.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { orIfUnsupported, unlessRefused } from '../admin/requests.js'
 import type * as admin from '../admin/topics.js'
+import type { MessageQueue } from '../message/message-queue.js'
+import type { TopicRouteData } from '../route/topic-route-data.js'
 import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
 import type { Page, TopicDetails, TopicRow, TopicStats, TopicStorage } from './types.js'
@@ -21,15 +23,17 @@ export async function listTopics(client: Admin, query: Query, options: AdminCall
 /** One topic. */
 export async function showTopic(client: Admin, query: Query, options: AdminCallOptions): Promise<TopicDetails> {
   const topic = query.text('topic')
+  const route = await client.topics.route(topic, options)
   const [stats, storage, groups, isParent] = await Promise.all([
     client.topics.stats(topic, options),
     storageOf(client, topic, options),
     client.topics.groups(topic, options),
-    hasLiteTopics(client, topic, options)
+    hasLiteTopics(client, topic, route, options)
   ])
   const queues = stats.queues.map(({ queue, minOffset, maxOffset, lastUpdateTimestamp }) => ({
     brokerName: queue.brokerName,
     queueId: queue.queueId,
+    ...priorityOf(queue, route),
     minOffset: minOffset.toNumber(),
     maxOffset: maxOffset.toNumber(),
     lastTimestamp: lastUpdateTimestamp
@@ -37,8 +41,18 @@ export async function showTopic(client: Admin, query: Query, options: AdminCallO
   return { stats: sumOf(stats, storage), queues, groups, isParent }
 }
 
-async function hasLiteTopics(client: Admin, topic: string, options: AdminCallOptions): Promise<boolean> {
-  const [broker] = (await client.topics.route(topic, options)).brokerDatas
+function priorityOf({ brokerName, queueId }: MessageQueue, { queueDatas }: TopicRouteData): { priority?: number } {
+  const lowest = queueDatas.find(each => each.brokerName === brokerName)?.lowestQueueId
+  return lowest === undefined ? {} : { priority: Math.abs(queueId - lowest) }
+}
+
+async function hasLiteTopics(
+  client: Admin,
+  topic: string,
+  route: TopicRouteData,
+  options: AdminCallOptions
+): Promise<boolean> {
+  const [broker] = route.brokerDatas
   const config = await unlessRefused(client.topics.config(topic, addressOf(broker!), options))
   return config?.attributes['message.type'] === 'LITE'
 }

@@ -140,6 +140,8 @@ export interface LiteTopicList extends Page<LiteTopicRow> {
 export interface TopicQueue {
   readonly brokerName: string
   readonly queueId: number
+  /** That of its messages, on a priority topic. */
+  readonly priority?: number
   readonly minOffset: number
   readonly maxOffset: number
   readonly lastTimestamp: number
@@ -162,7 +164,8 @@ export interface GroupState {
 /** What the checks of a group found. */
 export interface GroupHealth {
   readonly level: Finding['level']
-  readonly members: number
+  /** Null for a lite group whose members the broker does not list. */
+  readonly members: number | null
   /** Failed deliveries per second, over the last minute. */
   readonly failedTps: number
   /** Not replayed; null if they cannot be counted. */

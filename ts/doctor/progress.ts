@@ -192,7 +192,7 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
   if (grown <= (storedIn(after) - storedIn(before)) * STEADY_SHARE) return []
   return [
     warning(
-      `${waiting}, ${grouped(grown)} more than ${span(after.atMs - before.atMs)} ago${cause}`,
+      `${waiting}, and the lag grew by ${grouped(grown)} in ${span(after.atMs - before.atMs)}${cause}`,
       limit !== undefined
         ? raise
         : `add members${isLite(after) ? '' : ' while there are more queues than members'}, raise the concurrency, or make the listener faster`

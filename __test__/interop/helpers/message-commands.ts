@@ -76,7 +76,7 @@ export function describeMessageCommands(name: string, nameServer: () => string):
       )
       const ids: string[] = []
       for (const body of bodies) {
-        ids.push((await producer.send({ topic, body })).msgId)
+        ids.push((await producer.send({ topic, body, keys: body.replace(' ', '-') })).msgId)
         await until(
           'it is a dead letter',
           async () => (await admin.messages.countDeadLetters(topic, { all: true })) === ids.length
@@ -97,7 +97,9 @@ export function describeMessageCommands(name: string, nameServer: () => string):
       await using typo = start(`dlq replay -g Selective --id ${ids[2]} FFFF`)
       await typo.failsWith(/no matching dead letter FFFF, so nothing was replayed/)
       assert.match(await run(`dlq replay -g Selective --id ${ids[2]}`), /^replayed 1 dead letter /)
-      assert.match(await run('dlq replay -g Selective --reason typeerror'), /^replayed 3 /)
+      assert.match(await run('dlq ls -g Selective --key price-2'), new RegExp(`${ids[1]} +price-2 .*\\n$`))
+      assert.match(await run('dlq replay -g Selective --key price-2'), /^replayed 1 /)
+      assert.match(await run('dlq replay -g Selective --reason typeerror'), /^replayed 2 /)
       assert.match(await run('dlq replay -g Selective --reason typeerror'), /^replayed 0 /)
       assert.equal(JSON.parse(await run('dlq ls -g Selective --json')).failure.message, 'db 1 is down')
       assert.match(

@@ -152,7 +152,9 @@ export class GroupView {
   #filterCaveat(): string | undefined {
     const subscription = this.#subscriptionTo(this.topic)
     if (subscription === undefined) return 'or filtered out: the filter is unknown while no member subscribes'
-    return ['', '*'].includes(subscription.subString) ? undefined : 'unless the filter has changed since'
+    return ['', '*'].includes(subscription.subString)
+      ? undefined
+      : "this goes by the group's present filter, so it may be wrong if the filter has changed"
   }
 
   async #ofOriginal(original: StoredCopy): Promise<Followed> {

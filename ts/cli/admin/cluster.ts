@@ -9,7 +9,9 @@ interface BrokerLine {
   readonly brokerName: string
   readonly brokerId: number
   readonly address: string
+  /** That of Apache RocketMQ, which this package's broker reports too. */
   readonly version?: string
+  readonly packageVersion?: string
   /** Messages per second, over the last 10 seconds. */
   readonly putTps?: number
   readonly getTps?: number
@@ -66,11 +68,22 @@ async function run(options: AdminCommandOptions): Promise<void> {
 function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
   const hasSlaves = brokers.some(({ brokerId }) => brokerId > 0)
   const rows = brokers.map(
-    ({ brokerName, brokerId, address, version, putTps, getTps, diskRatio, bootTimestamp, lagBytes }) => [
+    ({
+      brokerName,
+      brokerId,
+      address,
+      version,
+      packageVersion,
+      putTps,
+      getTps,
+      diskRatio,
+      bootTimestamp,
+      lagBytes
+    }) => [
       brokerName,
       String(brokerId),
       address,
-      version ?? '-',
+      packageVersion ?? version ?? '-',
       putTps === undefined ? '-' : grouped(putTps),
       getTps === undefined ? '-' : grouped(getTps),
       diskRatio === undefined ? '-' : `${Math.round(diskRatio * 100)} %`,
@@ -82,7 +95,7 @@ function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
     ['BROKER', 'ID', 'ADDRESS', 'VERSION', 'IN/S', 'OUT/S', 'DISK', 'UP', ...(hasSlaves ? ['LAG'] : [])],
     rows,
     width,
-    { minor: ['VERSION', 'UP'] }
+    { minor: ['UP', 'VERSION'] }
   )
 }
 
@@ -90,6 +103,7 @@ function numbersOf(runtime: Readonly<Record<string, string>>): Partial<BrokerLin
   const first = (name: string): number => Number(runtime[name]?.split(' ')[0] ?? 0)
   return {
     version: runtime['brokerVersionDesc'] ?? '-',
+    ...(runtime['packageVersion'] !== undefined && { packageVersion: runtime['packageVersion'] }),
     putTps: first('putTps'),
     getTps: first('getTransferredTps') || first('getTransferedTps'),
     // Apache's broker reports -1 when it cannot measure the disk.

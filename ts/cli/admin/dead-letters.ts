@@ -34,6 +34,7 @@ interface Options extends AdminCommandOptions {
   readonly max: number
   readonly reason?: string
   readonly id?: readonly string[]
+  readonly key?: string
   readonly onlyGroup?: true
 }
 
@@ -49,6 +50,7 @@ interface GroupSummary {
 /** The list of groups reads this many of the newest letters per broker to find the top reason. */
 const SUMMARY_SAMPLE = 1_000
 const SHOWN_REASONS = 20
+const KEY_HELP = 'only letters with this key'
 const REASON_HELP = 'only letters whose failure reason contains this text, in any case'
 
 const NOTES = `
@@ -73,6 +75,7 @@ export function deadLettersCommand(): Command {
     adminCommand('ls', "list groups with dead letters, or one group's letters by reason")
       .option('-g, --group <group>', 'list the dead letters of this group')
       .option('--reason <text>', REASON_HELP, nonBlank)
+      .option('--key <key>', KEY_HELP, nonBlank)
       .option('--all', 'include letters that were replayed')
       .option('--max <n>', 'maximum number of letters to list', whole(1, 1_000_000), 100)
       .addOption(watchOption().conflicts('group'))
@@ -83,6 +86,7 @@ export function deadLettersCommand(): Command {
       .requiredOption('-g, --group <group>', 'consumer group')
       .option('--reason <text>', REASON_HELP, nonBlank)
       .option('--id <id...>', 'only the letters with these message ids')
+      .option('--key <key>', KEY_HELP, nonBlank)
       .option('--all', 'include letters that were replayed before')
       .option('--only-group', 'redeliver only to this group')
       .addOption(yesOption())
@@ -101,11 +105,12 @@ export function deadLettersCommand(): Command {
   return dlq
 }
 
-function filterOf({ reason, id }: Options): (letter: MessageExt) => boolean {
+function filterOf({ reason, id, key }: Options): (letter: MessageExt) => boolean {
   const text = reason?.toLowerCase()
   const ids = id && new Set(id.map(each => each.toUpperCase()))
   return letter => {
     if (ids !== undefined && !idsOf(letter).some(each => ids.has(each))) return false
+    if (key !== undefined && letter.keys?.split(' ').includes(key) !== true) return false
     if (text === undefined) return true
     const { failure } = letter
     return [reasonOf(failure), failure ? failureText(failure) : ''].some(each => each.toLowerCase().includes(text))
@@ -131,8 +136,9 @@ async function* selectedLetters(admin: Admin, group: string, options: Options): 
 }
 
 async function list(options: Options): Promise<void> {
-  const { group, reason } = options
+  const { group, reason, key } = options
   if (group === undefined && reason !== undefined) throw new Error('--reason needs --group')
+  if (group === undefined && key !== undefined) throw new Error('--key needs --group')
   await withAdmin(options, admin =>
     group === undefined ? listGroups(admin, options) : listLetters(admin, group, options)
   )
@@ -193,14 +199,15 @@ async function listLetters(admin: Admin, group: string, options: Options): Promi
     if (letters.length === 0) continue
     print()
     print(reason)
-    listMessages(options, letters)
+    listMessages(options, letters, true)
   }
   const total = reasons.reduce((sum, { count }) => sum + count, 0)
   if (total > shown.length)
     printError(`listed ${grouped(shown.length)} of ${grouped(total)}; use --reason or --max for others`)
 }
 
-function noLetters({ all, reason }: Options): string {
+function noLetters({ all, reason, key }: Options): string {
+  if (key !== undefined) return 'no matching dead letters with this key'
   if (reason !== undefined) return 'no dead letters with this reason'
   return all ? 'no dead letters' : 'no pending dead letters; --all includes replayed ones'
 }
@@ -235,9 +242,9 @@ async function confirmRepublish(admin: Admin, total: number, topics: string[], o
 }
 
 async function replay(options: Options): Promise<void> {
-  const { all = false, onlyGroup = false, reason, id, yes } = options
+  const { all = false, onlyGroup = false, reason, id, key, yes } = options
   const group = options.group!
-  const isSelective = reason !== undefined || id !== undefined
+  const isSelective = [reason, id, key].some(given => given !== undefined)
   // Scripts are not prompted.
   const asks = !onlyGroup && !yes && process.stdin.isTTY
   await withAdmin(options, async admin => {

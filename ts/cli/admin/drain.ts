@@ -49,7 +49,7 @@ async function run(address: string, options: Options): Promise<void> {
   if (result.handedOver.length > 0) done(`handed over ${result.handedOver.join(', ')}`)
   if (result.tooFewReplicas !== undefined)
     throw new Error(
-      `another node is down or being drained, so sends to ${result.tooFewReplicas.join(', ')} fail while this one is down. Wait for that node, or stop this one all the same`
+      `another node is down or being drained, so sends to ${result.tooFewReplicas.join(', ')} fail while this one is down. This node stays drained: stop it all the same, or run drain ${address} --cancel and wait for the other`
     )
   print(`${address} may be stopped`)
 }

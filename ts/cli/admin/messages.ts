@@ -97,7 +97,7 @@ async function find(options: Options): Promise<void> {
 }
 
 /** Prints a line for each message, the oldest first. */
-export function list({ json }: AdminCommandOptions, messages: readonly MessageExt[]): void {
+export function list({ json }: AdminCommandOptions, messages: readonly MessageExt[], hasKeys = false): void {
   const sorted = [...messages].sort((a, b) => a.storeTimestamp - b.storeTimestamp)
   if (json) {
     for (const message of sorted) print(JSON.stringify(jsonOf(message)))
@@ -107,11 +107,13 @@ export function list({ json }: AdminCommandOptions, messages: readonly MessageEx
   const rows = sorted.map(message => [
     clock(message.storeTimestamp).slice(5),
     message.msgId,
+    ...(hasKeys ? [message.keys ?? '-'] : []),
     message.tags ?? '-',
     previewOf(message.body)
   ])
-  for (const line of table(['STORED', 'ID', 'TAG', 'BODY'], rows, terminalWidth(), { whole: 'ID', preview: 'BODY' }))
-    print(line)
+  const heading = ['STORED', 'ID', ...(hasKeys ? ['KEY'] : []), 'TAG', 'BODY']
+  const fitting = { whole: 'ID', preview: 'BODY', minor: hasKeys ? ['STORED', 'TAG'] : [] }
+  for (const line of table(heading, rows, terminalWidth(), fitting)) print(line)
 }
 
 async function theMessage(admin: Admin, topic: string, id: string): Promise<MessageExt> {

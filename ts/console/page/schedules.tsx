@@ -22,7 +22,7 @@ const COLUMNS: readonly Column<ScheduleRow>[] = [
     )
   },
   { title: 'Topic', kind: 'name', isMinor: true, cell: ({ topic }) => <a href={href('topic', { topic })}>{topic}</a> },
-  { title: 'When', kind: 'name', cell: timingText },
+  { title: 'When', kind: 'name', isMinor: true, cell: timingText },
   { title: 'Next', cell: ({ paused, nextDueAt = 0 }) => (paused ? 'paused' : <time>{time(nextDueAt)}</time>) },
   { title: 'Last', isMinor: true, cell: ({ lastDueAt = 0 }) => <time>{time(lastDueAt)}</time> },
   { title: 'Missed', kind: 'number', isMinor: true, cell: ({ missed }) => count(missed) }

@@ -91,6 +91,12 @@ const QUEUE_COLUMNS: readonly Column<TopicQueue>[] = [
   { title: 'Last message', cell: ({ lastTimestamp }) => ago(lastTimestamp) }
 ]
 
+const PRIORITY: Column<TopicQueue> = {
+  title: 'Priority',
+  kind: 'number',
+  cell: ({ priority }) => count(priority ?? null)
+}
+
 /** One topic with its queues and groups. */
 export function Topic({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const topic = query.get('topic') ?? ''
@@ -128,7 +134,9 @@ export function Topic({ query }: { readonly query: URLSearchParams }): JSX.Eleme
           </ul>
           <h2>Queues</h2>
           <Table
-            columns={QUEUE_COLUMNS}
+            columns={
+              data.queues.some(({ priority }) => priority !== undefined) ? [...QUEUE_COLUMNS, PRIORITY] : QUEUE_COLUMNS
+            }
             rows={data.queues}
             keyOf={({ brokerName, queueId }) => `${brokerName}:${queueId}`}
             empty="This topic has no queues."
