@@ -1,7 +1,7 @@
 /**
  * The codec crate defines the codes; this checks the other places that list them:
  * - ts/remoting/request-code.ts must have the same numbers under the same names;
- * - the table in docs/protocol.md must list what client, broker and name server handle, according to their
+ * - the table in internals/protocol.md must list what client, broker and name server handle, according to their
  *   sources.
  *
  * `node scripts/request-codes.mjs` checks, `--write` writes the table.

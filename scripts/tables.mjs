@@ -23,8 +23,8 @@ function tableOf(head, rows) {
  */
 export function checkTables(kind, make, failures = []) {
   let found = 0
-  for (const name of readdirSync(new URL('docs/', root)).filter(each => each.endsWith('.md'))) {
-    const path = `docs/${name}`
+  const paths = ['docs/', 'internals/'].flatMap(folder => readdirSync(new URL(folder, root)).map(name => folder + name))
+  for (const path of paths.filter(each => each.endsWith('.md'))) {
     const page = read(path)
     const tables = new RegExp(`(<!-- ${kind}(?: (\\S+))? -->\\n)(?:<!-- prettier-ignore -->\\n)?(?:\\|.*\\n)*`, 'g')
     const wanted = page.replace(tables, (_, mark, table) => {

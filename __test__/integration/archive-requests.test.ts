@@ -36,7 +36,7 @@ const COMMON_FIELDS = Object.fromEntries(
 
 /** The list in the manual is generated from the request table. */
 function servedCodes(): number[] {
-  const row = /^\| Broker +\| ([\d, ]+)/m.exec(readFileSync(join(repositoryRoot, 'docs/protocol.md'), 'utf8'))!
+  const row = /^\| Broker +\| ([\d, ]+)/m.exec(readFileSync(join(repositoryRoot, 'internals/protocol.md'), 'utf8'))!
   return row[1]!.split(',').map(Number)
 }
 

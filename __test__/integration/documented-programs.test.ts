@@ -17,11 +17,11 @@ const run = promisify(execFile)
 const CODE = /(?:<!-- (program|file \S+) -->\s*)?^```[jt]s\n(.*?)^```(?:\s*^```text\n(.*?)^```)?/gms
 const IMPORT = /^import .*$/gm
 
-/** A piece of a program as a module. */
+/** A piece of a program as a module. The scene's server stands in for one on the default port. */
 function moduleOf(piece: string): string {
   const imports = (piece.match(IMPORT) ?? []).join('\n')
-  const names = Object.keys(rocketmq).filter(name => !imports.includes(name))
-  const body = piece.replaceAll(IMPORT, '')
+  const names = Object.keys(rocketmq).filter(name => !new RegExp(`\\b${name}\\b`).test(imports))
+  const body = piece.replaceAll(IMPORT, '').replaceAll("'127.0.0.1:9876'", 'scene.nameServerAddress')
   return `import { ${names.join(', ')} } from 'rocketmq-native'\n${imports}${SCENE}{\n${body}\n${endOfPiece(piece)}}\n`
 }
 

@@ -30,7 +30,7 @@ function send({ signed }: Setup, user: string, code: number, topic: string, prop
 
 /** The properties in the rows of the manual's table that begin with `setter`. */
 function documented(setter: string): string[] {
-  const rows = readFileSync(join(repositoryRoot, 'docs/security.md'), 'utf8').split('\n')
+  const rows = readFileSync(join(repositoryRoot, 'internals/protocol.md'), 'utf8').split('\n')
   const cells = rows.filter(row => row.startsWith(`| ${setter} `)).map(row => row.split('|')[2]!)
   return cells.flatMap(cell => [...cell.matchAll(/`(.+?)`/g)].map(([, name]) => name!))
 }

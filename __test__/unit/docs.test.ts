@@ -16,11 +16,13 @@ import { SIMPLE_CONSUMER_OPTIONS } from '../../ts/consumer/pop/options.js'
 
 const root = repositoryRoot()
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
-const docs = readdirSync(join(root, 'docs'))
-  .filter(name => name.endsWith('.md'))
-  .map(name => `docs/${name}`)
+const pagesIn = (folder: string): string[] =>
+  readdirSync(join(root, folder))
+    .filter(name => name.endsWith('.md'))
+    .map(name => `${folder}/${name}`)
+const [docs, internals] = [pagesIn('docs'), pagesIn('internals')]
 const readmes = ['README.md', 'README.zh-CN.md']
-const pages = [...readmes, 'CHANGELOG.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs]
+const pages = [...readmes, 'CHANGELOG.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', ...docs, ...internals]
 
 /** A page without its programs. */
 function prose(path: string): string {
@@ -47,6 +49,8 @@ function links(path: string): { target: string; anchor: string | undefined }[] {
   }))
 }
 
+const linkedFrom = (page: string) => links(page).map(({ target }) => target)
+
 describe('the documentation', () => {
   it('links to files and headings that are there', () => {
     const broken = pages.flatMap(page =>
@@ -64,7 +68,7 @@ describe('the documentation', () => {
     const { files } = JSON.parse(read('package.json')) as { files: string[] }
     const packed = ['README.md', 'LICENSE', ...files] // npm adds the first two by itself
     const isPacked = (path: string): boolean => packed.some(name => path === name || path.startsWith(`${name}/`))
-    const linked = pages.flatMap(page => [page, ...links(page).map(({ target }) => target)])
+    const linked = pages.flatMap(page => [page, ...linkedFrom(page)])
     assert.deepEqual(
       [...new Set(linked)].filter(path => !isPacked(path)),
       []
@@ -73,7 +77,10 @@ describe('the documentation', () => {
 
   for (const readme of readmes) {
     it(`is linked from ${readme}, page by page`, () => {
-      const linked = new Set(links(readme).map(({ target }) => target))
+      const linked = new Set([
+        ...linkedFrom(readme),
+        ...linkedFrom('ARCHITECTURE.md').filter(to => internals.includes(to))
+      ])
       assert.deepEqual(
         pages.filter(page => page !== readme && !linked.has(page)),
         []

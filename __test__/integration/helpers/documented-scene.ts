@@ -10,7 +10,7 @@ export function pagesOfManual(): { page: string; text: string }[] {
     .map(name => ({ page: name.replace('.md', ''), text: readFileSync(join(docs, name), 'utf8') }))
 }
 
-/** A server with one paid order in `Orders`, a started `producer` and `admin`, and a `consumer` that is not started. */
+/** A server with one paid order in `Orders` and one job in `Jobs`, a started `producer` and `admin`, and a `consumer` and a `worker` that are not started. */
 export const SCENE = `
 interface Order { id: number; items: string[] }
 const scene = await startServer({ config: { recallMessageEnable: true } })
@@ -18,10 +18,13 @@ const namesrvAddr = scene.nameServerAddress
 const producer = new Producer({ namesrvAddr, producerGroup: 'shop' })
 const admin = new Admin({ namesrvAddr })
 const consumer = new PushConsumer({ namesrvAddr, consumerGroup: 'billing' })
+const worker = new PushConsumer({ namesrvAddr, consumerGroup: 'workers', consumeMode: 'POP' })
 await Promise.all([producer.start(), admin.start()])
 await admin.topics.create('Orders')
 await admin.groups.create('billing')
 await producer.send({ topic: 'Orders', tags: 'paid', keys: 'order-1', body: JSON.stringify({ id: 1, items: ['tea'] }) })
+await admin.groups.create('workers')
+await producer.send({ topic: 'Jobs', keys: 'job-1', body: '{}' })
 let onBooked = (): void => undefined
 const booked = new Promise<void>(resolve => (onBooked = resolve))
 const book = async (_order: unknown): Promise<void> => onBooked()
