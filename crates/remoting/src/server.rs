@@ -175,8 +175,12 @@ impl Server {
     /// Stops accepting, lets every connection finish its replies, closes after `grace` those whose readers are
     /// too slow, and waits for the end of all. Returns how many connections were closed.
     pub async fn shutdown(&self, grace: Duration, clock: &Arc<dyn Clock>) -> usize {
-        self.stop_accepting();
-        let open: Vec<_> = self.shared.connections.lock().values().cloned().collect();
+        let open: Vec<_> = {
+            // Under the lock, because a connection whose task has not begun leaves the list as soon as the server stops.
+            let connections = self.shared.connections.lock();
+            self.stop_accepting();
+            connections.values().cloned().collect()
+        };
         for connection in &open {
             connection.finish();
         }
