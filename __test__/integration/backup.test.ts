@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { listBrokers } from '../../ts/console/brokers.js'
 import { openFile } from '../../ts/durable-files.js'
 import { Admin, type ServerOptions, VirtualClock, startServer } from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
@@ -232,6 +233,27 @@ describe('a backup', { concurrency: 2 }, () => {
     await producer.send({ topic, body: 'a' })
   })
 
+  it('is remembered by the broker across a restart, and by the broker that is restored from it', async () => {
+    using at = paths()
+    const lastBackup = async ({ admin, server }: Awaited<ReturnType<typeof open>>) =>
+      (await listBrokers(admin, {})).map(({ runtime }) => ('error' in runtime ? NaN : runtime.backupTimestamp))[0] ??
+      assert.fail(`${server.nameServerAddress} lists no broker`)
+    const before = Date.now()
+    let time: number
+    {
+      await using source = await open({ dataDir: at.data, config: SMALL_FILES })
+      assert.equal(await lastBackup(source), 0)
+      await source.backUp(at.backup)
+      time = await lastBackup(source)
+      assert.ok(time >= before && time <= Date.now(), `${time}`)
+    }
+    await succeeds(['restore', at.backup, '--data', at.other])
+    for (const dataDir of [at.data, at.other]) {
+      await using again = await open({ dataDir, config: SMALL_FILES })
+      assert.equal(await lastBackup(again), time)
+    }
+  })
+
   it('of all replica groups makes a new cluster at other addresses, from one node', async () => {
     await using first = await (await Site.plan({ groups: 2 })).start()
     await first.admin.apply({ topics: { [topic]: { queues: 2 } } })
@@ -243,6 +265,10 @@ describe('a backup', { concurrency: 2 }, () => {
     await using second = await Site.plan({ groups: 2 })
     const backup = second.path('backup')
     await succeeds(['backup', backup, '-n', first.nameServerAddress])
+    await until('every replica knows of the backup', async () => {
+      const rows = await listBrokers(first.admin, {})
+      return rows.length === 6 && rows.every(({ runtime }) => !('error' in runtime) && runtime.backupTimestamp! > 0)
+    })
     await first.stop('SIGKILL')
 
     const { stdout } = await succeeds(['restore', backup, '--data', second.nodes[2]!.dataDir])

@@ -9,6 +9,7 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { keyOf } from './helpers/secured-setup.js'
+import { Site } from './helpers/site.js'
 
 const data = mkdtempSync(join(tmpdir(), 'rocketmq-log-'))
 after(() => rmSync(data, { recursive: true, force: true }))
@@ -65,5 +66,17 @@ describe("the broker's log", () => {
 
   it('leaves out what is below the level', async () => {
     assert.match((await logOf('--log-level', 'warn')).join('\n'), /^\S+Z WARN connection from [^\n]+$/)
+  })
+
+  it('has no error while the first node of a new cluster waits for the others, and no warning of good news', async () => {
+    await using site = await Site.plan()
+    const [first, ...others] = site.nodes
+    await first!.start(site.asCluster)
+    await until('it waits', () => /WARN the broker waits for a controller/.test(first!.process!.stderr))
+    assert.doesNotMatch(first!.process!.stderr, /ERROR/)
+    await Promise.all(others.map(node => node.start(site.asCluster)))
+    await until('the cluster is founded', () =>
+      site.nodes.some(({ process }) => /INFO \S+ elected replica \d .* of epoch 1/.test(process!.stderr))
+    )
   })
 })

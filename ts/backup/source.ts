@@ -98,7 +98,12 @@ export class Source {
     }
   }
 
-  async #read(part: string, body: object): Promise<Buffer> {
+  /** Tells the broker that its backup is complete, for the console and the metrics. */
+  async complete(): Promise<void> {
+    await this.#read('complete', this.summary.timeMs)
+  }
+
+  async #read(part: string, body: object | number): Promise<Buffer> {
     return (await this.requests.invoke(this.broker.address, RequestCode.READ_BACKUP, { fields: { part }, body }, {}))
       .body
   }

@@ -64,13 +64,23 @@ export async function takeBackup(
       }
       brokers.push(...(await notCopied(directory, brokers, options.forgotten)))
       const snapshot = { time, brokers, nameServer: await nameServerState(admin) }
-      return { name: await directory.addSnapshot(snapshot), snapshot, copiedBytes }
+      const name = await directory.addSnapshot(snapshot)
+      await Promise.all(sources.map(source => reportComplete(source, options)))
+      return { name, snapshot, copiedBytes }
     } catch (error) {
       if (!hasBegun || attempt === MAX_ATTEMPTS || !mayPass(error)) throw error
       options.onWarning(`going on from a new state: ${toError(error).message}`)
       await pause(RETRY_PAUSE_MS)
     }
   }
+}
+
+/** The backup is good whether or not the broker learns of it. */
+async function reportComplete(source: Source, { onWarning }: BackupOptions): Promise<void> {
+  await source.complete().catch((error: unknown) => {
+    const { brokerName } = source.summary
+    onWarning(`the backup is complete, but broker ${brokerName} still shows the one before: ${toError(error).message}`)
+  })
 }
 
 /** A broker that is down or was not asked for keeps its last backup, which may be the only copy of its messages. */

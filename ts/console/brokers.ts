@@ -48,7 +48,8 @@ async function runtimeOf(admin: Admin, address: string, options: AdminCallOption
     acceptsSends: facts['sendObstacle'] === '' && 'brokerRole' in facts,
     diskRatio: Math.max(0, number('commitLogDiskRatio'), number('consumeQueueDiskRatio')) || null,
     diskCapacity: facts['commitLogDirCapacity'] ?? '',
-    earliestTimestamp: Math.max(0, number('earliestMessageTimeStamp'))
+    earliestTimestamp: Math.max(0, number('earliestMessageTimeStamp')),
+    backupTimestamp: 'lastBackupTimestamp' in facts ? number('lastBackupTimestamp') : null
   }
 }
 

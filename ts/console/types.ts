@@ -79,6 +79,8 @@ export interface BrokerRuntime {
   readonly diskCapacity: string
   /** When the oldest message was stored; 0 when there is none. */
   readonly earliestTimestamp: number
+  /** When its last complete backup began; 0 if it has none, and null if it cannot give one, as Apache's. */
+  readonly backupTimestamp: number | null
 }
 
 /** A topic in a list. */
@@ -141,7 +143,7 @@ export interface TopicQueue {
   readonly brokerName: string
   readonly queueId: number
   /** That of its messages, on a priority topic. */
-  readonly priority?: number
+  readonly priority?: number | undefined
   readonly minOffset: number
   readonly maxOffset: number
   readonly lastTimestamp: number

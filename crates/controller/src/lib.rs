@@ -70,8 +70,25 @@ pub struct ControllerError {
     source: io::Error,
 }
 
-/// Receives a line for each election and failure. It must not block.
-pub type OnEvent = Arc<dyn Fn(String) + Send + Sync>;
+/// A line for the operator.
+#[derive(Debug, Clone)]
+pub enum Event {
+    /// Something has gone as it should, or works again.
+    Change(String),
+    /// Something has failed, even if it was made up for, as by a failover.
+    Problem(String),
+}
+
+impl Event {
+    /// The line.
+    pub fn into_text(self) -> String {
+        let (Self::Change(text) | Self::Problem(text)) = self;
+        text
+    }
+}
+
+/// Receives each election and failure. It must not block.
+pub type OnEvent = Arc<dyn Fn(Event) + Send + Sync>;
 
 /// A running controller. It has a thread of its own and, as openraft does, always uses real time.
 pub struct Controller {

@@ -16,7 +16,7 @@ use crate::raft::storage::Storage;
 use crate::requests::{in_sync_body, master_header};
 use crate::state::{Change, Group};
 use crate::superseded::Superseded;
-use crate::{ControllerConfig, OnEvent};
+use crate::{ControllerConfig, Event, OnEvent};
 
 const SCAN_INTERVAL: Duration = Duration::from_millis(50);
 const BALANCE_INTERVAL: Duration = Duration::from_millis(200);
@@ -89,11 +89,13 @@ impl Node {
         let (change, remark) =
             self.decide(broker_name, before, |election| (election.elect(id, chooser), election.remark(id)));
         let group = self.write(broker_name, change).await?;
-        (self.on_event)(format!(
+        let is_failover = matches!(chooser, Chooser::Controller) && before.epochs.master > 0;
+        let event = if is_failover { Event::Problem } else { Event::Change };
+        (self.on_event)(event(format!(
             "{broker_name}: elected replica {id} at {} as master of epoch {}{remark}",
             group.master_address().unwrap_or_default(),
             group.epochs.master,
-        ));
+        )));
         self.notify(&group);
         Ok(group)
     }

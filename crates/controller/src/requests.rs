@@ -19,12 +19,12 @@ use rocketmq_codec::{Command, EncodeHeader, Refusal, json, request_code};
 use rocketmq_remoting::reply::{Responder, field, header, json_body};
 use serde::Serialize;
 
-use crate::RAFT_REQUEST;
 use crate::election::{Alteration, Chooser};
 use crate::liveness::Status;
 use crate::node::Node;
 use crate::raft::Consensus;
 use crate::state::{Change, Epochs, Group, MAX_GROUPS, MAX_NAME_BYTES, require};
+use crate::{Event, RAFT_REQUEST};
 
 const RAFT_GROUP: &str = "controller";
 const MAX_RUNS: usize = 64;
@@ -276,7 +276,8 @@ async fn alter_in_sync(node: Arc<Node>, name: String, request: Alteration) -> Re
     let before = existing_group(&node, &name, CONTROLLER_ALTER_SYNC_STATE_SET_FAILED).await?;
     let change = node.decide(&name, &before, |election| election.alter(request)).map_err(|why| why.about(&name))?;
     let group = node.write(&name, change).await?;
-    (node.on_event)(format!("{name}: the in-sync replicas are {:?}", group.in_sync));
+    let event = if group.in_sync.is_superset(&before.in_sync) { Event::Change } else { Event::Problem };
+    (node.on_event)(event(format!("{name}: the in-sync replicas are {:?}", group.in_sync)));
     Ok(Response::of(&group))
 }
 

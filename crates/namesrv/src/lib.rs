@@ -23,8 +23,8 @@ use std::time::Duration;
 
 use rocketmq_auth::{AccessControl, AuditKind, AuditLine, AuditLog, SecurityConfig, SecurityError};
 use rocketmq_codec::header::StoreClaim;
-pub use rocketmq_controller::ControllerConfig;
 use rocketmq_controller::{Controller, ControllerError};
+pub use rocketmq_controller::{ControllerConfig, Event};
 use rocketmq_env::panics::injection_point;
 use rocketmq_env::{Clock, Fs, OsFs, sleep};
 use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, Server, ServerOptions, TlsClient};
@@ -66,7 +66,7 @@ pub struct NameServerConfig {
 
 /// See [`NameServerConfig::on_event`]; called on an event loop and must not block.
 #[derive(Clone)]
-pub struct EventListener<T = String>(Arc<dyn Fn(T) + Send + Sync>);
+pub struct EventListener<T = Event>(Arc<dyn Fn(T) + Send + Sync>);
 
 impl<T> EventListener<T> {
     /// Passes every line to `receive`.
@@ -157,7 +157,8 @@ impl NameServer {
         let (EventListener(on_event), on_audit) = (config.on_event.clone(), config.on_audit.clone());
         let audit = Arc::new(AuditLog::new(Arc::clone(&clock), move |kind, line| match &on_audit {
             Some(EventListener(on_audit)) => on_audit((kind, line)),
-            None => on_event(line.text),
+            None if kind == AuditKind::Change => on_event(Event::Change(line.text)),
+            None => on_event(Event::Problem(line.text)),
         }));
         let gate = Gate::new(&security, Arc::clone(&audit))?;
         if !gate.requires_credentials() && security.is_exposed(address.ip()) {

@@ -26,7 +26,7 @@ use crate::awaited::tell;
 use crate::gate::Gate;
 use crate::kept::{Kept, ORDER_TOPIC_CONFIG};
 use crate::route::{BrokerAddrInfo, RouteTables};
-use crate::{NameServerConfig, limits};
+use crate::{Event, NameServerConfig, limits};
 
 /// Clients from this version on get routes in strict JSON (V4_9_4).
 const VERSION_STRICT_JSON: i32 = 401;
@@ -83,7 +83,8 @@ impl Service for NameServerService {
     }
 
     fn acceptance(&self, change: Acceptance) {
-        (self.config.on_event.0)(change.to_string());
+        let event = if matches!(change, Acceptance::Resumed) { Event::Change } else { Event::Problem };
+        (self.config.on_event.0)(event(change.to_string()));
     }
 
     fn disconnected(&self, connection: &Arc<Connection>, _: &str) {

@@ -15,7 +15,7 @@ use rocketmq_auth::{AuditKind, AuditLine, SecurityConfig};
 use rocketmq_broker::{Broker, BrokerConfigFile, EventSink, Placement, ShutdownSummary};
 use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Clocks, OsFs};
-use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
+use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::{EventLoops, SelfSigned};
 
 use crate::clock::NativeClock;
@@ -211,13 +211,19 @@ impl Task for StartNameServer {
         let events = Arc::new(self.events.take().ok_or_else(stopped)?);
         let report = move |line| _ = events.call(line, ThreadsafeFunctionCallMode::NonBlocking);
         let report_audit = report.clone();
-        let on_event = EventListener::new(move |line| {
-            tracing::warn!(event = "name_server", "{line}");
-            report(line);
+        let on_event = EventListener::new(move |event: Event| {
+            match &event {
+                Event::Change(line) => tracing::info!(event = "name_server", "{line}"),
+                Event::Problem(line) => tracing::warn!(event = "name_server", "{line}"),
+            }
+            report(event.into_text());
         });
         let on_audit = EventListener::new(move |(kind, line): (AuditKind, AuditLine)| {
             let (AuditLine { text, user, action, resource }, result) = (line, kind.result());
-            tracing::warn!(event = "name_server", user, action, resource, result, "{text}");
+            match kind {
+                AuditKind::Change => tracing::info!(event = "name_server", user, action, resource, result, "{text}"),
+                _ => tracing::warn!(event = "name_server", user, action, resource, result, "{text}"),
+            }
             report_audit(text);
         });
         let listen = SocketAddr::new(ip, self.port);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rocketmq_broker::BackupFiles;
 use rocketmq_codec::i64_at;
-use rocketmq_codec::request_code::READ_BACKUP;
+use rocketmq_codec::request_code::{GET_BROKER_RUNTIME_INFO, READ_BACKUP};
 use rocketmq_env::{Clocks, OpenMode, SystemClock};
 use serde_json::{Value, json};
 
@@ -48,6 +48,10 @@ pub(crate) fn restored_copy(master: Host) -> Attempt<Disk> {
         }
         files.archive.push(write(&[description, content].join(&b'\n')));
     }
+    read("complete", summary["timeMs"].clone())?;
+    let facts = connection.call(GET_BROKER_RUNTIME_INFO, &[], &[], &[])?;
+    let facts: Value = serde_json::from_slice(&facts.0.body).unwrap();
+    assert_eq!(facts["table"]["lastBackupTimestamp"], summary["timeMs"].to_string(), "the time of the last backup");
     trace!("restores the log from {start} to {end}, and {} objects", files.archive.len());
     let (done, outcome) = std::sync::mpsc::channel();
     kernel::spawn(master, "restore", move || {

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rocketmq_broker::{Broker, BrokerConfig, BrokerConfigFile, BrokerEvent, EventSink};
 use rocketmq_env::{Clocks, Fs, SystemClock};
 use rocketmq_log::with_causes;
-use rocketmq_namesrv::{ControllerConfig, EventListener, NameServer, NameServerConfig};
+use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServer, NameServerConfig};
 use rocketmq_remoting::{EventLoops, PoolLimits};
 
 use crate::client::{BROKER_NAME, BROKER_PORT, NAME_SERVER_PORT, until};
@@ -125,7 +125,7 @@ impl Node {
             fs: self.disk.mount(),
             controller: self.plan.is_cluster().then_some(controller),
             has_replica: true,
-            on_event: EventListener::new(|line: String| kernel::trace(&line)),
+            on_event: EventListener::new(|event: Event| kernel::trace(&event.into_text())),
             ..NameServerConfig::default()
         }
     }

@@ -11,6 +11,7 @@ pub(crate) mod generation;
 pub(crate) mod group_limits;
 pub(crate) mod groups;
 pub(crate) mod journal;
+pub(crate) mod last_backup;
 pub mod lite;
 pub(crate) mod live_config;
 pub(crate) mod locks;
@@ -53,6 +54,7 @@ use creators::Creators;
 use delay_offsets::DelayOffsets;
 use groups::SubscriptionGroupManager;
 use journal::Journal;
+use last_backup::LastBackup;
 use live_config::LiveConfig;
 use locks::RebalanceLockManager;
 use offsets::ConsumerOffsetManager;
@@ -104,6 +106,7 @@ pub struct Meta {
     pub(crate) delay_offsets: Snapshot<DelayOffsets>,
     /// The latest timer checkpoint of the master, which may be this broker, in the format of `config/timercheck`.
     pub(crate) timer_checkpoint: Mutex<Vec<u8>>,
+    pub(crate) last_backup: Snapshot<LastBackup>,
     /// SQL92 filters of groups.
     pub(crate) consumer_filters: ConsumerFilters,
     pub(crate) journal: Arc<Journal>,
@@ -145,6 +148,7 @@ impl Meta {
         let delays = file("delayOffset.json").after_flush_of(store);
         let delays_lost = "how far delayed messages are delivered: the last ones are duplicated";
         let batches = file("consumerOrderInfo.json").after_flush_of(store);
+        let last_backup = file("lastBackup.json");
         let journal = Arc::new(Journal::new(writer.clone()));
         let offsets = file("consumerOffset.json").after_flush_of(store);
         // A pause or a new timing passes the times before it, whose messages have to be on disk first.
@@ -169,6 +173,7 @@ impl Meta {
             // Without the file, the only effect is that blocked queues open early.
             order_infos: Snapshot::new(batches.load().ok().flatten().unwrap_or_default(), batches, None),
             delay_offsets: Snapshot::new(delays.load()?.unwrap_or_default(), delays, Some(delays_lost)),
+            last_backup: Snapshot::new(last_backup.load_or_reset(), last_backup, None),
             consumer_filters: ConsumerFilters::load(file("consumerFilter.json")),
             checkpoint: TableCheckpoint::load(file("changeLog.json"), writer.clone()),
             journal,
@@ -202,6 +207,7 @@ impl Meta {
             (&self.offsets, Periodic),
             (&self.order_infos, Periodic),
             (&self.delay_offsets, Periodic),
+            (&self.last_backup, Periodic),
             (&self.consumer_filters.table, Periodic),
             (&stats.half_messages, Periodic),
             (&stats.timers.metrics, Periodic),

@@ -46,6 +46,9 @@ pub struct Progress {
     /// When the master's messages came out of a backup, if they did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_ms: Option<i64>,
+    /// The time of the master's last backup, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_ms: Option<i64>,
     /// The time by which the master lets messages expire; `None` while it lets none, and from an earlier release.
     #[serde(default)]
     pub expiry_ms: Option<i64>,

@@ -92,6 +92,8 @@ fn write_node(core: &Core, page: &mut Page, certificates: &BTreeMap<String, i64>
     for (file, seconds) in certificates {
         metric.add(&[("file", file)], *seconds as f64);
     }
+    let seconds = core.meta.last_backup.lock().time_ms.unwrap_or(0) as f64 / 1_000.0;
+    page.gauge("rocketmq_last_backup_timestamp_seconds", "When the last complete backup began, or 0", seconds);
     // Omitted if it cannot be measured.
     let Ok(disk) = core.store.disk_usage() else { return };
     let ratio = |percent: u32| f64::from(percent) / 100.0;

@@ -51,6 +51,7 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
         ("remainTransientStoreBufferNumbs", i32::MAX.to_string()),
     ];
     table.extend(facts.map(|(key, value)| (key.to_owned(), value)));
+    table.insert("lastBackupTimestamp".to_owned(), core.meta.last_backup.lock().time_ms.unwrap_or(0).to_string());
     if core.meta.config().has_neighbors() {
         table.insert("replicaGroups".to_owned(), core.meta.config().placement.groups.join(";"));
     }

@@ -1,4 +1,4 @@
-//! Who may set the properties that the broker or a tool acts on. `docs/security.md` lists them, and a test sends each.
+//! Who may set the properties that the broker or a tool acts on. `internals/protocol.md` lists them, and a test sends each.
 //!
 //! One that its sender may not set is left out rather than refused: an application that forwards a received message sends
 //! them all.

@@ -26,7 +26,7 @@ pub(super) struct Summary {
     /// See [`BrokerConfig::portable_settings`](crate::config::BrokerConfig::portable_settings).
     pub(super) settings: BTreeMap<String, String>,
     has_users: bool,
-    time_ms: i64,
+    pub(super) time_ms: i64,
     /// See [`LogRequest::term`].
     term: String,
     log_file_bytes: u64,
@@ -74,6 +74,11 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
     };
     let lines = [serde_json::to_vec(&summary)?, serde_json::to_vec(&State { tables, progress, snapshots })?, tail];
     Ok(lines.join(&b'\n'))
+}
+
+/// Records that a backup of the state with this time is complete. Slaves copy the time, so it outlasts a failover.
+pub fn record(core: &Core, time_ms: i64) {
+    core.meta.last_backup.lock().time_ms = Some(time_ms);
 }
 
 fn term(core: &Core) -> String {

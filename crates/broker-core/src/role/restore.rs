@@ -14,6 +14,7 @@ use super::slave::Copied;
 use super::snapshot::Tables;
 use crate::config::BrokerConfig;
 use crate::error::Attempt;
+use crate::meta::progress::Progress;
 
 const MALFORMED: &str = "the backup is malformed";
 
@@ -80,7 +81,7 @@ pub fn restore(
                 gate.check()?;
             }
         }
-        runtime.adopt_progress(state.progress)?;
+        runtime.adopt_progress(Progress { backup_ms: Some(summary.time_ms), ..state.progress })?;
         store.set_restored_ms(Some(NOT_STARTED));
         progress(bytes.len());
         Ok(store.save_cutoffs()?)

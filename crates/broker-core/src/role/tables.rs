@@ -90,6 +90,7 @@ impl DerivedState for ChangeLog {
         progress.locks = meta.locks.held();
         (progress.deletions, progress.cutoffs) = (store.deletions(), Some(store.cutoffs()));
         progress.restored_ms = store.restored_ms();
+        progress.backup_ms = meta.last_backup.lock().time_ms;
     }
 
     fn adopt(&self, writer: &Writer, progress: &mut Progress, durably: bool) -> Attempt {
@@ -103,6 +104,7 @@ impl DerivedState for ChangeLog {
         }
         store.continue_expired_queues(&progress.queue_ends)?;
         store.set_restored_ms(progress.restored_ms);
+        meta.last_backup.lock().time_ms = progress.backup_ms;
         store.raise_cutoffs(&progress.cutoffs.take().unwrap_or_default())?;
         meta.offsets.replace(take(&mut progress.offsets));
         meta.locks.replace(take(&mut progress.locks));

@@ -93,10 +93,14 @@ impl Health {
         self.services.lock().entry(service).or_default().busy_since = Some(Instant::now());
     }
 
+    /// Records whether a service is stalled, without an event. Returns the former cause.
+    pub fn set_stall(&self, service: &'static str, stall: Option<String>) -> Option<String> {
+        self.services.lock().insert(service, ServiceState { busy_since: None, stall })?.stall
+    }
+
     /// Records how a service's round ended. Only the beginning and the end of a stall are events.
     pub fn round_ended(&self, service: &'static str, stall: Option<String>) {
-        let before = self.services.lock().insert(service, ServiceState { busy_since: None, stall: stall.clone() });
-        match (before.and_then(|before| before.stall), stall) {
+        match (self.set_stall(service, stall.clone()), stall) {
             (None, Some(cause)) => self.events.emit(BrokerEvent::ServiceStalled { service, cause }),
             (Some(_), None) => self.events.emit(BrokerEvent::ServiceRecovered { service }),
             _ => {}

@@ -100,13 +100,19 @@ impl<'n> Retry<'n> {
     }
 
     pub(super) async fn failed(&mut self, failure: Failure) {
+        let service = self.service;
+        self.failed_as(failure, |cause| BrokerEvent::ServiceStalled { service, cause }).await;
+    }
+
+    /// As [`failed`](Self::failed), with another event for each new cause.
+    pub(super) async fn failed_as(&mut self, failure: Failure, event: impl FnOnce(String) -> BrokerEvent) {
         let (cause, service, now) = (with_causes(&*failure), self.service, self.node.core.connection_clock.uptime());
         tracing::debug!(service, cause, "an attempt failed");
         let failing_for = now - *self.failing_since.get_or_insert(now);
         if failing_for >= REPORT_AFTER {
-            self.node.core.stats.health.round_ended(service, Some(cause.clone()));
-            if self.reported.replace(cause.clone()).is_some_and(|before| before != cause) {
-                self.node.core.meta.config().events.emit(BrokerEvent::ServiceStalled { service, cause });
+            self.node.core.stats.health.set_stall(service, Some(cause.clone()));
+            if self.reported.replace(cause.clone()).is_none_or(|before| before != cause) {
+                self.node.core.meta.config().events.emit(event(cause));
             }
         }
         sleep(&self.node.core.connection_clock, (failing_for / 4).clamp(FIRST_RETRY, self.max_pause)).await;

@@ -4,11 +4,12 @@ use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::backup::{self, LogRequest};
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_remoting::reply::{Handled, field};
+use rocketmq_remoting::reply::{Handled, field, json_body, succeed_empty};
 
 use super::context::Call;
 
-/// Responds with the `part` of a backup. That has every message and every password, so no policy grants it.
+/// Responds with the `part` of a backup. That has every message and every password, so no policy grants it. The last
+/// request has the part `complete`, and the time of the state as its body.
 pub(super) fn read_backup(call: Call<'_>) -> Handled {
     let Call { front, core, connection, request, user, .. } = call;
     let (snapshots, user) = (&front.snapshots, user.filter(|user| user.is_super()));
@@ -32,6 +33,10 @@ pub(super) fn read_backup(call: Call<'_>) -> Handled {
             let (access, user) = (front.access.clone(), user.clone());
             let export = move |_: &_| access.export_file(&user).map_err(std::io::Error::other);
             snapshots.page_of(core, connection, request, false, export)
+        }
+        ("complete", _) => {
+            backup::record(core, json_body(request)?);
+            succeed_empty(request, call.out)
         }
         _ => Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup")),
     }

@@ -12,7 +12,7 @@ use rocketmq_env::{Fs, OpenMode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::OnEvent;
+use crate::{Event, OnEvent};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const MAX_FILE_BYTES: u64 = 64 * 1024 * 1024;
@@ -91,13 +91,13 @@ impl<T: Content> Durable<T> {
             let path = self.path.display();
             let Err(cause) = written else {
                 if self.failure.lock().take().is_some() {
-                    (self.on_event)(format!("the controller can write {path} again"));
+                    (self.on_event)(Event::Change(format!("the controller can write {path} again")));
                 }
                 return;
             };
             let failure = format!("the controller cannot write {path}: {cause}; it continues once the cause is fixed");
             if self.failure.lock().replace(failure.clone()).is_none() {
-                (self.on_event)(failure);
+                (self.on_event)(Event::Problem(failure));
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }

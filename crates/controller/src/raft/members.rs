@@ -20,6 +20,7 @@ use super::roster::Moves;
 use super::start::{POLL_INTERVAL, new_cluster_id};
 use super::storage::Storage;
 use super::{Consensus, WRITE_TIMEOUT, not_leader};
+use crate::Event;
 use crate::state::MAX_NAME_BYTES;
 
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -42,7 +43,8 @@ impl Consensus {
             self.peers.failing.lock().retain(|id, _| membership.nodes.contains_key(id));
             if peers.len() != reported.len() || peers.iter().any(|address| !reported.contains(address)) {
                 let remedy = if book.is_recorded() { "" } else { "; `peers add` adds the others in --peers" };
-                (self.on_event)(format!("the peers are {}{remedy}", peers.join(",")));
+                let event = if remedy.is_empty() { Event::Change } else { Event::Problem };
+                (self.on_event)(event(format!("the peers are {}{remedy}", peers.join(","))));
                 reported.clone_from(&peers);
             }
             if self.storage.snapshot_lacks_members() {
@@ -86,7 +88,10 @@ impl Consensus {
                 let id = self.storage.cluster_id().unwrap_or_else(new_cluster_id);
                 let write = raft.client_write(Command::Cluster(Cluster { id, ..Cluster::default() }));
                 timeout(WRITE_TIMEOUT, write).await.ok()?.ok()?;
-                (self.on_event)(format!("all controllers are upgraded; the cluster is {}", self.storage.cluster()?.id));
+                (self.on_event)(Event::Change(format!(
+                    "all controllers are upgraded; the cluster is {}",
+                    self.storage.cluster()?.id
+                )));
                 return Some(());
             }
             Reform::AddLearner(id, address) => {
@@ -102,7 +107,10 @@ impl Consensus {
         timeout(WRITE_TIMEOUT, raft.change_membership(change, false)).await.ok()?.ok()?;
         let after = self.address_book();
         for id in after.membership.configs.last()?.difference(before.membership.configs.first()?) {
-            (self.on_event)(format!("the controller at {} has caught up, and votes", after.address(*id)));
+            (self.on_event)(Event::Change(format!(
+                "the controller at {} has caught up, and votes",
+                after.address(*id)
+            )));
         }
         Some(())
     }

@@ -37,7 +37,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::refusals::Refusals;
 use crate::state::{Change, Group, Proposal};
-use crate::{ControllerConfig, OnEvent};
+use crate::{ControllerConfig, Event, OnEvent};
 use convert::{Command, Convert, Types};
 use format::{LogId, NodeId, Position, Store};
 use joining::Step;
@@ -308,11 +308,16 @@ impl Consensus {
             let leader = metrics.borrow_watched().current_leader;
             if let Some(id) = leader.filter(|_| leader != known) {
                 known = leader;
-                (self.on_event)(format!("the controllers have a new leader: {}", self.address_book().address(id)));
+                (self.on_event)(Event::Change(format!(
+                    "the controllers have a new leader: {}",
+                    self.address_book().address(id)
+                )));
             }
         }
         if let Err(cause) = &raft.metrics().borrow_watched().running_state {
-            (self.on_event)(format!("the controller has stopped; fix the cause and restart this node: {cause}"));
+            (self.on_event)(Event::Problem(format!(
+                "the controller has stopped; fix the cause and restart this node: {cause}"
+            )));
         }
     }
 }

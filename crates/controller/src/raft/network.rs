@@ -19,7 +19,7 @@ use super::Consensus;
 use super::convert::{Convert, Types};
 use super::format::*;
 use super::joining::{Greetings, may_support};
-use crate::OnEvent;
+use crate::{Event, OnEvent};
 
 /// The request code of messages between controllers. Apache does not use it.
 pub const RAFT_REQUEST: i32 = 21_000;
@@ -112,10 +112,10 @@ impl Peers {
         let mut failing = self.failing.lock();
         match fault {
             None if failing.remove(&id).is_some() => {
-                (self.on_event)(format!("the controller at {address} is available"))
+                (self.on_event)(Event::Change(format!("the controller at {address} is available")))
             }
             Some(fault) if failing.insert(id, fault.clone()).is_none_or(|last| last.code != fault.code) => {
-                (self.on_event)(format!("the controller at {address} is unavailable: {}", fault.cause));
+                (self.on_event)(Event::Problem(format!("the controller at {address} is unavailable: {}", fault.cause)));
             }
             _ => {}
         }

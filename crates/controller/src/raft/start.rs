@@ -14,6 +14,7 @@ use super::format::*;
 use super::joining::{Candidate, Obstacle, Step};
 use super::network::{Responses, TIMEOUT, greetings};
 use super::{Consensus, random};
+use crate::Event;
 
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -100,7 +101,7 @@ impl Consensus {
         if let Err(cause) = self.try_join().await {
             let problem = format!("the controller cannot start; fix the cause and restart this node: {cause}");
             self.waiting.send_replace(Some(problem.clone()));
-            (self.on_event)(problem);
+            (self.on_event)(Event::Problem(problem));
         }
     }
 
@@ -118,7 +119,7 @@ impl Consensus {
                 responses = poll => responses,
                 _ = invitation.changed() => {
                     let Some(cluster) = invitation.borrow().clone() else { continue };
-                    (self.on_event)(format!("the controller joins cluster {cluster}"));
+                    (self.on_event)(Event::Change(format!("the controller joins cluster {cluster}")));
                     self.storage.log.update(move |log| log.cluster = Some(cluster.clone())).await;
                     return self.run().await.map(drop);
                 }
@@ -129,7 +130,7 @@ impl Consensus {
                     // A peer that was silent at first may refuse this node later, which is the same obstacle.
                     let news = (obstacle, refusal_in(&responses).is_some());
                     if started.elapsed() >= REPORT_AFTER && reported.replace(news.clone()) != Some(news) {
-                        (self.on_event)(problem.clone());
+                        (self.on_event)(Event::Problem(problem.clone()));
                     }
                     self.waiting.send_replace(Some(problem));
                 }
@@ -147,13 +148,13 @@ impl Consensus {
                 debug_assert!(voted_for >= own.voted_for && floor >= own.last_log_id);
                 let vote = Some(Vote { leader_id: voted_for, committed: false });
                 self.storage.log.update(move |log| (log.node, log.vote, log.floor) = (Some(node), vote, floor)).await;
-                (self.on_event)("the controller has heard from all peers, and rejoins them".to_owned());
+                (self.on_event)(Event::Change("the controller has heard from all peers, and rejoins them".to_owned()));
                 return self.run().await.map(drop);
             }
             Step::Found { voters, seeds } => {
                 debug_assert!(!own.has_joined() && voters.len() as u64 == self.position.of);
                 let id = new_cluster_id();
-                (self.on_event)(format!("the controller founds cluster {id}"));
+                (self.on_event)(Event::Change(format!("the controller founds cluster {id}")));
                 (Membership::of(voters), Cluster { id, seeds, ..Cluster::default() })
             }
             Step::Recover(membership) => {
@@ -163,7 +164,10 @@ impl Consensus {
                 cluster.former_ids.extend(Some(former).filter(|id| !id.is_empty()));
                 let mut survivors = self.own_replicas().into_iter();
                 (cluster.survivor, cluster.further_survivors) = (survivors.next(), survivors.collect());
-                (self.on_event)(format!("the controller recovers from its own data, as cluster {}", cluster.id));
+                (self.on_event)(Event::Problem(format!(
+                    "the controller recovers from its own data, as cluster {}",
+                    cluster.id
+                )));
                 (membership, cluster)
             }
         };

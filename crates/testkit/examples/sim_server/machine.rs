@@ -112,7 +112,8 @@ impl Machine {
         let mut config = NameServerConfig { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Default::default() };
         if let Some(Controller { address, directory }) = controller {
             config.controller = Some(ControllerConfig { peers: vec![address], index: 0, directory, brokers: 0 });
-            config.on_event = EventListener::new(|text| Output::Event { text }.send());
+            config.on_event =
+                EventListener::new(|event: rocketmq_namesrv::Event| Output::Event { text: event.into_text() }.send());
         }
         let server = NameServer::start(config, &self.name_server_loops, Arc::new(SystemClock::new()))?;
         let port = server.local_addr().port();

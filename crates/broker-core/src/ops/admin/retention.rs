@@ -162,7 +162,14 @@ pub fn purge(
         cut_off(topic.clone(), position)?;
         sizes::refresh(core, &topic);
         let count = dropped.lock().messages;
-        tracing::info!(event = "topic_purged", topic, count, before_ms, includes_waiting, "purged a topic");
+        tracing::info!(
+            event = "topic_purged",
+            topic,
+            count,
+            before_ms,
+            includes_waiting,
+            "purged {count} message(s) of topic {topic}"
+        );
         holders.release(core, &topic, &received, waiting)
     };
     let weak = Arc::downgrade(core);

@@ -53,7 +53,7 @@ fn is_due(name: &str, plan: &mut Plan, now_ms: i64) -> bool {
             event = "schedule_resumed",
             schedule = name,
             seconds,
-            "the clock has gone back by {seconds} s; the schedule continues from now, and leaves out the times that have fired"
+            "the clock has gone back by {seconds} s; schedule {name} continues from now, and leaves out the times that have fired"
         );
     }
     plan.is_due(now_ms)
@@ -67,9 +67,9 @@ pub(super) fn fire_due(core: &Core, name: &str, plan: &mut Plan, now_ms: i64) {
     let failure = try_fire_due(core, name, plan, now_ms).err();
     match (&failure, &plan.failure) {
         (Some(cause), None) => {
-            tracing::warn!(event = "schedule_blocked", schedule = name, cause, "a schedule cannot fire")
+            tracing::warn!(event = "schedule_blocked", schedule = name, cause, "schedule {name} cannot fire: {cause}")
         }
-        (None, Some(_)) => tracing::info!(event = "schedule_unblocked", schedule = name, "a schedule fires again"),
+        (None, Some(_)) => tracing::info!(event = "schedule_unblocked", schedule = name, "schedule {name} fires again"),
         _ => {}
     }
     plan.failure = failure;
@@ -99,7 +99,13 @@ fn try_fire_due(core: &Core, name: &str, plan: &mut Plan, now_ms: i64) -> Result
         plan.fired(fired, &times);
         if missed > 0 {
             core.scheduler.missed.fetch_add(missed, Ordering::Relaxed);
-            tracing::warn!(event = "schedule_missed", schedule = name, count = missed, "due times got no message");
+            tracing::warn!(
+                event = "schedule_missed",
+                schedule = name,
+                count = missed,
+                "schedule {name} sent no message for {missed} due time(s) before this one: the broker was down or could not fire, or the \
+                 run before had not finished"
+            );
             missed = 0;
         }
     }

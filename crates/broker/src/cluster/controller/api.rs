@@ -18,7 +18,7 @@ use rocketmq_remoting::{Client, OwnedCommand};
 use rocketmq_store::StoreError;
 use tokio::task::JoinSet;
 
-use crate::cluster::node::{Attempt, Node, parsed, successful};
+use crate::cluster::node::{Attempt, Failure, Node, parsed, successful};
 use crate::cluster::store_identity;
 
 /// More than a cluster can have.
@@ -196,7 +196,8 @@ impl ControllerApi {
         let mut causes = Vec::new();
         while let Some(joined) = calls.join_next().await {
             let (response, address) = joined?;
-            match response.map_err(Into::into).and_then(|response| successful(code, response)) {
+            let refused = |cause: Failure| Failure::from(format!("{address}: {cause}"));
+            match response.map_err(Into::into).and_then(|response| successful(code, response).map_err(refused)) {
                 Ok(response) if parsed(&response, "isLeader") == Some(true) => {
                     match store_identity::check_controller(&self.node, &response) {
                         Ok(()) => return Ok(self.leader.lock().insert(address).clone()),

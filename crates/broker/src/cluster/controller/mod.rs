@@ -8,6 +8,7 @@ mod identity;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::pipeline::replicas::{Assignment, Proposal, RoleChange};
 use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::header::{
@@ -99,6 +100,11 @@ impl Member<'_> {
             };
             may_interrupt = outcome.is_some();
             match outcome {
+                // Nodes never start at the same moment, so the first one has to wait for the others.
+                Some(Err(cause)) if !is_hinted && core.meta.broker_id().is_none() => {
+                    let text = |cause| format!("the broker waits for a controller to give it a role: {cause}");
+                    retry.failed_as(cause, |cause| BrokerEvent::ReplicationProblem { text: text(cause) }).await;
+                }
                 Some(Err(cause)) if !is_hinted => retry.failed(cause).await,
                 Some(Ok(())) if !is_hinted => {
                     retry.succeeded();
