@@ -71,6 +71,9 @@ describe('the console', () => {
       topics: { Urgent: { queues: 3, attributes: { 'message.type': 'PRIORITY' } }, Plain: { queues: 1 } }
     })
     assert.deepEqual([await priorities('Urgent'), await priorities('Plain')], [[0, 1, 2], [undefined]])
+    await using shown = cli('topics', 'show', 'Urgent', '-n', server.nameServerAddress)
+    await shown.exited()
+    assert.match(shown.stdout, /^QUEUE +ID +PRIORITY .*\n\S+ +0 +0 .*\n\S+ +1 +1 /m)
   })
 
   it('does not claim that a consuming lite group has no members', async () => {

@@ -78,7 +78,7 @@ describe('a failed job', () => {
     await using producer = await startProducer(server)
     await assert.rejects(
       producer.send({ topic: 'Later', body: 'x', delayMs: 366 * 86_400_000 }),
-      /: the send to topic Later failed on broker \S+ after \d+ ms: .*response code 13.*timerMaxDelaySec$/
+      /: the send to topic Later failed on broker \S+ after \d+ ms: .*max delay \d+ms \(response code 13.*timerMaxDelaySec$/
     )
   })
 

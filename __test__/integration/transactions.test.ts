@@ -51,6 +51,23 @@ describe('transactions on our broker', () => {
     assert.equal(consumer.texts.includes('rolled back'), false)
   })
 
+  it('warn once of a local transaction that returns nothing, and not of one that does not know', async () => {
+    await using server: Server = await startServer()
+    const warnings: string[] = []
+    const ignore = () => undefined
+    await using producer = new TransactionProducer({
+      namesrvAddr: server.nameServerAddress,
+      producerGroup: 'transactions',
+      transactionListener: { checkLocalTransaction: unknown },
+      logger: { debug: ignore, info: ignore, error: ignore, warn: (_, text) => void warnings.push(text) }
+    })
+    await producer.start()
+    await producer.sendMessageInTransaction({ topic: 'Meant', body: 'x' }, () => 'UNKNOWN')
+    for (const body of ['a', 'b']) await producer.sendMessageInTransaction({ topic: 'Forgotten', body }, unknown)
+    assert.equal(warnings.length, 1)
+    assert.match(warnings[0]!, /topic Forgotten has returned nothing/)
+  })
+
   it('are asked for until somebody knows how they ended', async () => {
     await using server: Server = await startServer({ config: CHECK_SOON })
     const answers: LocalTransactionOutcome[] = [undefined, 'UNKNOW', 'COMMIT_MESSAGE']

@@ -3,7 +3,7 @@ import { addressOf } from '../admin/broker-address.js'
 import type { AdminCallOptions } from '../admin/requests.js'
 import { orIfUnsupported, unlessRefused } from '../admin/requests.js'
 import type * as admin from '../admin/topics.js'
-import type { MessageQueue } from '../message/message-queue.js'
+import { priorityOfQueue } from '../route/priority.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
@@ -33,17 +33,12 @@ export async function showTopic(client: Admin, query: Query, options: AdminCallO
   const queues = stats.queues.map(({ queue, minOffset, maxOffset, lastUpdateTimestamp }) => ({
     brokerName: queue.brokerName,
     queueId: queue.queueId,
-    ...priorityOf(queue, route),
+    priority: priorityOfQueue(queue, route),
     minOffset: minOffset.toNumber(),
     maxOffset: maxOffset.toNumber(),
     lastTimestamp: lastUpdateTimestamp
   }))
   return { stats: sumOf(stats, storage), queues, groups, isParent }
-}
-
-function priorityOf({ brokerName, queueId }: MessageQueue, { queueDatas }: TopicRouteData): { priority?: number } {
-  const lowest = queueDatas.find(each => each.brokerName === brokerName)?.lowestQueueId
-  return lowest === undefined ? {} : { priority: Math.abs(queueId - lowest) }
 }
 
 async function hasLiteTopics(

@@ -115,7 +115,10 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
     it('dlq: lists dead letters, and sends them back once', async () => {
       assert.match(await run('dlq', 'ls'), new RegExp(`${GROUP} +1 +1  Error: refused\n`))
       assert.match(await run('dlq', 'ls', '-g', GROUP), /order 3\n$/)
+      assert.doesNotMatch(await run('dlq', 'ls', '-g', GROUP, '--all'), /already replayed/)
+      assert.deepEqual(await json('dlq', 'replay', '-g', GROUP, '--key', 'other'), { group: GROUP, sent: 0 })
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 1 })
+      assert.match(await run('dlq', 'ls', '-g', GROUP, '--all'), /refused \(already replayed\)/)
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 0 })
       assert.match(await run('messages', 'find', '-t', TOPIC, '--max', '1'), /order 3\n$/)
       await using misspelt = cli('dlq', 'ls', '-g', 'CommandGruop', '-n', ask().nameServer)

@@ -50,13 +50,13 @@ interface GroupSummary {
 /** The list of groups reads this many of the newest letters per broker to find the top reason. */
 const SUMMARY_SAMPLE = 1_000
 const SHOWN_REASONS = 20
-const KEY_HELP = 'only letters with this key'
-const REASON_HELP = 'only letters whose failure reason contains this text, in any case'
+const KEY_HELP = 'only dead letters with this key'
+const REASON_HELP = 'only dead letters whose failure reason contains this text, in any case'
 
 const NOTES = `
 Dead letters are republished to their original topics, where every subscribed
 group gets them; a terminal asks first. --only-group redelivers them only to
-the group that failed, unless that is a lite group. Brokers record which letters
+the group that failed, unless that is a lite group. Brokers record which ones
 were replayed, so the next run skips them. Each copy has the original id in the
 property __ORIGINAL_MSG_ID.
 
@@ -72,12 +72,12 @@ export function deadLettersCommand(): Command {
     .description('Lists, replays and discards dead letters: messages that failed every delivery attempt.')
   addDefaultCommand(
     dlq,
-    adminCommand('ls', "list groups with dead letters, or one group's letters by reason")
+    adminCommand('ls', 'list groups with dead letters, or those of one group by reason')
       .option('-g, --group <group>', 'list the dead letters of this group')
       .option('--reason <text>', REASON_HELP, nonBlank)
       .option('--key <key>', KEY_HELP, nonBlank)
-      .option('--all', 'include letters that were replayed')
-      .option('--max <n>', 'maximum number of letters to list', whole(1, 1_000_000), 100)
+      .option('--all', 'include those that were replayed')
+      .option('--max <n>', 'maximum number of dead letters to list', whole(1, 1_000_000), 100)
       .addOption(watchOption().conflicts('group'))
       .action(list)
   )
@@ -85,9 +85,9 @@ export function deadLettersCommand(): Command {
     adminCommand('replay', 'replay one, some or all dead letters of a group')
       .requiredOption('-g, --group <group>', 'consumer group')
       .option('--reason <text>', REASON_HELP, nonBlank)
-      .option('--id <id...>', 'only the letters with these message ids')
+      .option('--id <id...>', 'only the dead letters with these message ids')
       .option('--key <key>', KEY_HELP, nonBlank)
-      .option('--all', 'include letters that were replayed before')
+      .option('--all', 'include those that were replayed before')
       .option('--only-group', 'redeliver only to this group')
       .addOption(yesOption())
       .addHelpText('after', NOTES)
@@ -192,18 +192,30 @@ async function listLetters(admin: Admin, group: string, options: Options): Promi
   if (shown.length === 0) return print(noLetters(options))
   const top = reasons.slice(0, SHOWN_REASONS)
   const rows = top.map(({ count, latest, reason }) => [grouped(count), clock(latest?.timestamp ?? 0), reason])
-  for (const line of table(['LETTERS', 'LAST FAILED', 'REASON'], rows, terminalWidth())) print(line)
+  for (const line of table(['COUNT', 'LAST FAILED', 'REASON'], rows, terminalWidth())) print(line)
   if (reasons.length > top.length) print(`and ${counted(reasons.length - top.length, 'more reason')}`)
+  const replayed = options.all ? await replayedAmong(admin, group, shown) : new Set<string>()
   for (const { reason } of reasons) {
-    const letters = shown.filter(({ failure }) => reasonOf(failure) === reason)
-    if (letters.length === 0) continue
-    print()
-    print(reason)
-    listMessages(options, letters, true)
+    for (const wasReplayed of [false, true]) {
+      const letters = shown.filter(
+        ({ failure, offsetMsgId }) => reasonOf(failure) === reason && replayed.has(offsetMsgId) === wasReplayed
+      )
+      if (letters.length === 0) continue
+      print()
+      print(wasReplayed ? `${reason} (already replayed)` : reason)
+      listMessages(options, letters, true)
+    }
   }
   const total = reasons.reduce((sum, { count }) => sum + count, 0)
   if (total > shown.length)
     printError(`listed ${grouped(shown.length)} of ${grouped(total)}; use --reason or --max for others`)
+}
+
+/** The `offsetMsgId`s of those that are no longer pending. */
+async function replayedAmong(admin: Admin, group: string, letters: readonly MessageExt[]): Promise<Set<string>> {
+  const ids = new Set(letters.map(({ offsetMsgId }) => offsetMsgId))
+  for await (const { offsetMsgId } of admin.messages.deadLetters(group)) ids.delete(offsetMsgId)
+  return ids
 }
 
 function noLetters({ all, reason, key }: Options): string {

@@ -4,6 +4,7 @@ import { orIfUnsupported } from '../../admin/requests.js'
 import type { TopicStorage } from '../../admin/retention.js'
 import type { TopicConfig, TopicSettings } from '../../admin/topic-settings.js'
 import type { TopicStats } from '../../admin/topics.js'
+import { priorityOfQueue } from '../../route/priority.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { PermName } from '../../route/topic-route-data.js'
 import { spanMs, whole } from '../arguments.js'
@@ -164,24 +165,30 @@ function sum(places: readonly [BrokerData, TopicConfig][], count: (config: Topic
   return places.reduce((total, [, config]) => total + count(config), 0)
 }
 
+interface TopicDetails extends TopicStats {
+  readonly queues: readonly (TopicStats['queues'][number] & { readonly priority: number | undefined })[]
+  readonly configs: readonly (TopicConfig & { brokerName: string })[]
+  readonly groups: readonly string[]
+  readonly storage: TopicStorage | null
+}
+
 async function describe(topic: string, options: Options): Promise<void> {
   await withAdmin(options, async admin => {
-    const load = async (): Promise<
-      { configs: (TopicConfig & { brokerName: string })[]; groups: string[]; storage: TopicStorage | null } & TopicStats
-    > => {
-      const { brokerDatas } = await admin.topics.route(topic)
+    const load = async (): Promise<TopicDetails> => {
+      const route = await admin.topics.route(topic)
       const [stats, storage, groups, configs] = await Promise.all([
         admin.topics.stats(topic),
         orIfUnsupported<TopicStorage | null>(admin.topics.storage(topic), async () => null),
         admin.topics.groups(topic),
         Promise.all(
-          brokerDatas.map(async data => ({
+          route.brokerDatas.map(async data => ({
             brokerName: data.brokerName,
             ...(await admin.topics.config(topic, addressOf(data)))
           }))
         )
       ])
-      return { configs, groups, storage, ...stats }
+      const queues = stats.queues.map(each => ({ ...each, priority: priorityOfQueue(each.queue, route) }))
+      return { configs, groups, storage, ...stats, queues }
     }
     await show(options, load, ({ configs, groups, storage, queues, putTps }, width) => [
       ...table(
@@ -195,20 +202,24 @@ async function describe(topic: string, options: Options): Promise<void> {
       ),
       '',
       ...(storage === null ? [] : [...storageTable(storage, width), '']),
-      ...table(
-        ['QUEUE', 'ID', 'OLDEST', 'NEXT', 'MESSAGES', 'LAST STORED'],
-        queues.map(({ queue, minOffset, maxOffset, lastUpdateTimestamp }) => [
-          queue.brokerName,
-          String(queue.queueId),
-          ...[minOffset, maxOffset, maxOffset.sub(minOffset)].map(offset => grouped(offset.toNumber())),
-          clock(lastUpdateTimestamp)
-        ]),
-        width
-      ),
+      ...queueTable(queues, width),
       '',
       `${putTps.toFixed(1)} messages/s; groups: ${groups.join(', ') || 'none'}`
     ])
   })
+}
+
+function queueTable(queues: TopicDetails['queues'], width: number): string[] {
+  const hasPriorities = queues.some(({ priority }) => priority !== undefined)
+  const rows = queues.map(({ queue, priority, minOffset, maxOffset, lastUpdateTimestamp }) => [
+    queue.brokerName,
+    String(queue.queueId),
+    ...(hasPriorities ? [String(priority ?? '-')] : []),
+    ...[minOffset, maxOffset, maxOffset.sub(minOffset)].map(offset => grouped(offset.toNumber())),
+    clock(lastUpdateTimestamp)
+  ])
+  const heading = ['QUEUE', 'ID', ...(hasPriorities ? ['PRIORITY'] : []), 'OLDEST', 'NEXT', 'MESSAGES', 'LAST STORED']
+  return table(heading, rows, width)
 }
 
 const RETENTION_SOURCES = { topic: '', deadLetters: ' (dead letters)', retries: ' (retries)', log: ' (broker)' }

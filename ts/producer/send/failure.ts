@@ -35,6 +35,9 @@ export function refusedConnection(attempts: readonly SendAttempt[], broker: stri
   )
 }
 
+/** Apache's remark about a delay that is too long goes on about recalls, which a send never is. */
+const ABOUT_RECALLS = '; or if set del msg, the delay time should be bigger than the current time'
+
 /**
  * The error of a send after these attempts. An unsupported request gets its own error, because retrying it here or
  * elsewhere is useless.
@@ -50,7 +53,7 @@ export function sendError(
   const last = attempts.at(-1)!.error
   if (last instanceof NotSupportedError) return last
   const error = new SendError(
-    `the send to topic ${topic} failed on ${where} after ${effort}: ${last.message}${adviceFor(topic, attempts)}`,
+    `the send to topic ${topic} failed on ${where} after ${effort}: ${last.message.replace(ABOUT_RECALLS, '')}${adviceFor(topic, attempts)}`,
     topic,
     attempts
   )

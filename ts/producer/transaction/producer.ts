@@ -1,3 +1,4 @@
+import { guarded } from '../../diagnostics.js'
 import { ConfigError, InvalidArgumentError, RouteError, shortened, toError } from '../../errors.js'
 import { readOptions } from '../../options.js'
 import { abortable } from '../../client/abortable.js'
@@ -36,6 +37,7 @@ import { SendStatus } from '../types.js'
 
 const STATES: ReadonlySet<unknown> = new Set(Object.values(LocalTransactionState))
 const UNKNOW = { state: LocalTransactionState.UNKNOW, error: undefined } as const
+const NO_RESULT = { ...UNKNOW }
 
 /** How a local transaction, or its check, ended. */
 interface Ended {
@@ -66,6 +68,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   readonly #listener: TransactionListener
   readonly #running = new Set<Promise<unknown>>()
   readonly #announced = new Set<string>()
+  #hasWarnedOfNoResult = false
   #context: Sender | undefined
   #checks: TransactionChecks | undefined
 
@@ -198,10 +201,24 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     arg: unknown
   ): Promise<Ended> {
     if (sendStatus !== SendStatus.SEND_OK) return { state: LocalTransactionState.ROLLBACK_MESSAGE, error: undefined }
-    return outcomeOf('the local transaction', () => {
+    const ended = await outcomeOf('the local transaction', () => {
       if (transactionId !== '') half.putUserProperty('__transactionId__', transactionId)
       return execute(half, arg)
     })
+    if (ended === NO_RESULT) this.#warnOfNoResult(half.topic)
+    return ended
+  }
+
+  /** A forgotten `return` would otherwise show only as messages that arrive late. */
+  #warnOfNoResult(topic: string): void {
+    if (this.#hasWarnedOfNoResult) return
+    this.#hasWarnedOfNoResult = true
+    const warning =
+      `a local transaction for topic ${topic} has returned nothing, so its message waits for the broker's check: ` +
+      "return 'COMMIT_MESSAGE' or 'ROLLBACK_MESSAGE', or 'UNKNOWN' if that is what you mean"
+    const { logger } = this.#config
+    if (logger === undefined) process.emitWarning(warning)
+    else guarded(() => logger.warn({ topic }, warning))
   }
 
   /** `impl/producer/DefaultMQProducerImpl.java#endTransaction`. */
@@ -303,8 +320,9 @@ async function outcomeOf(
   ask: () => LocalTransactionOutcome | Promise<LocalTransactionOutcome>
 ): Promise<Ended> {
   try {
-    const state = (await ask()) ?? undefined
-    if (state === undefined || state === 'UNKNOWN') return UNKNOW
+    const state = await ask()
+    if (state === undefined) return NO_RESULT
+    if (state === null || state === 'UNKNOWN') return UNKNOW
     if (STATES.has(state)) return { state, error: undefined }
     throw new InvalidArgumentError(`${what} must return a LocalTransactionState, not ${shortened(String(state))}`)
   } catch (error) {
