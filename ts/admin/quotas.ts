@@ -22,6 +22,15 @@ import { ResponseBody } from './response-body.js'
  * await admin.quotas.set({ topic: 'Clicks' }, { maxBytes: 10 * 2 ** 30, whenFull: 'dropOldest' })
  * ```
  *
+ * `maxTopics`, `maxGroups` and `maxSchedules` count what a user has created and not deleted, even before its quota was
+ * set. They do not count what a super user has created, a group's retry and dead letter topics, or `RMQ_SYS_TRACE_TOPIC`.
+ *
+ * Under `readBytesPerSecond`, a pull returns at most a tenth of a second's worth of the rate, or one message. A reader
+ * that repeats its request keeps its place among the user's waiting readers.
+ *
+ * The use of a rate is kept only in memory, so a new master allows a full burst at once. A broker that stops first
+ * stores the one-way sends that a rate has held back, for up to 3 seconds.
+ *
  * Every call rejects with NotSupportedError on Apache's brokers.
  */
 export class QuotaAdmin {
@@ -32,8 +41,11 @@ export class QuotaAdmin {
   }
 
   /**
-   * Changes the limits that `settings` names, on all masters of the cluster. They apply when it resolves. A quota belongs to a name: it
-   * stays when its user or topic is deleted, and a topic need not exist yet.
+   * Changes the limits that `settings` names, on all masters of the cluster. They apply once the call resolves. Lowering a
+   * limit closes no connection and deletes no topic.
+   *
+   * A quota belongs to a name: it stays when its user or topic is deleted, and a topic need not exist yet. A broker holds
+   * at most 10,000 quotas.
    *
    * @throws InvalidArgumentError for an unknown limit or an invalid value
    * @throws BrokerError without Update on the cluster, for the caller's own quota, for a user that does not exist or is a super user,
@@ -43,12 +55,15 @@ export class QuotaAdmin {
     await this.#change(subject, encodeSettings(subject, settings), options)
   }
 
-  /** Removes all limits of a quota, if there is one. A user then has those of the default. @throws as {@link set} */
+  /** Removes all limits of a quota, if there is one. The default limits then apply to that user. @throws as {@link set} */
   async delete(subject: QuotaSubject, options: BrokerChoice = {}): Promise<void> {
     await this.#change(subject, encodeRemoval(), options)
   }
 
-  /** The quotas that are set: the default, then topics and users by name. One on which brokers disagree is listed once for each version. */
+  /**
+   * The quotas that are set: the default, then topics and users by name. If brokers disagree about a quota, each version
+   * is listed with the brokers that have it.
+   */
   async list(options: BrokerChoice = {}): Promise<Quota[]> {
     const versions = new Map<string, Quota & { readonly brokers: string[] }>()
     for (const { brokerName, body } of await this.#survey(options)) {

@@ -10,7 +10,7 @@ import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode, orIfUnsupported } from './requests.js'
 import { ResponseBody } from './response-body.js'
 
-/** Some stored messages of a topic. */
+/** The count, size and age of some stored messages of a topic. */
 export interface StoredMessages {
   readonly messages: number
   /** The size of their records. It is an estimate for queues with more than 1,024 messages. */
@@ -25,11 +25,11 @@ export interface BrokerStorage extends StoredMessages {
   /** How long messages are kept after they were stored. */
   readonly retentionMs: number
   /**
-   * Where that comes from: the topic's own setting, the default for dead letters, the topic whose retries it holds, or the
+   * Where `retentionMs` comes from: the topic's own setting, the default for dead letters, the topic whose retries it holds, or the
    * broker's `fileReservedTime`.
    */
   readonly retentionSource: 'topic' | 'deadLetters' | 'retries' | 'log'
-  /** The size of the topic's files that have outlived the commit log. */
+  /** The size of the topic's files in the archive, which holds the messages that outlive the commit log. */
   readonly archivedBytes: number
 }
 
@@ -43,27 +43,36 @@ export interface TopicStorage extends StoredMessages {
 export interface DroppedMessages extends StoredMessages {
   /** The sorted names of the brokers that were reached. A broker that is stopped is not among them, and keeps its messages. */
   readonly brokers: readonly string[]
-  /** What remains after a purge and is still delivered, or with `includeWaiting` what is dropped too. Absent if there is none. */
+  /**
+   * The topic's delayed messages and retries. They are still delivered after a purge, unless it had `includeWaiting`.
+   * Absent if there are none.
+   */
   readonly waiting?: WaitingCopies
 }
 
 /** Messages of a topic that wait outside it. */
 export interface WaitingCopies {
-  /** Those that are not due yet. */
+  /** Delayed messages that are not due yet. */
   readonly delayed: number
-  /** Those that a group has failed and would get again. */
+  /** Messages that have failed in a group and wait for their retry. */
   readonly retries: number
-  /** There may be more: a broker ends its count after 500,000 records. */
+  /** Whether the counts may be too low, because a broker stops counting after 500,000 records. */
   readonly isPartial: boolean
 }
 
 /** Which messages a purge drops. */
 export interface PurgeOptions extends AdminCallOptions {
-  /** Those stored before this time, by the broker's clock. A time in the future means all that are stored now. */
+  /** Drops the messages stored before this time, by the broker's clock. A future time means all that are stored now. */
   readonly before: Date | number
-  /** Also drops the delayed messages and retries that were stored before that time. Dead letters stay. @default false */
+  /**
+   * Also drops the delayed messages and retries that were stored before that time. Dead letters stay.
+   *
+   * The broker stores a message with a long delay again every 2 days, and `before` is compared with the latest of those
+   * times. A popped job stays in its topic until its first retry is due, so until then a purge drops it even without this option.
+   * @default false
+   */
   readonly includeWaiting?: boolean | undefined
-  /** Only counts them. @default false */
+  /** Only counts the messages, and drops nothing. @default false */
   readonly dryRun?: boolean | undefined
 }
 
@@ -109,7 +118,7 @@ export async function purgeTopic(
   const masters = await requests.mastersOf(topic, options)
   const ask = (code: number, waiting: boolean): Promise<ResponseBody[]> =>
     Promise.all(masters.map(broker => invoke(requests, broker, code, { ...fields, waiting }, options)))
-  // Also before a purge, so that it begins only if every broker has the request.
+  // A real purge is previewed too, so that it begins only if every broker supports it.
   const previews = await ask(RequestCode.GET_TOPIC_STORAGE, true)
   const earlier = masters.find((_, at) => previews[at]!.members['waiting'] === undefined)
   if (options.includeWaiting && earlier !== undefined) {
@@ -143,7 +152,7 @@ export async function previewRetention(
     const keptMs = retentionMs ?? (await defaultRetentionMs(requests, broker, topic, options))
     return read(Math.max(0, Date.now() - keptMs))
   }
-  // A broker that cannot count refuses the change too.
+  // A broker that does not support the count would refuse the new retention too, so it drops nothing.
   const parts = await Promise.all(masters.map(broker => orIfUnsupported(count(broker), async () => sumOf([]))))
   return { ...sumOf(parts), brokers: namesOf(masters) }
 }

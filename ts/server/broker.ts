@@ -51,7 +51,7 @@ export class Broker {
     return Broker.startWith(options, undefined)
   }
 
-  /** `group` is for one of several replica groups in this process. @internal */
+  /** `group` places the broker among the replica groups of this process. @internal */
   static async startWith(
     options: BrokerOptions,
     ownNameServer: NativeNameServer | undefined,

@@ -8,7 +8,7 @@ import { FAILOVER_DEFAULTS, FIRST_GROUP, MIN_NODES, findSelf, listenAddressOf, p
 
 type Options = OptionsOf<typeof SERVER_OPTIONS>
 
-/** The names of the groups of a first set of nodes, by default. */
+/** The default names of the replica groups on a cluster's first set of nodes. */
 const DEFAULT_GROUP_NAME = /^broker-[a-h]$/
 
 /** Expands the options `peers` and `join`, if they are given, into the other options. @throws ConfigError */
@@ -37,7 +37,7 @@ export async function asClusterNode(options: Options): Promise<Options & { posit
   if (!isFirstSet && !standby) checkOwnName(configText + brokerConf(options.config))
   return {
     ...options,
-    // No master belongs on a standby.
+    // The index -1 keeps a standby from being the preferred master of any group.
     position: { index: self?.index ?? -1, of: peers.length || 1, isFurtherSet: !isFirstSet && !standby },
     peers: isFirstSet ? peers : [],
     nameServerPort: isFirstSet ? self!.port : options.nameServerPort,
@@ -52,7 +52,7 @@ export async function asClusterNode(options: Options): Promise<Options & { posit
   }
 }
 
-/** Under the name of an existing group, the new nodes would only be further replicas of it. */
+/** With the name of an existing replica group, the new nodes would only become additional replicas of that group. */
 function checkOwnName(configText: string): void {
   if (!DEFAULT_GROUP_NAME.test(readBrokerConf(configText).brokerName)) return
   throw new ConfigError(

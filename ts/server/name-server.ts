@@ -31,7 +31,7 @@ export class NameServer {
     return NameServer.startWith(options, 0)
   }
 
-  /** With `brokers` in this process, `configText` is that of the first. @internal */
+  /** `brokers` is the number of brokers in this process. If there are any, `configText` is the first broker's. @internal */
   static async startWith(options: NameServerOptions, brokers: number): Promise<NameServer> {
     const isEmbedded = brokers > 0
     const { tls, credentials, configText, host, port, dataDir, peers, advertise, onEvent, clock } = readOptions(

@@ -20,7 +20,10 @@ export interface ServerBroker {
 export interface Position {
   readonly index: number
   readonly of: number
-  /** It belongs to a set of nodes that has no controllers of its own, which would wait for each other. */
+  /**
+   * Whether the node belongs to a set that has joined an existing cluster. Such a set has no controllers of its own, so its
+   * brokers have to wait for each other at the first start.
+   */
   readonly isFurtherSet?: boolean
 }
 
@@ -29,7 +32,7 @@ export class NodeBrokers {
   readonly #brokers: Broker[] = []
   readonly described: ServerBroker[] = []
 
-  /** Starts them one after the other, or none. @throws as {@link Broker.start} */
+  /** Starts the brokers one after the other. If one fails, it stops those that have started. @throws as {@link Broker.start} */
   static async start(
     plans: readonly GroupPlan[],
     position: Position,
@@ -55,7 +58,7 @@ export class NodeBrokers {
         node.described.push({ brokerName, address: broker.address, grpcAddress: broker.grpcAddress, dataDir })
       }
     } catch (error) {
-      // The first error is the one to report; what a store cannot write now it recovers from its log.
+      // Report the first error. A store that fails to flush now recovers from its log at the next start.
       await node.shutdown().catch(() => undefined)
       throw error
     }

@@ -26,7 +26,7 @@ const clock = custom<VirtualClock | undefined, VirtualClock>(undefined, (key, gi
   throw new ConfigError(`option ${key} must be a VirtualClock, not ${quoted(given)}`)
 })
 
-/** A directory for data. */
+/** Validates the path of a data directory. */
 function directory(key: string, given: string): string {
   // A broker's directory passes through a broker.conf, whose values are trimmed.
   if (typeof given !== 'string' || given === '' || given !== given.trim() || given.includes('\n')) {
@@ -35,7 +35,7 @@ function directory(key: string, given: string): string {
   return given
 }
 
-/** Options of a broker alone. */
+/** Options of a broker without a name server. */
 export const BROKER_OPTIONS = {
   /** A virtual clock for tests. It drives delays, expiry and retention, but not connections. @default the system clock */
   clock,
@@ -82,7 +82,7 @@ export const BROKER_OPTIONS = {
 /** The options of `Broker.start()`. @interface */
 export type BrokerOptions = OptionsInput<typeof BROKER_OPTIONS>
 
-/** Options of a name server alone. */
+/** Options of a name server without a broker. */
 export const NAME_SERVER_OPTIONS = {
   /** Has no effect: routes and connections use real time. @default the system clock */
   clock,
@@ -97,8 +97,8 @@ export const NAME_SERVER_OPTIONS = {
   /** The port to listen on; 0 picks a free port. @default 9876 */
   port: int(9_876, 0, MAX_PORT),
   /**
-   * All name servers, as `host` or `host:port`, in the same order on each. They run a controller that elects masters. Needs `dataDir`.
-   * A new cluster forms once all run.
+   * All name servers, as `host` or `host:port`, in the same order on each. Together they run a controller that elects
+   * masters. It needs `dataDir`, and a new cluster forms once all name servers run.
    * @default none: no controller
    */
   peers,
@@ -154,25 +154,30 @@ export const SERVER_OPTIONS = {
   /** The host name or IP address that clients connect to, if it differs from `host`. @default `host` */
   advertise: custom<string | undefined, string>(undefined, hostName),
   /**
-   * The nodes of a cluster with automatic failover, as `host` or `host:port` of their name servers: at least three, in the same order
-   * on each. This node's entry sets `nameServerPort`, and the defaults of `advertise` and `host`. A new cluster forms once all run.
+   * The nodes of a cluster with automatic failover, as `host` or `host:port` of their name servers. List at least
+   * three, in the same order on every node. This node's own entry sets `nameServerPort`, and the defaults of
+   * `advertise` and `host`. A new cluster forms once all nodes run.
    * @default none: a single node
    */
   peers,
   /**
-   * With `peers` or `join`: the number of replica groups, from 1 to 8 and the same on each node. Every node runs a replica of each group, and
-   * their masters are on different nodes. A further group has its ports 10 above those of the one before, and a subdirectory of
-   * `dataDir`. The number can be raised, but not lowered.
+   * With `peers` or `join`: the number of replica groups, from 1 to 8 and the same on every node. Every node runs a
+   * replica of each group, and the masters are spread over the nodes. Each additional group uses ports 10 higher than
+   * the previous group, and a subdirectory of `dataDir`. The number can be raised, but not lowered.
    * @default 1
    */
   replicaGroups: int(1, 1, MAX_REPLICA_GROUPS),
   /**
-   * The `peers` of a running cluster, whose name servers and controllers this node uses instead of starting its own. With `peers` it is
-   * one of a further set of nodes, which needs its own `brokerName`. With `standby` it is a copy at a second site.
+   * The `peers` of a running cluster. This node uses that cluster's name servers and controllers instead of starting
+   * its own. Combine it with `peers` and a new `brokerName` to add a set of nodes, or with `standby` for a copy at a
+   * second site.
    * @default none
    */
   join: peers,
-  /** With `join`: it copies every replica group of its `brokerName`, but no send waits for it. @default false */
+  /**
+   * With `join`: this node copies every replica group of its `brokerName`, but no send waits for it.
+   * @default false
+   */
   standby: bool(false),
   /** External name servers to register with, as `host:port`, instead of starting one. @default none: starts its own */
   nameServers: custom<readonly string[]>([], (key, given) => {

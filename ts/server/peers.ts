@@ -8,10 +8,10 @@ const DEFAULT_PORT = 9876
 /** With fewer nodes, one failure leaves neither a majority nor a second copy. */
 export const MIN_NODES = 3
 
-/** The default `brokerName` of a node. The usual one, the host name, would put each node into a group of its own. */
+/** The default `brokerName` of a node. A single broker's default, the host name, would put each node into its own replica group. */
 export const FIRST_GROUP = 'broker-a'
 
-/** Broker settings with which any one node may fail. The user's settings win over them. */
+/** Broker settings that let a cluster survive the failure of any one node. The user's settings override them. */
 export const FAILOVER_DEFAULTS = {
   allAckInSyncStateSet: true,
   minInSyncReplicas: 2,
@@ -53,9 +53,10 @@ export function parsePeer(address: string, index: number): Peer {
 }
 
 /**
- * This node's entry: the one that `names` has, else the one with an address of this machine. `port` decides among several.
+ * Finds this node's entry: the one whose host is in `names`, or else the one that resolves to this machine. If several
+ * match, `port` decides.
  *
- * @throws ConfigError unless exactly one fits
+ * @throws ConfigError unless exactly one entry matches
  */
 export async function findSelf(
   addresses: readonly string[],

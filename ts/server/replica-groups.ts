@@ -33,7 +33,10 @@ export function groupDirectory(dataDir: string, index: number): string {
   return index === 0 ? dataDir : join(dataDir, `group-${letterOf(index)}`)
 }
 
-/** The further groups that have data in `dataDir`, by index. A replica stores nothing before it has an identity, unless it was restored or has changed sites. */
+/**
+ * The indexes of the groups after the first that have data in `dataDir`. A replica stores nothing before it has an identity,
+ * unless it was restored or has changed sites.
+ */
 export function storedGroups(dataDir: string): number[] {
   const further = Array.from({ length: MAX_REPLICA_GROUPS - 1 }, (_, index) => index + 1)
   const marks = ['brokerIdentity', RESTORED_SETTINGS, TAKE_OVER, STANDBY_OF]
@@ -41,7 +44,7 @@ export function storedGroups(dataDir: string): number[] {
 }
 
 /**
- * The `count` groups of a node whose first has the settings `first`.
+ * Plans the `count` replica groups of a node. `first` has the settings of the first group.
  *
  * @throws ConfigError if the node has the data of more groups, or their ports do not fit
  */

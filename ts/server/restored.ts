@@ -3,12 +3,12 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ServerError } from '../errors.js'
 
-/** It exists from before the first file of a restore until after the last. */
+/** A marker file that exists while a restore is incomplete. */
 export const UNFINISHED_RESTORE = 'restoreUnfinished'
 /** The settings of the broker that the backup was taken from. */
 export const RESTORED_SETTINGS = 'restored.conf'
 
-/** The settings that a restored directory brings, to precede the user's. @throws ServerError if its restore has not finished */
+/** The settings saved in a restored directory, which the user's settings override. @throws ServerError if its restore has not finished */
 export function restoredDefaults(directory: string): string {
   if (existsSync(join(directory, UNFINISHED_RESTORE)))
     throw new ServerError(`the restore into ${directory} has not finished: let it end, or run it again`)

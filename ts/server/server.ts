@@ -27,7 +27,7 @@ import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } f
 export class Server {
   /** `host:port` of the name servers, separated by `;`. It is the `namesrvAddr` of clients. */
   readonly nameServerAddress: string
-  /** `host:port` of the broker; with `replicaGroups`, of the first group's. */
+  /** `host:port` of the broker; with `replicaGroups`, of the first group's broker. */
   readonly brokerAddress: string
   /** Its broker, or its replica of each of the `replicaGroups`. */
   readonly brokers: readonly ServerBroker[]
@@ -74,7 +74,7 @@ export class Server {
   static async start(given: ServerOptions): Promise<Server> {
     const own = readOptions('startServer', SERVER_OPTIONS, given)
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
-    // A restored directory brings its name, which the default of a cluster must not replace.
+    // A restored directory has its own broker name, which a cluster's default name must not replace.
     const restored = restoredDefaults(read(mergedConf(own, temporaryDir)).storePathRootDir)
     const options = await asClusterNode({ ...own, configText: restored + own.configText })
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
@@ -112,7 +112,7 @@ export class Server {
       )
       return new Server(brokers, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
     } catch (error) {
-      // It rejects only if a failure has stopped the node, which then is why the brokers could not start.
+      // This shutdown rejects only if a failure has stopped the node. That failure is then why the brokers could not start.
       const failure = await nameServer?.shutdown().then(() => undefined, toError)
       if (temporary) await removeTemporaryDirectory(temporaryDir)
       throw failure ?? error
@@ -200,6 +200,10 @@ function reachable(address: string): string {
 /**
  * Starts a name server and a broker in this process, and resolves once clients can connect. By default they listen on
  * free loopback ports and use a temporary data directory.
+ *
+ * If the process exits without `shutdown()`, it stops the servers in a temporary directory and removes the directory. It
+ * waits at most five seconds for each broker and name server. The directory may stay if the server is still starting, or
+ * runs in a worker thread that is terminated.
  * @throws ConfigError if an option is unknown or invalid
  * @throws ServerError if a port is in use, the directory is locked or not writable, or a setting is invalid
  */

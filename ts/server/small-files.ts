@@ -19,14 +19,14 @@ const OTHER_FILES = {
   maxHashSlotNum: 12_500,
   maxIndexNum: 50_000,
   mappedFileSizeTimerLog: MIB,
-  // Its length is part of its format.
+  // The timer wheel's file cannot be made smaller, because its length is part of its format.
   timerWheelFileEnable: false
 }
 
 /**
- * The defaults of a data directory, to precede the user's settings. A new temporary one gets small files, because Apache's
- * sizes add up to 1.5 GiB, which a file system without sparse files allocates at once. They are noted in the directory, so
- * that a copy of it can be opened too.
+ * The default settings of a data directory, which the user's settings override. A new temporary directory gets small files,
+ * because Apache's sizes add up to 1.5 GiB, which a file system without sparse files allocates at once. The sizes are saved
+ * in the directory, so that a copy of it can be opened too.
  */
 export async function directoryDefaults(conf: NativeBrokerConf): Promise<string> {
   const directory = conf.storePathRootDir
@@ -42,7 +42,8 @@ export async function directoryDefaults(conf: NativeBrokerConf): Promise<string>
 
 function smallFiles(conf: NativeBrokerConf): Record<string, number | boolean> {
   const { storePathRootDir, commitLogFileBytes, maxMessageBytes, isReplicated, hasLogInRoot } = conf
-  // A log must have the size of its replicas, and of its existing files. The nodes of a cluster share a temporary directory.
+  // The log's file size must match its replicas and its existing files. The nodes of `startCluster()` all get small
+  // files, because their directories are inside one temporary directory.
   const isLogShared = isTemporaryDirectory(storePathRootDir) && (isReplicated || !hasLogInRoot)
   if (isLogShared || commitLogFileBytes !== APACHE.commitLogFileBytes) return OTHER_FILES
   // The records of a batch share a file, and those of small messages are several times as large as the request.
@@ -50,8 +51,8 @@ function smallFiles(conf: NativeBrokerConf): Record<string, number | boolean> {
   return {
     ...OTHER_FILES,
     mappedFileSizeCommitLog: Math.min(factor * LOG_FILE_BYTES, APACHE.commitLogFileBytes),
-    // Retention never deletes the last file, so with Apache's size it spares this much: on a nearly full disk, and
-    // when a test advances the clock by days.
+    // Retention never deletes the last file, so with Apache's file size it keeps this much. Keep as much here, or tests
+    // would lose messages on a nearly full disk, or when they advance the clock by days.
     commitLogMinBytes: APACHE.commitLogFileBytes
   }
 }

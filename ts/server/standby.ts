@@ -1,4 +1,7 @@
-/** `standbyOf`: the name servers of the cluster that a directory is a copy of. It keeps that copy from serving clients beside the cluster. */
+/**
+ * The file `standbyOf` marks a standby's directory, and lists the name servers of the cluster that it copies. It keeps the
+ * copy from being started as a second, independent cluster.
+ */
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,13 +13,13 @@ export const STANDBY_OF = 'standbyOf'
 /** The file that the addon writes when a standby takes over. */
 export const TAKE_OVER = 'takeOver.json'
 
-/** `undefined` unless it is the directory of a standby. */
+/** The recorded name servers, or `undefined` if the directory is not a standby's. */
 export async function readStandbyOf(directory: string): Promise<string[] | undefined> {
   const path = join(directory, STANDBY_OF)
   return existsSync(path) ? (await readFile(path, 'utf8')).trim().split(';') : undefined
 }
 
-/** Durably records the name servers, or with `undefined` that it is no standby any longer. */
+/** Durably records the name servers. `undefined` records that the directory is no longer a standby's. */
 export async function writeStandbyOf(directory: string, nameServers: readonly string[] | undefined): Promise<void> {
   if ((await readStandbyOf(directory))?.join(';') === nameServers?.join(';')) return
   if (nameServers !== undefined) return writePrivateFile(join(directory, STANDBY_OF), `${nameServers.join(';')}\n`)
@@ -24,20 +27,20 @@ export async function writeStandbyOf(directory: string, nameServers: readonly st
   await syncDirectory(directory)
 }
 
-/** What a directory says of its take-over. */
+/** The record of a standby's take-over. */
 export interface TakeOver {
   readonly brokerName: string
-  /** Where its log ended then. */
+  /** The end of its commit log at the take-over. */
   readonly logEnd: number
 }
 
-/** `undefined` unless it has taken over. */
+/** Returns `undefined` if the directory has not taken over. */
 export async function readTakeOver(directory: string): Promise<TakeOver | undefined> {
   const path = join(directory, TAKE_OVER)
   return existsSync(path) ? (JSON.parse(await readFile(path, 'utf8')) as TakeOver) : undefined
 }
 
-/** Before a start that registers with `nameServers`. @throws ConfigError if the directory could become a second master */
+/** Runs before a broker starts and registers with `nameServers`. @throws ConfigError if the directory could become a second master */
 export async function checkStandby(
   directory: string,
   isStandby: boolean,
@@ -54,7 +57,7 @@ export async function checkStandby(
       `${directory} is a standby of the cluster at ${standbyOf.join(';')}: start it with --join and --standby, or if that cluster is lost, run "site take-over" on it`
     )
   }
-  // With peers, the controller refuses to start.
+  // A node with peers needs no check here, because its controller refuses to start.
   if (nameServers.length === 0 && existsSync(join(directory, 'namesrv', 'controller', 'superseded'))) {
     throw new ConfigError(
       `another site has taken this cluster over, so ${directory} must not serve clients. Its data is unchanged; run "site rejoin" on it`

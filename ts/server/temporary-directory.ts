@@ -21,8 +21,8 @@ export async function makeTemporaryDirectory(directory: string): Promise<void> {
 }
 
 /**
- * If `dataDir` is in a temporary directory, the exit of the process stops `server` before it removes that. A running
- * server creates files, and Windows cannot remove its lock. The last server stops first.
+ * If `dataDir` is in a temporary directory, `server` is stopped at process exit before that directory is removed. A
+ * running server creates files, and Windows cannot remove its lock file. Servers stop in reverse order of registration.
  */
 export function stopBeforeRemoval(dataDir: string, server: Occupant): void {
   serversAround(dataDir)?.unshift(server)
@@ -42,7 +42,7 @@ function serversAround(dataDir: string): Occupant[] | undefined {
   return [...directories].find(([directory]) => (dataDir + sep).startsWith(directory + sep))?.[1]
 }
 
-/** Removes it recursively. */
+/** Removes a temporary directory with all its contents. */
 export async function removeTemporaryDirectory(directory: string): Promise<void> {
   await rm(directory, REMOVAL)
   directories.delete(directory)
@@ -51,7 +51,7 @@ export async function removeTemporaryDirectory(directory: string): Promise<void>
 
 function removeAll(): void {
   for (const [directory, servers] of directories) {
-    // That a server could not save its data matters only if it explains why the directory stays.
+    // A server's failure to save its data is reported only if the directory cannot be removed, as a possible cause.
     const causes = servers.flatMap(server => failureOf(() => server.abandon()))
     for (const failure of failureOf(() => rmSync(directory, REMOVAL))) {
       const why = [failure, ...causes].join('; ')

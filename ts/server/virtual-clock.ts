@@ -5,8 +5,8 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, 
 const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|[smhd])\s*)+$/
 
 /**
- * A manually advanced clock for servers in tests: `startServer({ clock: 'virtual' })`. It moves messages.
- * Clients and their connections use real time.
+ * A manually advanced clock for servers in tests: `startServer({ clock: 'virtual' })`. It drives delays, retries,
+ * expiry and retention. Clients and their connections use real time.
  *
  * ```ts
  * await using server = await startServer({ clock: 'virtual' })
