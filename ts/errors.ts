@@ -52,7 +52,7 @@ export const ClientErrorCode = {
 /** One of the numbers of {@link ClientErrorCode}. */
 export type ClientErrorCode = (typeof ClientErrorCode)[keyof typeof ClientErrorCode]
 
-/** That what a call would create exists already, or that what it names does not exist. */
+/** Why a call failed: the object that it would create already exists, or the object that it names does not exist. */
 export type ErrorReason = 'exists' | 'notFound'
 
 /** Optional details of an error. */

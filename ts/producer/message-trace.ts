@@ -18,7 +18,8 @@ let traceProducers = 0
 
 /**
  * The options of a producer's trace producer: the same cluster and account, with its own group and a client instance
- * shared by all traced producers of these name servers.
+ * shared by all traced producers of these name servers. So the records use a connection of their own. As in Java, a batch has one
+ * record, whose id lists the ids of its messages.
  *
  * @param given the options of the traced producer, as the user gave them
  */

@@ -166,7 +166,10 @@ export class Producer<Body = MessageBody> {
    * no broker is available, a send waits for one until its timeout.
    *
    * A single function after the message is a callback, unless it has three parameters or its source clearly selects a
-   * queue. That selector form is deprecated: pass the selector's argument, or `undefined` if it needs none.
+   * queue. Even with three parameters it is a callback if it is `async`, returns nothing, or names the first one `err` or
+   * `error`. A selector without its argument is deprecated: pass the argument, or `undefined` if it needs none.
+   *
+   * An array goes to one queue, so it is rejected if its ordering keys belong to different queues. {@link sendBatch} splits it.
    *
    * First attempts to a queue are sent in call order, whether or not you await them. Retries may arrive out of order,
    * and a broker with several send threads (Apache's default) may reorder concurrent sends. Await each send where order

@@ -103,7 +103,7 @@ export class MessageStore {
   }
 
   /**
-   * Opens or creates a store. Resolves when recovery is complete.
+   * Opens or creates a store. Resolves when recovery is complete. With `readOnly`, recovery runs only in memory.
    *
    * @throws ConfigError if an option is unknown or invalid
    * @throws StoreError if another process has locked the directory, it cannot be read or written, its file sizes differ
@@ -135,7 +135,7 @@ export class MessageStore {
 
   /**
    * Stores a message. Resolves immediately with `ASYNC_FLUSH`, and once the message is on disk with `SYNC_FLUSH`. All
-   * puts of one tick share an fdatasync.
+   * puts of one tick share an fdatasync. A message without a unique id (`UNIQ_KEY`) gets one, as from a producer.
    *
    * If the fdatasync exceeds `syncFlushTimeoutMs`, the message is still stored and the status is `FLUSH_DISK_TIMEOUT`.
    * A message with `waitStoreMsgOK: false` does not wait for the disk (`store/CommitLog.java#handleDiskFlush`), and is

@@ -51,8 +51,9 @@ export const STORE_OPTIONS = {
    */
   fileReservedTimeHours: optionalInt(0, 2 ** 31 - 1),
   /**
-   * Disk usage in percent above which puts are rejected. With 100 they are accepted until a write fails.
-   * @default as on a broker: from 90% until usage is back at 85% [`diskSpaceWarningLevelRatio`]
+   * Disk usage in percent above which puts are rejected. With 100 they are accepted until a write fails
+   * [`diskSpaceWarningLevelRatio`].
+   * @default 90, and puts resume at 85
    */
   diskFullRatio: optionalInt(1, 100),
   /** Reports the progress of crash recovery: at the start of each phase, then at most every 200 ms. @default none */

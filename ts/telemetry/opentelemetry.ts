@@ -46,10 +46,32 @@ const NAME = 'rocketmq-native'
 /**
  * Creates spans and metrics for all producers and push consumers in this process, including existing ones.
  *
- * - Each send gets a span. The global propagator injects its context into the message's properties (`traceparent`,
- *   `tracestate`).
- * - Each listener call gets a span that links to the send spans, and is active while the listener runs.
+ * - Each `send` and `sendOneway` gets a PRODUCER span, `send <topic>`. The global propagator injects its context into the
+ *   message's properties (`traceparent`, `tracestate`). A message that already has a context keeps it, and the span links to it.
+ * - Each listener call gets a CONSUMER span, `process <topic>`, that links to the send spans and is active while the listener runs.
  * - Metrics count and time sends and listener calls, and report consumer lag.
+ *
+ * | Attribute of a send span | Value |
+ * | --- | --- |
+ * | `messaging.system` | `rocketmq` |
+ * | `messaging.operation.name`, `messaging.operation.type` | `send` |
+ * | `messaging.destination.name` | The topic |
+ * | `messaging.destination.partition.id` | `brokerName:queueId` |
+ * | `messaging.client.id` | `ip@instanceName` |
+ * | `messaging.message.id` | The unique id; not for batches |
+ * | `messaging.message.body.size` | Bytes before compression |
+ * | `messaging.batch.message_count` | Only for batches |
+ * | `messaging.rocketmq.message.type` | `normal`, `delay` or `transaction`; not for batches |
+ * | `messaging.rocketmq.message.tag`, `.keys`, `.delay_time_level`, `.delivery_timestamp` | If the message has them; not for batches |
+ * | `server.address`, `server.port` | The broker of the last attempt |
+ * | `error.type` | The broker's response code, or else the error's code, such as `RMQ_TIMEOUT` |
+ *
+ * A process span has the same attributes for system, operation, topic, partition, client, id, size, count, tag and keys. It adds
+ * `messaging.consumer.group.name`, and `error.type` if the call fails. The latest draft of the semantic conventions renames
+ * `messaging.rocketmq.*` to `rocketmq.*`.
+ *
+ * The metrics of sends and listener calls have the attributes for system, operation, topic, partition and error, and the server or the
+ * group. The lag has topic, partition and group. The count of expired messages has only the group.
  *
  * Instrumentation errors go to the API's `diag` logger, and never affect a client.
  */

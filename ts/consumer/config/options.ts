@@ -129,8 +129,8 @@ const OWN_OPTIONS = {
   /** The maximum number of messages in one listener call. @default 1 */
   consumeMessageBatchMaxSize: int(1, 1, 1_024),
   /**
-   * The time limit of a listener call, in minutes. A call that exceeds it is reported as a `ConsumeTimeoutError`, its
-   * messages are retried, and its worker is replaced. An orderly call is only reported.
+   * The time limit of a listener call, in minutes. After it, `onError` gets a `ConsumeTimeoutError`. Unless the call is
+   * orderly, its messages are retried and another call can start.
    * @default 15
    */
   consumeTimeout: custom<number, number>(15, (key, given) => {

@@ -46,7 +46,7 @@ import { PausedQueues } from './paused-queues.js'
  * ```
  *
  * It prefetches up to the limits in its options. Messages that are unacknowledged when it stops are redelivered to the
- * group. A running consumer keeps the process alive.
+ * group. A running consumer keeps the process alive. With `enableTrace`, it records each delivery and each acknowledgement.
  *
  * @typeParam Value the result of the `deserializer` option
  */
@@ -266,7 +266,12 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
     }
   }
 
-  /** Resumes these queues. @throws as {@link pause} */
+  /**
+   * Resumes these queues. Once no assigned queue of a topic is paused, its paused queues that have moved to other members are
+   * resumed too, so that they are not still paused if they come back.
+   *
+   * @throws as {@link pause}
+   */
   resume(queues: Iterable<MessageQueue>): void {
     const { allQueues } = this.#membership.running().assignment
     this.#paused.resume(this.#allOnWire(queues), allQueues)
@@ -317,7 +322,8 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
 
   /**
    * Commits acknowledged messages, the batch of the last `poll()`, and messages skipped by `seek()`. Queues of other
-   * members are ignored.
+   * members are ignored; if you pass an offset for one, that is reported to `onError`. A loop can still commit while
+   * `shutdown()` waits for it.
    *
    * @param what only these queues, or a map from queues to the offsets of their next messages. @default all assigned
    *   queues

@@ -12,7 +12,10 @@ import type { Sendable } from './content.js'
 import { isList, toMessage } from './content.js'
 import type { SendResult } from '../types.js'
 
-/** The event of the tracing channel `rocketmq-native:send`. The same object is published from start to end. */
+/**
+ * The event of the tracing channel `rocketmq-native:send`. The same object is published from start to end. `start` and `end` enclose the
+ * synchronous part of the send, in which stores that are bound to `start` are active. A subscriber that throws does not stop the send.
+ */
 export interface SendEvent {
   /** `ip@instanceName` of the client. */
   readonly clientId: string
@@ -32,9 +35,9 @@ export interface SendEvent {
   readonly properties: Record<string, string>
   /** The queue of the last attempt. */
   messageQueue: MessageQueue | undefined
-  /** `host:port` of the broker of the last attempt. */
+  /** `host:port` of the broker of the last attempt. Undefined for a message in an automatic batch. */
   brokerAddr: string | undefined
-  /** The number of attempts so far. */
+  /** The number of attempts so far. It stays 0 for a message in an automatic batch. */
   attempts: number
   /** Set on completion. Undefined after an error or a one-way send. */
   result?: SendResult | undefined
