@@ -46,13 +46,13 @@ export interface AccessRules {
 
 /** The result of a change of users or policies. It includes `void`, so that a program may go on returning it as a `Promise<void>`. */
 export type AccessChange = void & {
-  /** The brokers that lack it, or could not be asked. They copy it as soon as a link to them works. */
+  /** The brokers that lack the change, or did not respond. They copy it as soon as a link to them works. */
   readonly outdatedBrokers: readonly OutdatedBroker[]
 }
 
 /**
- * Users and policies of brokers with ACL 2.0; `admin.access`. Apache's are not replicated, so a change goes to every master and slave of
- * the cluster, or of the chosen brokers. If it fails on some, the error names them. Reads go to the first master.
+ * Users and policies of brokers with ACL 2.0; `admin.access`. Apache's brokers do not replicate users, so a change goes to every
+ * master and slave of the cluster, or of the chosen brokers. If it fails on some, the error names them. Reads go to the first master.
  */
 export class AccessAdmin {
   readonly #requests: AdminRequests
@@ -97,9 +97,9 @@ export class AccessAdmin {
   }
 
   /**
-   * Whether a user exists and has this password. It needs the rights that changing the password does.
+   * Whether a user exists and has this password. It needs the same permissions as changing the password.
    *
-   * @returns undefined if the broker does not tell, as earlier releases of this package do not
+   * @returns undefined if the broker cannot check passwords, like those of earlier releases of this package
    */
   async hasPassword(username: string, password: string, where: BrokerChoice = {}): Promise<boolean | undefined> {
     const [broker] = await this.#requests.chosen(where, 'shared')
@@ -126,8 +126,8 @@ export class AccessAdmin {
   /**
    * Removes policies of a subject.
    *
-   * @param where `resource` limits this to one resource; by default all are removed. With `onlyDefaults` it removes, of that resource,
-   *   only what an account of ACL 1.0 has brought as its default permission
+   * @param where `resource` limits this to one resource; by default all are removed. With `onlyDefaults`, it removes only that
+   *   resource's `Default` policies, which hold the default permissions of an account imported from ACL 1.0
    */
   async revoke(
     subject: string,

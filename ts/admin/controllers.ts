@@ -26,7 +26,7 @@ export async function surveyControllers(
   const changed = reports.filter(report => report.hasChangedPeers)
   const current = (changed.find(({ status }) => status.hasQuorum) ?? changed[0])?.peers
   if (current !== undefined) {
-    // The given addresses may be outdated: one that is silent and not a peer is no controller.
+    // The given addresses may be outdated: one that does not respond and is not a peer is not a controller.
     const running = reports.filter(({ status }) => status.state !== 'unreachable' || current.includes(status.address))
     const isKnown = (peer: string): boolean =>
       running.some(({ status, peers, index = -1 }) => status.address === peer || peers?.[index] === peer)

@@ -10,7 +10,7 @@ import { TOOLS_GROUP, readQueue } from './read-queue.js'
 import { ReplayLog } from './replay-log.js'
 import { type AdminCallOptions, type AdminRequests, unlessRefused } from './requests.js'
 
-/** How often a selective replay saves its progress. A killed process repeats the letters of this interval. */
+/** How often a selective replay saves its progress. A killed process repeats the dead letters of this interval. */
 const SAVE_EVERY_MS = 1_000
 
 /**
@@ -40,8 +40,8 @@ export async function deadLetterQueuesOf(
 }
 
 /**
- * A snapshot of one dead-letter queue and its replay progress. The progress has two parts: an offset below which all letters
- * were replayed, and a {@link ReplayLog} of the replayed letters above it.
+ * A snapshot of one dead-letter queue and its replay progress. The progress has two parts: an offset below which all dead letters
+ * were replayed, and a {@link ReplayLog} of the replayed dead letters above it.
  */
 export class DeadLetterQueue {
   readonly #requests: AdminRequests
@@ -50,7 +50,7 @@ export class DeadLetterQueue {
   readonly #log: ReplayLog
   #min = 0
   #max = 0
-  /** The first letter that may be pending. */
+  /** The first dead letter that may be pending. */
   #next = 0
   #replayed = new Set<number>()
   #hasUnsavedChanges = false
@@ -63,7 +63,7 @@ export class DeadLetterQueue {
     this.#log = new ReplayLog(requests, address, queue)
   }
 
-  /** @param options with `offsetsOnly`, the progress is not read and every letter counts as pending */
+  /** @param options with `offsetsOnly`, the progress is not read and every dead letter counts as pending */
   static async load(
     requests: AdminRequests,
     queue: MessageQueue,
@@ -89,7 +89,7 @@ export class DeadLetterQueue {
     return loaded
   }
 
-  /** The number of letters that were not replayed. */
+  /** The number of dead letters that were not replayed. */
   get pending(): number {
     return this.#max - this.#next - this.#replayed.size
   }
@@ -98,7 +98,7 @@ export class DeadLetterQueue {
     return offset >= this.#next && !this.#replayed.has(offset)
   }
 
-  /** The pending letters, oldest first. @param options `all` includes replayed ones; `last` keeps only that many of the newest */
+  /** The pending dead letters, oldest first. @param options `all` includes replayed ones; `last` keeps only that many of the newest */
   async *read(
     options: AdminCallOptions & { readonly all?: boolean | undefined; readonly last?: number | undefined }
   ): AsyncGenerator<MessageExt, void, void> {
@@ -113,7 +113,7 @@ export class DeadLetterQueue {
     }
   }
 
-  /** Records that this letter and all before it were replayed. */
+  /** Records that this dead letter and all before it were replayed. */
   async markReplayedUpTo(offset: number): Promise<void> {
     this.#next = offset + 1
     while (this.#replayed.delete(this.#next)) this.#next++
@@ -121,12 +121,12 @@ export class DeadLetterQueue {
     await this.#requests.instance.brokerApi.updateConsumerOffset(this.#address, TOOLS_GROUP, this.#queue, next, limits)
   }
 
-  /** Makes sure that {@link markReplayed} can record this letter. */
+  /** Makes sure that {@link markReplayed} can record this dead letter. */
   async prepare(offset: number): Promise<void> {
     if (offset !== this.#next && this.isPending(offset)) await this.#log.create()
   }
 
-  /** Records that one letter was replayed. Call {@link save} after the last one. */
+  /** Records that one dead letter was replayed. Call {@link save} after the last one. */
   async markReplayed(offset: number): Promise<void> {
     if (offset === this.#next) return this.markReplayedUpTo(offset)
     if (!this.isPending(offset)) return

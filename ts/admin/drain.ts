@@ -1,4 +1,4 @@
-/** Sees the drain of a node through. The controller moves its masters, and the node says for how long clients still need it. */
+/** Drains a node and waits for the result. The controller moves the node's masters, and the node reports how long clients still need it. */
 import { InvalidArgumentError, RouteError, TimeoutError, quoted } from '../errors.js'
 import { span } from '../format.js'
 import { RequestCode } from '../remoting/request-code.js'
@@ -46,7 +46,7 @@ interface DrainedNode {
   readonly brokerNames: readonly string[]
   /** Of its brokers, as the controller knows them. */
   readonly addresses: readonly string[]
-  /** The brokers that it takes itself to be the master of. */
+  /** The brokers of which the node believes it is the master. */
   readonly leads: readonly string[]
   /** `undefined` if it does not know the request. */
   readonly clientsNeedMs: number | undefined

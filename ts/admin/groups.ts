@@ -65,7 +65,8 @@ export class GroupAdmin {
   /**
    * Creates a group on the selected brokers.
    *
-   * @throws InvalidArgumentError if the name or a setting is invalid, or the group exists on one of them; nothing is changed
+   * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the group exists on one of
+   *   the brokers; nothing is changed
    * @throws RouteError if `liteParent` does not exist, BrokerError (29) if it is not a parent, NotSupportedError before Apache's 5.5
    * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group
    */

@@ -29,7 +29,10 @@ export interface QueueLag {
   readonly lastTimestamp: number
   /** Age of the oldest waiting message, in milliseconds. Absent when nothing waits, or the broker does not report it. */
   readonly oldestAgeMs?: number
-  /** Messages that retention deleted before the group consumed them. They are not part of `lag`. Absent when there are none. */
+  /**
+   * Messages that retention deleted before the group consumed them. They are not part of `lag`, and are counted until the
+   * group's offset moves past them. Absent when there are none.
+   */
   readonly expired?: Long
   /** Set when the broker does not report `pullOffset` and `inflight` (4.x). */
   readonly inflightUnknown?: true

@@ -6,8 +6,8 @@ export interface LiteGroupSettings {
   /** The parent topic. It makes the group a lite group, which only lite consumers may join, and cannot be changed. @default none */
   readonly liteParent?: string
   /**
-   * `shared`: several members may subscribe to a name, and take turns. `exclusive`: a new subscriber displaces the previous one.
-   * `wildcard`: the group gets all names, and its members subscribe to none.
+   * `shared`: several members may subscribe to a lite topic, and share its messages. `exclusive`: a new subscriber displaces the previous one.
+   * `wildcard`: the group gets all lite topics, and its members subscribe to none.
    *
    * @default 'shared'
    */
@@ -18,7 +18,7 @@ type Attributes = Readonly<Record<string, string>>
 
 const PARENT = 'lite.bind.topic'
 const MODEL = 'lite.sub.model'
-/** Counts by its presence, even as `false`. */
+/** Its presence makes a wildcard group, even with the value `false`. */
 const WILDCARD = 'lite.sub.wildcard'
 
 /** Empty for an ordinary group. */

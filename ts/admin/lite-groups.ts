@@ -21,7 +21,7 @@ export async function readParentInfo(
   return ResponseBody.parse('the parent topic', body)
 }
 
-/** `GetLiteGroupInfoResponseBody.java`, for one name or the `topK` that lag most. Apache's broker creates a group that it lacks. */
+/** `GetLiteGroupInfoResponseBody.java`, for one lite topic or the `topK` that lag most. Apache's broker creates a group that it lacks. */
 export async function readLiteGroupInfo(
   requests: AdminRequests,
   address: string,
@@ -59,7 +59,7 @@ export async function readLiteLag(
   const [parent, ...others] = [...topics].filter(topic => !topic.startsWith('%'))
   if (parent === undefined || others.length > 0) return undefined
   const rows = reported.filter(({ queue }) => queue.topic === parent)
-  // This spares most groups the question: a lite group has consumed no message of the parent's queues.
+  // This saves a request for most groups: a lite group has consumed no message of the parent's queues.
   if (rows.some(({ lastTimestamp }) => lastTimestamp > 0)) return undefined
   if (!(await isLiteGroupOf(requests, [{ address }], group, parent, options))) return undefined
 

@@ -12,7 +12,7 @@ import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode, orIfUnsupported } from './requests.js'
 import { ResponseBody } from './response-body.js'
 
-/** The messages of a lite topic on one broker. A name is on several brokers only if the parent's queues have changed. */
+/** The messages of a lite topic on one broker. A lite topic is on several brokers only if the parent's queues have changed. */
 export interface LiteTopicStats {
   readonly name: string
   readonly brokerName: string
@@ -36,7 +36,7 @@ export interface LiteTopicListOptions extends AdminCallOptions {
   readonly group?: string | undefined
   /** Sorts by the largest lag of any group, instead of by name. @default false */
   readonly byLag?: boolean | undefined
-  /** The number of names, from 1 to 10,000. @default 100 */
+  /** The number of lite topics, from 1 to 10,000. @default 100 */
   readonly max?: number | undefined
 }
 
@@ -57,7 +57,7 @@ export interface LiteTopicDetails {
   readonly subscribers: readonly { readonly group: string; readonly clientId: string }[]
 }
 
-/** The most names that a broker lists at once. */
+/** The most lite topics that a broker lists at once. */
 export const MAX_LISTED = 10_000
 
 /** The lite topics of a parent topic; `admin.liteTopics`. */
@@ -69,10 +69,10 @@ export class LiteTopicAdmin {
   }
 
   /**
-   * A page of the lite topics that have messages, from all brokers of the parent. Each call makes the brokers scan all its names.
+   * A page of the lite topics that have messages, from all brokers of the parent. Each call makes the brokers scan all of them.
    *
    * @throws RouteError if the topic does not exist, BrokerError (29) if it is not a parent or the group is not its lite group
-   * @throws NotSupportedError on Apache's broker, unless `group` and `byLag` are given without `prefix`; it lists only names with lag
+   * @throws NotSupportedError on Apache's broker, unless `group` and `byLag` are given without `prefix`; it lists only lite topics with lag
    */
   async list(parent: string, options: LiteTopicListOptions = {}): Promise<LiteTopicPage> {
     checkTopic(parent)

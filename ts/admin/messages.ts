@@ -130,7 +130,7 @@ export class MessageAdmin {
    * Apache's broker does not report acknowledgements, so there a message that was popped is `unknown`.
    *
    * @throws InvalidArgumentError if the lookup or an option is invalid, RouteError if the topic does not exist or a master is down
-   * @throws BrokerError without Get on the topic, or on the given `group`. Among all groups, one that fails is `unknown`
+   * @throws BrokerError without Get on the topic, or on the given `group`. Without `group`, a group that cannot be read is `unknown`
    */
   async status(topic: string, lookup: MessageLookup, options: StatusOptions = {}): Promise<MessageStatus[]> {
     checkTopic(topic)
@@ -254,7 +254,7 @@ export class MessageAdmin {
   /**
    * Drops the dead letters of a group that were stored before a time, replayed or not. It is `TopicAdmin#purge` of their topic.
    *
-   * @returns the letters that were dropped, or with `dryRun` those that would be
+   * @returns the dead letters that were dropped, or with `dryRun` those that would be
    * @throws NotSupportedError on Apache's broker
    */
   async discardDeadLetters(group: string, options: PurgeOptions): Promise<DroppedMessages> {
@@ -280,14 +280,14 @@ export class MessageAdmin {
 
   /**
    * Replays the dead letters of a group to their original topics, oldest first. Each copy has a new `msgId`, and the original one
-   * in the property `__ORIGINAL_MSG_ID`. The letters stay stored, and brokers record which were replayed, so the next call skips
-   * them. A `signal` stops the replay between two letters.
+   * in the property `__ORIGINAL_MSG_ID`. The dead letters stay stored, and brokers record which were replayed, so the next call skips
+   * them. A `signal` stops the replay between two dead letters.
    *
-   * A replay that skips letters, by `filter` or `letters`, records its progress in the topic `%REPLAY%<group>`, which it creates.
+   * A replay that skips dead letters, by `filter` or `letters`, records its progress in the topic `%REPLAY%<group>`, which it creates.
    *
    * @returns how many were sent
    * @throws InvalidArgumentError while another replay works on the group, and with `onlyGroup` when the connected members do not
-   *   read their retry topic (pull consumers, broadcasting and lite groups). Also at the end, if letters were skipped because they cannot be
+   *   read their retry topic (pull consumers, broadcasting and lite groups). Also at the end, if dead letters were skipped because they cannot be
    *   sent, such as one without an original topic; these stay pending
    */
   async replay(group: string, options: ReplayOptions & ReplaySelection = {}): Promise<number> {

@@ -28,7 +28,7 @@ export function groupGaps(controllers: readonly ControllerStatus[], groups: read
     }))
 }
 
-/** Says so if one node has the masters of several groups and no other has one, although another could. */
+/** Returns a finding if one node has the masters of several groups and no other has one, although another could. */
 export function crowdedMasters(
   controllers: readonly ControllerStatus[],
   all: readonly ReplicaGroup[]

@@ -101,6 +101,7 @@ export class OffsetAdmin {
   /**
    * Resets a group's offsets in all queues of a topic. Moving back redelivers messages, and moving forward skips them.
    * Apache's 5.x brokers pass it to running members in the response to their next pull, which can take 15 seconds.
+   * A broadcasting group can be reset only while its members are running, because they keep the offsets.
    *
    * @param to a time for the first message stored at or after it, `begin` for the oldest message, or `end` for new messages only
    * @returns the new offset in each queue; for a lite group, the sum over its lite topics on each broker

@@ -55,7 +55,7 @@ export async function sendMessage(
   const properties = message.encodeProperties(msgId) + extra.properties
   const fields = { sysFlag: extra.sysFlag, flag, bornTimestampMs: Date.now(), properties, body, reconsumeTimes: 0 }
   if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the message', signal!)
-  // Brokers do not recognize a repeat in a retry topic by its message id, which all retries of a message share.
+  // Brokers do not recognize a duplicate in a retry topic by its message id, which all retries of a message share.
   const copyId = topic.startsWith(RETRY_PREFIX) ? randomUUID() : undefined
   const sent = requests.instance.innerProducer.send(topic, { ...fields, copyId }, MAX_RECONSUME_TIMES, message)
   return { msgId, offsetMsgId: await abortable('sending the message', sent, signal) }
@@ -97,7 +97,7 @@ async function checkNotLite(
   group: string,
   options: AdminCallOptions
 ): Promise<void> {
-  // Brokers refuse this for other groups. Any name spares them a scan of all names.
+  // Brokers refuse this for other groups. Naming any lite topic saves them a scan of all lite topics.
   const infos = await Promise.all(
     brokers.map(({ address }) =>
       unlessRefused(readLiteGroupInfo(requests, address, { group, liteTopic: '-' }, options))
@@ -113,7 +113,7 @@ async function checkNotLite(
 /**
  * Redelivers dead letters to one group. A copy in its retry topic starts with fresh attempts. But while the group holds queue locks,
  * brokers divert such a copy to the dead letters (`broker/processor/SendMessageProcessor.java#handleRetryAndDLQ`), so an orderly
- * group gets a send-back of the stored letter instead.
+ * group gets a send-back of the stored dead letter instead.
  */
 export class GroupRedelivery {
   readonly #requests: AdminRequests
@@ -126,7 +126,7 @@ export class GroupRedelivery {
     this.#holdsLocks = holdsLocks
   }
 
-  /** @throws InvalidArgumentError when the connected members would never get the letters */
+  /** @throws InvalidArgumentError when the connected members would never get the dead letters */
   static async open(
     requests: AdminRequests,
     clients: ClientAdmin,
@@ -154,8 +154,8 @@ export class GroupRedelivery {
   }
 
   /**
-   * Redelivers one letter. `diverted` is its copy if that became a dead letter after all, because an orderly member has just joined
-   * or was killed. The caller has to send that one; no later letter is diverted.
+   * Redelivers one dead letter. `diverted` is its copy if that became a dead letter after all, because an orderly member has just joined
+   * or was killed. The caller has to send that one; no later dead letter is diverted.
    */
   async send(letter: MessageExt, options: AdminCallOptions): Promise<{ msgId: string; diverted?: MessageExt }> {
     const requests = this.#requests

@@ -7,7 +7,7 @@ import type { AdminRequests } from './requests.js'
 /** A broker forgets a lock after a minute (`broker/client/rebalance/RebalanceLockManager.java`). */
 const RENEW_MS = 10_000
 
-/** The broker's lock on a queue of dead letters. Without it, two replays would both send each letter. */
+/** The broker's lock on a queue of dead letters. Without it, two replays would both send each dead letter. */
 export interface ReplayLock extends AsyncDisposable {
   /** Renews the lock when that is due. @throws InvalidArgumentError when another replay has it */
   hold(): Promise<void>

@@ -55,12 +55,12 @@ export class ReplayLog {
     const record = ResponseBody.parse(`the last message of topic ${this.#queue.topic}`, last.body)
     const offsets = decodeBitmap(record.number('from'), record.text('bitmap'))
     if (offsets.length === 0) return []
-    // Offsets start again at 0 when the dead-letter topic is deleted, and the record must not hide the new letters.
+    // Offsets start again at 0 when the dead-letter topic is deleted, and the record must not hide the new dead letters.
     const newest = await this.#letterAt(offsets.at(-1)!, options)
     return newest?.commitLogOffset.toString() === record.text('commitLogOffset') ? offsets : []
   }
 
-  /** Creates the topic if necessary. Called before a letter is sent, so that a missing permission replays nothing. */
+  /** Creates the topic if necessary. Called before a dead letter is sent, so that a missing permission replays nothing. */
   async create(): Promise<void> {
     if (this.#exists || (await this.#hasRoute({}))) return
     const { topic, queueId } = this.#queue
@@ -83,7 +83,7 @@ export class ReplayLog {
   async write(replayed: ReadonlySet<number>): Promise<void> {
     const offsets = [...replayed].sort((a, b) => a - b)
     const newest = await this.#letterAt(offsets.at(-1)!, {})
-    // Retention has deleted all of these letters.
+    // Retention has deleted all of these dead letters.
     if (newest === undefined) return
     const body = { from: offsets[0], bitmap: encodeBitmap(offsets), commitLogOffset: newest.commitLogOffset.toString() }
     const { topic, brokerName, queueId } = this.#queue

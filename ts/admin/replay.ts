@@ -25,13 +25,13 @@ export interface ReplayOptions extends AdminCallOptions {
 
 /** Which dead letters `replay()` sends. */
 export interface ReplaySelection {
-  /** Includes letters that were replayed before. @default false */
+  /** Includes dead letters that were replayed before. @default false */
   readonly all?: boolean
-  /** Replays only the letters for which this returns true. @default every letter */
+  /** Replays only the dead letters for which this returns true. @default every dead letter */
   readonly filter?: (letter: MessageExt) => boolean
-  /** Replays only these letters, without scanning the dead-letter topic. @default every letter */
+  /** Replays only these dead letters, without scanning the dead-letter topic. @default every dead letter */
   readonly letters?: readonly MessageExt[]
-  /** Called after each replayed letter. */
+  /** Called after each replayed dead letter. */
   readonly onSent?: (letter: MessageExt) => void
 }
 
@@ -79,7 +79,7 @@ export async function replayDeadLetters(
           if (!isFaultOfLetter(error)) throw error
           skipped++
           firstSkipped ??= { msgId: letter.msgId, error: toError(error) }
-          // The letter stays pending, so the later ones are recorded one by one.
+          // The dead letter stays pending, so the later ones are recorded one by one.
           isSelective = true
           continue
         }
@@ -103,7 +103,7 @@ export async function replayDeadLetters(
   )
 }
 
-/** Whether the letter itself is the cause, so that it would stop every replay. */
+/** Whether the dead letter itself is the cause, so that it would stop every replay. */
 function isFaultOfLetter(error: unknown): boolean {
   return error instanceof InvalidArgumentError || hasResponseCode(error, ResponseCode.MESSAGE_ILLEGAL)
 }

@@ -50,8 +50,8 @@ export interface RequestParts {
 }
 
 /**
- * Who has to take part in a call: each master, or for topics, groups and users that the replica groups of a node share (`'shared'`),
- * the masters that there are.
+ * Which masters a call needs. `'each'` needs every master. `'shared'` is for the topics, groups and users that the replica groups of a
+ * node share, so the masters that are up are enough.
  */
 export type Reach = 'each' | 'shared'
 

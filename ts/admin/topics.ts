@@ -147,7 +147,8 @@ export class TopicAdmin {
   /**
    * Creates a topic on the selected brokers.
    *
-   * @throws InvalidArgumentError if the name or a setting is invalid, or the topic exists on one of them; nothing is changed
+   * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the topic exists on one of
+   *   the brokers; nothing is changed
    */
   async create(topic: string, settings: TopicSettings = {}, where: BrokerChoice = {}): Promise<void> {
     const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, settings)
@@ -219,7 +220,7 @@ export class TopicAdmin {
   }
 
   /**
-   * Deletes a topic and its messages from the brokers, then from the name servers.
+   * Permanently deletes a topic and its messages from the brokers, then from the name servers.
    *
    * @param options `cluster` limits it to one cluster
    * @throws RouteError if the topic does not exist, InvalidArgumentError for a system topic
@@ -375,7 +376,8 @@ export class TopicAdmin {
     )
     if (!configs.some(({ order }) => order)) return
     const { topic } = configs[0]!
-    // The list names brokers, and keeps those that this call leaves alone (`DefaultMQAdminExtImpl.java#createOrUpdateOrderConf`).
+    // The name servers' list has an entry for each broker. Those of brokers that this call does not change are kept
+    // (`DefaultMQAdminExtImpl.java#createOrUpdateOrderConf`).
     const [known, listed] = await Promise.all([
       this.#requests.allBrokers(options),
       this.#nameServers.value(ORDER_TOPIC_CONFIG, topic, options)

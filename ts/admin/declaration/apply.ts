@@ -16,7 +16,7 @@ import { describeUsers, userEntry } from './users.js'
 
 const SECTIONS = { topics: 'any', groups: 'any', users: 'any', quotas: 'any', schedules: 'any' } as const
 const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange']
-/** Each further attempt needs a change by somebody else. */
+/** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10
 const MASTER_PATIENCE_MS = 10_000
 const MASTER_POLL_MS = 100
@@ -77,7 +77,7 @@ async function applyEntries(
   }
 }
 
-/** Each change waits for the disk and the replicas. So topics are changed side by side, and so are groups, of which there may be thousands. */
+/** Each change waits for the disk and the replicas. So topics are changed concurrently, and so are groups, of which there may be thousands. */
 function inStages<T extends { readonly entry: Entry }>(plans: readonly T[]): T[][] {
   const stages: T[][] = []
   for (const plan of plans) {
@@ -100,8 +100,8 @@ function checkOptions(options: ApplyOptions): void {
 }
 
 /**
- * In the order of their changes. An entry may need those of earlier sections, so deletions follow in reverse. The caller's own user comes
- * last, because it may lose its password or its rights.
+ * The entries, in the order in which they are applied. An entry may depend on earlier sections, so deletions run in reverse order. The
+ * caller's own user comes last, because it may lose its password or its permissions.
  */
 function readEntries(declaration: Declaration, directory: string, caller: string | undefined): Entry[] {
   if (declaration === null || declaration === undefined) throw mistake([], 'it is empty')
@@ -109,7 +109,7 @@ function readEntries(declaration: Declaration, directory: string, caller: string
   const named = (section: string, read: (path: Path, name: string, given: unknown) => Entry): Entry[] =>
     entriesAt([section], sections[section]).map(([name, given]) => read([section, name], name, given))
   const entries = [
-    // Clients turn to a new broker as soon as it has their topic.
+    // Users come first, because clients send to a new broker as soon as it has their topic.
     ...named('users', (path, name, given) => userEntry(path, name, given, directory)),
     ...named('topics', topicEntry),
     ...named('groups', groupEntry),

@@ -11,7 +11,7 @@ export function pathOf(error: unknown): Path | undefined {
   return error instanceof RocketMQError ? paths.get(error) : undefined
 }
 
-/** Any other key may be a slip such as `password:secret`. */
+/** Any other key may be a typo that contains a secret, such as `password:secret`. */
 const keyText = (key: string): string =>
   /^[\w%|.@-]{1,255}$/.test(key) ? key : `${/^[\w%|.@-]{0,255}/.exec(key)![0]}…`
 

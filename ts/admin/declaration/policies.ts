@@ -99,13 +99,13 @@ export function planPolicies(
   const set = async (resource: string, policies: readonly Policy[], hadSome: boolean): Promise<unknown> => {
     const result = await access.allow(subject, policies, where)
     if (!hadSome) return result
-    // It has not replaced what an imported account has as its default.
+    // `allow()` does not replace the `Default` policies of an account imported from ACL 1.0.
     const after = (await access.rules({ ...where, subject })).find(each => each.subject === subject)?.policies ?? []
     const isDone =
       differences(settingsOf(after.filter(each => each.resource === resource)), settingsOf(policies)).length === 0
     return isDone ? result : access.revoke(subject, { ...where, resource, onlyDefaults: true })
   }
-  // What denies comes first and goes last, so that a wide Allow is never without its exceptions.
+  // Deny policies are added first and removed last, so that a wide Allow is never without its exceptions.
   return wanted
     .toSorted((a, b) => rankOf(a) - rankOf(b))
     .flatMap(({ path, resource, policies }): Step[] => {

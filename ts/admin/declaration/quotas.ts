@@ -104,7 +104,7 @@ async function planDeletion(survey: Survey, subject: QuotaSubject): Promise<Step
 
 const describeQuota = (quota: Quota): QuotaDeclaration => withoutDefaults(fieldsOf(quota), { whenFull: 'refuse' })
 
-/** Of a quota on which brokers disagree it has the last version. */
+/** If brokers disagree about a quota, the version that is listed last is described. */
 export async function describeQuotas(survey: Survey): Promise<QuotaDeclarations> {
   const all = await orIfUnsupported(quotas(survey), async () => [])
   const named = (key: 'user' | 'topic'): Fields =>

@@ -27,7 +27,7 @@ export interface AdminParts {
   caller(): string | undefined
 }
 
-/** One look at the cluster, which the entries share. */
+/** A cached view of the cluster, which the entries share. */
 export class Survey {
   readonly #lists = new Map<string, Promise<unknown>>()
 
@@ -92,7 +92,7 @@ export interface Entry {
   readonly isAbsent: boolean
   /** What has to change, in order. */
   plan(survey: Survey): Promise<Step[]>
-  /** Waits until clients can use it. Another instance may have made it a moment ago. */
+  /** Waits until clients can use it. Another instance may have created it a moment ago. */
   settle?(survey: Survey): Promise<void>
 }
 
@@ -119,7 +119,10 @@ export async function unlessNotFound<T>(request: Promise<T>): Promise<T | undefi
   }
 }
 
-/** As `Promise.all` over `map`, with few requests in flight. It fails, once none is left, with the error of the first item that has one. */
+/**
+ * As `Promise.all` over `map`, with few requests in flight. After a failure it waits for the requests in flight, and rejects with the error
+ * of the first item that failed.
+ */
 export async function mapInTurns<T, R>(items: readonly T[], map: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = []
   for (let start = 0; start < items.length; start += REQUESTS_AT_ONCE) {

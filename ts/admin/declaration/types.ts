@@ -31,13 +31,13 @@ export interface TopicDeclaration extends Omit<TopicSettings, 'attributes'> {
   readonly queues?: number
   /** Such as `{ 'message.type': 'FIFO' }`. `null` removes one. */
   readonly attributes?: Readonly<Record<string, string | null>>
-  /** The names of the brokers that must have it. @default all masters of the cluster */
+  /** The names of the brokers that must have it; of a node's replica groups, all or none. @default all masters of the cluster */
   readonly brokers?: readonly string[]
 }
 
 /** A consumer group. */
 export interface GroupDeclaration extends GroupSettings, GroupLimitSettings, LiteGroupSettings {
-  /** The names of the brokers that must have it. @default all masters of the cluster */
+  /** The names of the brokers that must have it; of a node's replica groups, all or none. @default all masters of the cluster */
   readonly brokers?: readonly string[]
 }
 
@@ -46,7 +46,7 @@ export type SecretSource = { readonly env: string } | { readonly file: string }
 
 /** A user. */
 export interface UserDeclaration extends Omit<UserSettings, 'password'> {
-  /** A user that does not exist yet needs it. */
+  /** Required for a new user. For an existing user, it is set only if it differs from the present password. */
   readonly password?: string | SecretSource
   /** They replace the user's policies for their resources. Those for other resources stay. */
   readonly policies?: readonly (PolicyDeclaration | (Absent & Pick<Policy, 'resource'>))[]
@@ -83,10 +83,10 @@ export type ScheduleDeclaration = ScheduleTiming & {
 export interface AppliedChange {
   readonly action: 'create' | 'update' | 'delete'
   readonly kind: 'topic' | 'group' | 'user' | 'policy' | 'quota' | 'schedule'
-  /** That of a policy is like `Topic:Orders of user shop`, and that of a quota like `user shop`. */
+  /** A policy is named like `Topic:Orders of user shop`, and a quota like `user shop`. */
   readonly name: string
   readonly settings: readonly ChangedSetting[]
-  /** Absent unless it changes only some masters of the cluster. */
+  /** The masters that the change applies to. Absent if it applies to all masters of the cluster. */
   readonly brokers?: readonly string[]
   /** What is lost, such as `it drops 120 messages`. Such a change needs `allowDeletions`. */
   readonly loss?: string
@@ -94,7 +94,7 @@ export interface AppliedChange {
   readonly outdatedBrokers?: readonly OutdatedBroker[]
 }
 
-/** A setting before and after a change. A value is undefined where it is not set, and both are for a password. */
+/** A setting before and after a change. A value is undefined where it is not set. For a password, both values are undefined. */
 export interface ChangedSetting {
   readonly name: string
   readonly from: unknown

@@ -186,7 +186,7 @@ export class GroupView {
     const { message: record } = copy
     if (record.topic !== deadLetterTopicOf(this.group)) return { record, progress: await this.#ofRetry(copy) }
     const earlier = failuresOf(record)
-    // Such a letter also counts the pop that found no attempt left, which no handler got.
+    // Such a dead letter also counts the pop that found no attempt left, which no handler got.
     const unused = earlier.failure?.name === 'DeliveryLimitError' && earlier.attempts > 1 ? 1 : 0
     const dead: Followed = { record, progress: { state: 'dead', ...earlier, attempts: earlier.attempts - unused } }
     // A new topic has no route yet, and the progress of replays needs further permissions.

@@ -37,7 +37,7 @@ export async function liteProgress(
     .object('liteTopicOffsetWrapper')
     .numbers(['consumerOffset', 'brokerOffset'])
   if (offset < consumerOffset) return { state: 'done', attempts: 1 }
-  // A name that has expired begins again at offset 0.
+  // A lite topic that has expired starts again at offset 0.
   const isOlder = offset >= brokerOffset || info.number('earliestUnconsumedTimestamp') > message.storeTimestamp
   return isOlder ? expired : { state: 'waiting', attempts: 0 }
 }

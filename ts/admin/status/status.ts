@@ -36,7 +36,7 @@ export interface StatusSources {
   read(topic: string, options: AdminCallOptions & { readonly begin: number }): AsyncIterable<MessageExt>
 }
 
-/** No index has the id that a replay came from, so one without a key is searched among this many messages after its letter. */
+/** No index has the id that a replay came from, so one without a key is searched among this many messages after its dead letter. */
 const REPLAY_SEARCH_MESSAGES = 10_000
 
 /** One call of `status()`. */
@@ -137,7 +137,7 @@ export class StatusQuery {
   /**
    * The first replay of the group's dead letter, in the topic or in the group's retry topic.
    *
-   * @param record the letter, or the record before it
+   * @param record the dead letter, or the record before it
    */
   async #findReplay(view: GroupView, record: MessageExt, known: readonly string[]): Promise<MessageExt | undefined> {
     const letter = letterName(deadLetterTopicOf(view.group), record.msgId)

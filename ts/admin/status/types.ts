@@ -12,7 +12,7 @@ export type MessageState =
   | 'running'
   /** It has failed, and waits for its next attempt. */
   | 'retrying'
-  /** It was acknowledged. So is a message that the group skipped, by a reset or by starting after it. */
+  /** It was acknowledged, or the group skipped it by a reset or by starting after it. */
   | 'done'
   /** It has failed, and became a dead letter. */
   | 'dead'
@@ -37,7 +37,7 @@ export interface MessageStatus {
   readonly failure?: MessageFailure
   /** The `msgId` of the copy that replayed its dead letter. The state is then that of the copy, and the attempts are the sum. */
   readonly replayedAs?: string
-  /** For people: what limits this result. */
+  /** A human-readable note on why this result may be incomplete or uncertain. */
   readonly detail?: string
 }
 
