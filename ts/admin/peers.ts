@@ -30,7 +30,7 @@ export interface PeerChangeOptions extends ControllerCallOptions {
   readonly onProgress?: ((progress: PeerProgress) => void) | undefined
 }
 
-/** Lets the command tell a node that an interrupted run has removed from other mistakes. @internal */
+/** Lets `peers remove` skip a node that an interrupted run has already removed. @internal */
 export class UnknownPeerError extends InvalidArgumentError {}
 
 /**
@@ -38,8 +38,8 @@ export class UnknownPeerError extends InvalidArgumentError {}
  * and the port is 9876 by default.
  *
  * A change waits while nodes have to be started or stopped, and through elections. If it is aborted, the cluster stays valid, and
- * calling it again continues it. It rejects with BrokerError if the controllers refuse it, with ConnectionError if none can be reached at
- * first, and with NotSupportedError under Apache's controllers and those of earlier releases.
+ * calling it again continues it. It rejects with BrokerError if the controllers refuse it, with ConnectionError if no controller can be
+ * reached at the start, and with NotSupportedError if the controllers cannot change their peers, as Apache's cannot.
  */
 export class PeerAdmin {
   readonly #requests: AdminRequests
@@ -50,7 +50,7 @@ export class PeerAdmin {
     this.#replicas = replicas
   }
 
-  /** The controller of each peer, by the address at which the leader knows it. Without a leader, as the nodes report themselves. */
+  /** The state of each peer's controller, as the leader sees it. While there is no leader, each node reports its own state. */
   async list(options: ControllerCallOptions = {}): Promise<ControllerStatus[]> {
     try {
       const { leader, peers } = await this.#view(options)
@@ -92,7 +92,7 @@ export class PeerAdmin {
 
   /**
    * Gives a peer a new address. If it runs, this hands over its master roles and waits until it is stopped. It then waits for a node at
-   * the new address, with the peer's directory or an empty one, until that votes and is in sync.
+   * the new address, with the peer's directory or an empty one, until that node votes and is in sync.
    *
    * @returns false if nothing had to be moved, because only the new address was a peer
    */
@@ -139,7 +139,7 @@ export class PeerAdmin {
     for (const { brokerName, id, lostReplicas } of plan.replicas) {
       await this.#until(options, async () => {
         const { replicas } = await this.#replicas.get(brokerName, options)
-        // Without it, an empty replica would have the longest log.
+        // Until the survivor has registered, removing the lost replicas would let an empty one win the election.
         if (!replicas.some(each => each.id === id && each.alive))
           return waitingFor(`replica ${id} of ${brokerName} to register`)
         for (const lost of replicas.filter(each => !each.alive && lostReplicas.some(other => other.id === each.id)))
@@ -150,7 +150,7 @@ export class PeerAdmin {
     await this.#untilSettled(undefined, options)
   }
 
-  /** The change would wait for ever for a name server on that port. */
+  /** Rejects a broker's address, because the change would wait for ever for a name server on that port. */
   async #refuseBrokerPort(address: string, options: AdminCallOptions): Promise<void> {
     if ((await controllerAt(this.#requests, address, options)) !== undefined) return
     if ((await logOf(this.#requests, address, options).catch(() => undefined)) === undefined) return
@@ -159,7 +159,7 @@ export class PeerAdmin {
     )
   }
 
-  /** Waits out an election, but not a wrong address. */
+  /** Waits through an election, but fails at once if no controller can be reached, as with a wrong address. */
   async #firstView(options: PeerChangeOptions): Promise<ClusterView> {
     let view = await this.#view(options).catch((error: unknown) => {
       if (error instanceof ConnectionError || !isTemporary(error)) throw error
@@ -207,7 +207,7 @@ export class PeerAdmin {
     return what === '' ? undefined : waitingFor(what)
   }
 
-  /** Requests a change that needs a node to be stopped. It reports that only once stopping the node fails no send. */
+  /** Requests a change that needs a node to be stopped. It asks for the stop only once that would fail no send. */
   async #vacate(address: string, change: object, options: ControllerCallOptions): Promise<PeerProgress | undefined> {
     const progress = await this.#change(change, options)
     if (progress === undefined) return undefined
@@ -250,7 +250,7 @@ export class PeerAdmin {
         return waitingFor(`the cluster (${toError(error).message})`)
       })
       if (progress === undefined) return
-      // A step that was cut short takes healthy nodes for silent ones.
+      // An aborted step would report healthy nodes as unreachable.
       if (options.signal?.aborted !== true) options.onProgress?.(progress)
       await abortable('changing the peers', pause(pauseMs), options.signal)
     }
@@ -270,8 +270,8 @@ function isTemporary(error: unknown): boolean {
 }
 
 /**
- * The replicas of a node that has left: those that it named while it ran, and dead ones on its host. The latter only if every peer on
- * that host names its own, and so none of them can be taken for another's.
+ * The replicas of a node that has left: those that it listed while it ran, and dead replicas on its host. Dead replicas count only if
+ * every remaining peer on that host lists its own brokers, so that no replica of another peer is removed by mistake.
  */
 function leftBehind(
   { peers, groups }: ClusterView,

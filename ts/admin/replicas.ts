@@ -21,7 +21,7 @@ import { hasResponseCode } from './requests.js'
 
 const HAND_OVER_TIMEOUT_MS = 30_000
 const POLL_MS = 50
-/** How long a hand-over waits for a name server to list the new master. One that is cut off from it never will. */
+/** How long a hand-over waits for a name server to list the new master. A name server that is cut off from the master never does. */
 const ROUTE_TIMEOUT_MS = 2_000
 
 /** Options of calls to the controller. */
@@ -33,7 +33,7 @@ export interface ControllerCallOptions extends AdminCallOptions {
 /** Whether a node is in sync, and the next one may be stopped. */
 export interface Readiness {
   readonly ready: boolean
-  /** Why not. */
+  /** Why the node is not ready; `undefined` if it is. */
   readonly reason: string | undefined
 }
 
@@ -68,7 +68,7 @@ export class ReplicaAdmin {
       if (result.status === 'rejected') errors.push(toError(result.reason))
       else if (result.value.named && !controllers.includes(result.value.named)) return result.value.named
     }
-    // The request that was cut short may have been the one to the leader.
+    // The aborted request may have been the one to the leader.
     const aborted = errors.find(error => error instanceof AbortedError)
     if (aborted !== undefined) throw aborted
     if (errors.length < controllers.length) {
@@ -83,7 +83,7 @@ export class ReplicaAdmin {
     )
   }
 
-  /** The state of each controller, including peers that were not given. Empty if no server that responds runs one. */
+  /** The state of each controller, including peers that were not given. Empty if no responding server runs a controller. */
   controllers(options: ControllerCallOptions = {}): Promise<ControllerStatus[]> {
     return surveyControllers(this.#requests, options.controllers ?? this.#requests.nameServers, options)
   }
@@ -92,8 +92,8 @@ export class ReplicaAdmin {
    * Asks one broker process whether it is in sync, and any one other node may be stopped. Without a controller, a master is ready
    * while it acknowledges sends, and a slave once it has caught up.
    *
-   * @param address its `host:port`
-   * @throws NotSupportedError for Apache's broker, and those of earlier releases
+   * @param address `host:port` of the broker
+   * @throws NotSupportedError if the broker does not support the request, as Apache's does not
    */
   async readiness(address: string, options: AdminCallOptions = {}): Promise<Readiness> {
     const { extFields } = await this.#requests.invoke(address, RequestCode.GET_BROKER_READINESS, {}, options)
@@ -101,7 +101,7 @@ export class ReplicaAdmin {
   }
 
   /**
-   * Prepares a node for its stop, and resolves when no client would notice that. Its masters move to other nodes, and it goes on forwarding
+   * Prepares a node for its stop, and resolves when no client would notice the stop. Its masters move to other nodes, and it goes on forwarding
    * until Apache's clients have refreshed their routes, which takes them 32 s. It resolves at once if no replica can take over. The node
    * takes masters again after its restart, or after ten minutes.
    *
@@ -112,12 +112,12 @@ export class ReplicaAdmin {
     return drain(this.#requests, this, address, options)
   }
 
-  /** Lets a drained node take masters again without a restart. @throws NotSupportedError for Apache's broker and earlier releases */
+  /** Lets a drained node take masters again without a restart. @throws NotSupportedError for Apache's broker */
   async cancelDrain(address: string, options: AdminCallOptions = {}): Promise<void> {
     await this.#requests.invoke(address, RequestCode.DRAIN_NODE, { fields: { cancel: true } }, options)
   }
 
-  /** The groups that the controller manages, of the brokers that are registered. */
+  /** The replica groups that the controller manages. A group is left out if none of its brokers is registered with a name server. */
   async list(options: ControllerCallOptions = {}): Promise<ReplicaGroup[]> {
     const brokers = await this.#requests.allBrokers(options)
     return this.groups(
@@ -126,7 +126,7 @@ export class ReplicaAdmin {
     )
   }
 
-  /** One group. @throws RouteError if the controller does not know the name */
+  /** The replica group with this broker name. @throws RouteError if the controller does not know the name */
   async get(brokerName: string, options: ControllerCallOptions = {}): Promise<ReplicaGroup> {
     const [group] = await this.groups([brokerName], options)
     if (group === undefined) throw new RouteError(`the controller knows no broker ${quoted(brokerName)}`)
@@ -188,8 +188,8 @@ export class ReplicaAdmin {
   }
 
   /**
-   * Hands each master role over to the preferred replica of its group, one after the other. That ends earlier hand-overs, so the
-   * role also returns there after a failure. Resolves with the groups whose master has moved.
+   * Hands each master role over to the preferred replica of its group, one after the other. This undoes earlier manual
+   * hand-overs, so the role again returns to that replica after a failure. Resolves with the groups whose master has moved.
    *
    * @throws as {@link handOver}, and InvalidArgumentError if a preferred replica is not in sync
    */
@@ -203,8 +203,8 @@ export class ReplicaAdmin {
   }
 
   /**
-   * Makes the controller forget a replica whose data is gone for good. If it was the last eligible one, another is elected, and the
-   * messages that this one lacks are lost.
+   * Makes the controller forget a replica whose data is gone for good. If it was the last eligible replica, another is elected,
+   * and the messages that the new master lacks are lost.
    *
    * @throws BrokerError if the replica is alive or unknown
    */

@@ -102,7 +102,7 @@ export class Cluster {
       await makeTemporaryDirectory(directory)
       await Promise.all([cluster.#admin.start(), ...cluster.nodes.map(node => node.restart())])
       await cluster.ready()
-      // Also for the spread, so that no master moves when the test has just begun.
+      // Also wait until each master is on its preferred node, so that none moves when the test has just begun.
       await cluster.#masters(true)
     } catch (error) {
       await cluster.shutdown()
@@ -112,10 +112,10 @@ export class Cluster {
   }
 
   /**
-   * Waits until the nodes that run and are not isolated have a master, are exactly the in-sync set, and all vote. With
-   * `replicaGroups` that holds for each group; masters that have failed over move back about 15 s later.
+   * Waits until the cluster has settled: the running nodes that are not isolated have a master, form the in-sync set, and all vote.
+   * With `replicaGroups` this holds for each group. It does not wait for masters to move back, which they do about 15 s later.
    *
-   * @throws ServerError after 20 s, as when they are not a majority
+   * @throws ServerError after 20 s, for example if those nodes are not a majority
    */
   async ready(): Promise<void> {
     await this.#masters(false)
@@ -156,7 +156,7 @@ export class Cluster {
 
   /** Stops all nodes and removes their data. @throws ServerError if a store could not be flushed */
   async shutdown(): Promise<void> {
-    // First, so that no node waits for a link that is cut.
+    // Close the relays first, so that no node waits for a link that is cut.
     this.#network.close()
     const stopped = [this.#admin.shutdown(), ...this.nodes.map(node => node.stop())]
     await Promise.allSettled(stopped)

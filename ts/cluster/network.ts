@@ -83,7 +83,7 @@ export class Network {
     return () => [this.#isCut(client, server), this.#isCut(server, client)]
   }
 
-  /** -1 if it is unknown, as on an encrypted link. */
+  /** The index of the node that has sent this handshake; -1 if that is unknown, as on an encrypted link. */
   #senderOf(handshake: Buffer, group: number): number {
     if (handshake.length < HANDSHAKE_BYTES) return -1
     const suffix = `#${handshake.readBigInt64BE(handshake.length - 8)}`

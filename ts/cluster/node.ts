@@ -6,7 +6,7 @@ import { LOOPBACK } from './relay.js'
 
 /** A name server, a controller and a broker of a {@link Cluster}. Its addresses and data survive restarts. */
 export class ClusterNode {
-  /** `host:port` of its broker; with `replicaGroups`, of the first group's. */
+  /** `host:port` of its broker; with `replicaGroups`, of its replica of the first group. */
   readonly brokerAddress: string
   /** `host:port` of its replica of each group, in the order of `cluster.brokerNames`. */
   readonly brokerAddresses: readonly string[]
@@ -32,14 +32,14 @@ export class ClusterNode {
     )
     this.nameServerAddress = `${LOOPBACK}:${plan.nameServerPort}`
     this.dataDir = plan.dataDir
-    // A port of the plan, because the one that the system picks for 0 would change with each restart.
+    // Use the reserved port, because a port that the system picks for 0 would change with each restart.
     const grpcPort = options.grpcPort === 0 ? plan.grpcPort : options.grpcPort
     this.grpcAddress = grpcPort === undefined ? undefined : `${LOOPBACK}:${grpcPort}`
     this.#options = { ...options, ...plan, grpcPort, config: { ...options.config, ...plan.config } }
     this.#onIsolation = onIsolation
   }
 
-  /** Whether it runs. A panic stops it too. */
+  /** Whether it runs. False after `stop()`, and after a panic. */
   get isRunning(): boolean {
     return this.#server !== undefined
   }

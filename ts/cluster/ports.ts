@@ -28,7 +28,7 @@ export async function reservePorts(count = 1): Promise<PortReservation> {
     const locks: Server[] = []
     const close = (): void => locks.forEach(lock => lock.close())
     try {
-      // The lock comes first: a probe in another's block would take the port of a server that is just starting.
+      // Take the lock first: probing a block that someone else has reserved could take the port of a starting server.
       for (let port = first; port < first + count * PORT_BLOCK; port++) {
         const server = createServer(socket => socket.destroy())
         await once(server.listen(port, LOOPBACK), 'listening')
