@@ -10,7 +10,7 @@ const MAX_TASKS = Math.max(1, Math.min(availableParallelism(), (Number(process.e
 /** A task's first body waits for its last one: with zlib, about 80 ms at this size. */
 const MAX_TASK_BYTES = 8 * 1024 * 1024
 
-/** So many bytes take about a third of a millisecond with zlib. Waking another thread, and then this one again, costs more. */
+/** This many bytes take about a third of a millisecond with zlib. Waking another thread, and then this one again, costs more. */
 const QUICK_BYTES = 32 * 1024
 /** Higher levels can be many times slower. */
 const MAX_QUICK_LEVEL = 6
@@ -29,8 +29,8 @@ let runningTasks = 0
 let bytesOfTick = 0
 
 /**
- * Whether to compress a body on the main thread. That holds for the first few of a tick, which this call counts, and for every small one
- * with LZ4, which takes no longer than handing it over.
+ * Whether to compress a body on the main thread. That holds for the first {@link QUICK_BYTES} of a tick, which this call counts. It also
+ * holds for every small body with LZ4, which is compressed as fast as it could be passed to another thread.
  */
 export function mayCompressAtOnce(type: CompressionType, level: number, bytes: number): boolean {
   if (type === 'LZ4') return bytes <= QUICK_BYTES

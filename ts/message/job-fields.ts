@@ -21,7 +21,7 @@ export function isPriority(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= MAX_PRIORITY
 }
 
-/** The priority in a stored property. Any client can set that, so an invalid value counts as absent. */
+/** The priority in a stored property. Any client can set the property, so an invalid value counts as absent. */
 export function parsePriority(text: string | undefined): number | undefined {
   const priority = text !== undefined && /^\d+$/.test(text) ? Number(text) : undefined
   return isPriority(priority) ? priority : undefined

@@ -18,7 +18,7 @@ import {
   isPlainText
 } from './properties.js'
 
-/** Any value: an application's objects may have had a field of this name before messages did. */
+/** Accepts any value, because an application's object may have an unrelated field of the same name. */
 type OwnField = NonNullable<unknown> | null | undefined
 
 /** The fields of a message to send. `Body` is the input of the producer's serializer, if it has one. */
@@ -46,15 +46,17 @@ export interface MessageInit<Body = MessageBody> {
   liteTopic?: string | undefined
   /**
    * The broker stores one message with this id within the topic's window, 2 minutes by default, and acknowledges the others with
-   * `duplicate: true`. At most 256 bytes. Apache's broker refuses such a send. A value that is no string is reported once, and ignored.
+   * `duplicate: true`. At most 256 bytes. Apache's broker refuses such a send. A value that is not a string is
+   * ignored, and reported once to `onError`.
    */
   deduplicationId?: string | undefined
   /**
    * An integer from 0. POP consumers get higher priorities first, from a topic with the attribute `message.type=PRIORITY`. Each write
-   * queue of the topic is one priority, and larger values count as the highest. A message without one goes to any queue.
+   * queue of the topic is one priority, and larger values count as the highest. A message without a priority gets the lowest. On
+   * Apache's broker it may go to any queue instead.
    *
-   * It never fails a send. The producer reports once and ignores any other value, a priority on a topic of another type, and one
-   * that comes with an `orderingKey`, a `liteTopic`, a queue or a selector.
+   * A priority never fails a send. It is ignored, and reported once to `onError`, if it is not such an integer, if the topic has another
+   * type, or if the send also has an `orderingKey`, a `liteTopic`, a queue or a selector.
    */
   priority?: number | OwnField
   /** User properties, which SQL92 filters can test. See {@link Message.putUserProperty}. */
@@ -122,9 +124,9 @@ const SPECIAL_NAMES: ReadonlySet<string> = new Set(Object.values(MessageConst))
 const NO_ENTRIES: string[] = []
 const NO_BODY = Buffer.alloc(0)
 
-/** Set by the class, whose private fields it needs. */
+/** These functions are assigned in the class, because they need its private fields. */
 let copyWith: (message: Message, properties: Readonly<Record<string, string | undefined>>) => Message
-/** The names and values of a message's properties in turn, except tags, keys and `WAIT`. Later changes do not reach them. */
+/** A snapshot of a message's properties as alternating names and values, except tags, keys and `WAIT`. */
 export let entriesOf: (message: Message) => readonly string[]
 /** A property that {@link MessageConst} names, other than tags, keys and `WAIT`; faster than `getProperty`. */
 export let specialOf: (message: Message, name: SpecialName) => string | undefined
@@ -147,11 +149,11 @@ export class Message {
   #body: Buffer
   #tags: string | undefined
   #keys: string | undefined
-  /** All other properties: names and values in turn. There are few, and a list is far cheaper to build than a Map. */
+  /** All other properties, as alternating names and values. There are few, and a list is far cheaper to build than a Map. */
   #entries: string[]
-  /** Whether others have that list too, so that a change must copy it. */
+  /** Whether `#entries` is shared with a clone or a send, so that a change must copy it first. */
   #isShared: boolean
-  /** Whether one of them may mean something to RocketMQ. Most lookups end here. */
+  /** Whether any entry may have a meaning in RocketMQ. Usually none has, which saves most lookups. */
   #hasSpecial: boolean
   /** See {@link jobFieldsOf}. */
   #jobFields: readonly string[] | undefined
@@ -581,7 +583,7 @@ export function priorityOf(message: Message): number | undefined {
   return text === undefined ? undefined : Number(text)
 }
 
-/** The id that the broker has to check, which that of a deliberate copy is not. */
+/** The deduplication id that the broker has to check. Undefined for a deliberate copy, which is not checked. */
 export function idToCheck(message: Message): string | undefined {
   const id = message.deduplicationId
   return id === undefined || specialOf(message, MessageConst.DEDUPLICATION) === COPY ? undefined : id

@@ -5,7 +5,7 @@ import type { MessageSchedule } from './schedule.js'
 
 /**
  * A received message as plain data; {@link MessageExt} describes the fields. A producer without a serializer can send it as a
- * new message. It has no `deduplicationId`, which would make that a duplicate.
+ * new message. It has no `deduplicationId`, because the new message would then be dropped as a duplicate.
  */
 export interface PlainMessage<Value = unknown> {
   topic: string
@@ -18,7 +18,7 @@ export interface PlainMessage<Value = unknown> {
   liteTopic: string | undefined
   priority: number | undefined
   flag: number
-  /** Those that the application set. */
+  /** The properties that the application set. */
   properties: Record<string, string>
   msgId: string
   reconsumeTimes: number

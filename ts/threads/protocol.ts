@@ -4,7 +4,7 @@ import { quoted, toError } from '../errors.js'
 import type { PlainMessage } from '../message/plain-message.js'
 import { isError } from '../realm.js'
 
-/** They bound the work for a cycle of causes, and for a long list of errors. */
+/** Limits for encoding an error, whose causes may form a cycle and whose `errors` may be a long list. */
 const MAX_DEPTH = 4
 const MAX_PARTS = 8
 

@@ -20,7 +20,7 @@ export default async function run({ url, name, message }: Task): Promise<Outcome
   }
 }
 
-/** A result that cannot be posted must not fail a job that has succeeded. The consumer only needs to know that it is no status. */
+/** A result that cannot be posted must not fail a job that has succeeded. Such a result is not a status, so `{}` can stand for it. */
 function cloned(result: unknown): unknown {
   try {
     return structuredClone(result)

@@ -43,7 +43,7 @@ const IDLE_MS = 60_000
  *
  * The function gets a structured clone of `message.toObject()`, and returns or throws like any handler. Its error keeps its name, stack,
  * code and causes. A call that exceeds `consumeTimeout`, which includes loading the module in a new thread, has its thread terminated.
- * Each consumer has its own threads, which end with its shutdown. Other callers share threads that end when they are idle.
+ * Each consumer has its own threads, which end with its shutdown. Calls from outside a consumer share threads that end when idle.
  *
  * @param module a file URL, or a path, which is relative to the working directory
  * @throws InvalidArgumentError if the file does not exist
@@ -55,7 +55,7 @@ export function threadHandler(
 ): (message: MessageExt, context?: object) => Promise<unknown> {
   const { threads, export: name = 'default' } = readOptions('threadHandler', THREAD_OPTIONS, options)
   const url = moduleUrl(module)
-  /** By the signal that the calls of one consumer share. */
+  /** One pool for each consumer, keyed by the shutdown signal that all its calls share. */
   const pools = new WeakMap<AbortSignal, { piscina: Piscina<Task, Outcome>; turns: Turns }>()
   const neverAborted = new AbortController().signal
   return async (message, context = {}) => {
@@ -81,7 +81,7 @@ export function threadHandler(
   }
 }
 
-/** A thread's uncaught exception fails its call. Between calls it is uncaught here too, as that of any other handler. */
+/** A thread's uncaught exception fails its call. Between calls, it becomes an uncaught exception of the main thread. */
 function startPool(maxThreads: number, drained: AbortSignal | undefined): Piscina<Task, Outcome> {
   const filename = join(__dirname, 'thread.js')
   // With atomics an idle thread blocks, and runs no timers and no I/O of the module.

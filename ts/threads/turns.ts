@@ -1,9 +1,9 @@
-/** Admits as many calls as there are threads. The pool has a queue too, but does not say when a task leaves it. */
+/** Admits as many calls as there are threads. The pool has a queue too, but does not report when a task starts. */
 export class Turns {
   #free: number
   readonly #waiting: { resolve(): void; reject(reason: unknown): void }[] = []
 
-  /** @param shutdown rejects the calls that wait, so that their messages are handed back */
+  /** @param shutdown rejects the calls that wait, so that their messages return to the broker */
   constructor(threads: number, shutdown: AbortSignal) {
     this.#free = threads
     shutdown.addEventListener('abort', () => this.#waiting.splice(0).forEach(each => each.reject(shutdown.reason)))

@@ -28,15 +28,15 @@ import { checkStart } from './start.js'
 
 /** Options of `LiteTopicConsumer#subscribe()`. */
 export interface LiteSubscribeOptions {
-  /** Moves the whole group in these names. @default where the group is, or else the first message */
+  /** Moves the whole group to this position in these lite topics. @default where the group is, or else the first message */
   readonly from?: LiteTopicStart | undefined
 }
 
 const SUBSCRIBE_OPTIONS = { from: custom<LiteTopicStart | undefined>(undefined, (_key, given) => checkStart(given)) }
 
 /**
- * Consumes lite topics of one parent: in order for each name, and concurrently across names. Each member of the group has its own set
- * of names, which it can change at any time. A member of a wildcard group subscribes to nothing, and gets all.
+ * Consumes lite topics of one parent: the messages of each in order, and different lite topics concurrently. Each member of the group has
+ * its own subscriptions, which it can change at any time. A member of a wildcard group gets all lite topics without subscribing.
  *
  * ```ts
  * await using consumer = new LiteTopicConsumer({ namesrvAddr: '127.0.0.1:9876', consumerGroup: 'agents', topic: 'Tasks' })
@@ -61,7 +61,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
    * Validates the options. Does not connect.
    *
    * @param registry where client instances live; for tests
-   * @throws ConfigError if an option is unknown or invalid; InvalidArgumentError if the topic is
+   * @throws ConfigError if an option is unknown or invalid; InvalidArgumentError if the topic is invalid
    */
   constructor(options: LiteTopicConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
     const config = readLiteTopicConsumerOptions(options)
@@ -83,7 +83,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
     this.#membership = membership
   }
 
-  /** The names that this member subscribes to. */
+  /** The lite topics that this member subscribes to. */
   get liteTopics(): string[] {
     return [...this.#names]
   }
@@ -94,7 +94,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
   }
 
   /**
-   * Sets the listener. When it throws, its name waits for the retry; after the last attempt the message becomes a dead letter.
+   * Sets the listener. When it throws, the message's lite topic waits for the retry. After the last attempt the message becomes a dead letter.
    *
    * @throws ClientStateError after `start()`; InvalidArgumentError if it is not a function
    */
@@ -107,8 +107,8 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
   }
 
   /**
-   * Adds names, before or after `start()`. They need not exist yet. In an exclusive group it takes them from their holders. It resolves
-   * when the reachable brokers know; the others are told when they are back.
+   * Subscribes to lite topics, before or after `start()`. They need not exist yet. In an exclusive group it takes them from other
+   * members. It resolves when all reachable brokers have the subscription. The other brokers get it when they are back.
    *
    * @throws InvalidArgumentError if a name or `from` is invalid; ClientStateError after the shutdown
    * @throws BrokerError if a broker refuses, for example above the group's quota. Before the start, `start()` throws this
@@ -121,7 +121,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
     try {
       await this.#change({ action: 'PARTIAL_ADD', names: all, from })
     } catch (error) {
-      // Otherwise every complete set would be refused too.
+      // Otherwise the broker would also refuse each periodic update, which lists all subscriptions.
       for (const name of added) this.#names.delete(name)
       this.#links?.resume()
       throw error
@@ -129,7 +129,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
   }
 
   /**
-   * Drops names. A listener call in progress finishes, and the group keeps its offsets.
+   * Unsubscribes from lite topics. A listener call in progress finishes, and the group keeps its offsets.
    *
    * @throws as {@link subscribe}
    */

@@ -9,11 +9,11 @@ export interface LiteTopicContext {
   readonly messageQueue: MessageQueue
   /** Fires when the shutdown starts. Pass it to operations that should be cancelled then. */
   readonly signal?: AbortSignal
-  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. The name waits until the call ends. */
+  /** Fires with a `ConsumeTimeoutError` when this call exceeds `consumeTimeout`. Its lite topic waits until the call ends. */
   readonly timeoutSignal?: AbortSignal
   /**
-   * Pauses this name when the listener returns, and then delivers the same message again. It uses no attempt. Other names go on,
-   * unless 10,000 messages wait in this member.
+   * Pauses this lite topic when the listener returns, and then delivers the same message again. That uses no attempt. Other lite
+   * topics continue, unless 10,000 messages are waiting in this member.
    *
    * @param ms from 0 to 43200000 (12 hours)
    * @throws InvalidArgumentError

@@ -1,12 +1,12 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import { PoppedMessages } from '../pop/popped-messages.js'
 
-/** The unfinished messages of one name. */
+/** The unfinished messages of one lite topic. */
 export class HeldName extends PoppedMessages {
   readonly messages = new Set<MessageExt>()
   #calls = 0
 
-  /** Hands the messages back, once a call in flight has ended. */
+  /** Returns the messages to the broker, once a running listener call has ended. */
   drop(): void {
     this.dropped = true
     if (this.#calls === 0) this.leases.release(this.messages)

@@ -20,7 +20,7 @@ const POLL_MS = 15_000
 /** As in Apache's SDKs. Brokers forget a member after 3 minutes. */
 const SYNC_INTERVAL_MS = 30_000
 
-/** A change of the member's names. */
+/** A change of the lite topics to which the member subscribes. */
 export interface Change {
   readonly action: 'PARTIAL_ADD' | 'PARTIAL_REMOVE' | 'COMPLETE_ADD' | 'COMPLETE_REMOVE'
   readonly names: readonly string[]
@@ -32,13 +32,13 @@ export interface LinkOwner {
   readonly member: GroupMember
   readonly topic: string
   readonly names: ReadonlySet<string>
-  /** How many more names it can start at once. */
+  /** For how many more lite topics it can start a listener call right now. */
   readonly wantedNames: number
-  /** The next messages of one name. */
+  /** Receives the next messages of one lite topic. */
   received(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void
 }
 
-/** A member's dealings with one broker: it keeps the broker's copy of its names up to date, and pops. */
+/** A member's link to one broker. It keeps the broker's copy of the member's subscriptions up to date, and pops messages. */
 export class Link {
   readonly brokerName: string
   /** Why the last request failed. */
@@ -61,7 +61,7 @@ export class Link {
     this.#reads = new Reads(owner.member.instance.remoting, owner.member.config.mqClientApiTimeout)
   }
 
-  /** Rejects if the broker refuses it. If the broker is away, it resolves and the change is sent later. */
+  /** Sends a change, and rejects if the broker refuses it. If the broker is unavailable, it resolves and sends the change later. */
   change(change: Change): Promise<void> {
     return new Promise((resolve, refused) => {
       this.#unsent.push({ change, refused })
@@ -69,19 +69,19 @@ export class Link {
     })
   }
 
-  /** Sends the complete set when it is due. Apache's broker loses it in a restart, and loses a name that expires. */
+  /** Sends all subscriptions periodically, because Apache's broker forgets them when it restarts or their lite topic expires. */
   tick(): void {
     if (timers.now() - this.#syncedMs < SYNC_INTERVAL_MS || this.#isStopped) return
     this.sync().catch((error: unknown) => this.#failed(error))
   }
 
-  /** Sends the unconfirmed changes, and then the complete set. */
+  /** Sends the unconfirmed changes, and then the complete set of subscriptions. */
   async sync(): Promise<void> {
     this.#syncedMs = timers.now()
     await this.#flush(() => ({ action: 'COMPLETE_ADD', names: [...this.#owner.names] }))
   }
 
-  /** The broker may be another one now. */
+  /** Sends all subscriptions again, because the broker may have restarted or failed over. */
   reconnected(): void {
     this.#syncedMs = -Infinity
     this.tick()
@@ -99,7 +99,7 @@ export class Link {
     timers.clearTimeout(this.#timer)
   }
 
-  /** Gives up all names. */
+  /** Unsubscribes from all lite topics. */
   async leave(): Promise<void> {
     this.#unsent.length = 0
     await this.#flush(() => ({ action: 'COMPLETE_REMOVE', names: [] }))
@@ -114,7 +114,7 @@ export class Link {
       this.error = undefined
       if (!this.#isStopped) found = await this.#receive()
     } catch (error) {
-      // The broker has lost the names, or has not got them yet. The next pop sends them first.
+      // The broker has lost the subscriptions, or has not got them yet. The next pop sends them first.
       if (error instanceof BrokerError && error.responseCode === ResponseCode.SUBSCRIPTION_NOT_EXIST)
         this.#lacksNames = true
       else this.#failed(error)
@@ -181,7 +181,7 @@ export class Link {
   /** One request at a time, so that a complete set never undoes a later change. */
   #flush(last?: () => Change): Promise<void> {
     const sent = this.#sending.then(() => this.#sendAll(last))
-    // Its caller handles the failure.
+    // The caller handles a failure, through the promise that is returned.
     this.#sending = sent.catch(() => undefined)
     return sent
   }
@@ -242,7 +242,7 @@ export class Link {
   }
 }
 
-/** Whether the broker is away or busy, as opposed to refusing the request. */
+/** Whether the broker is unavailable or busy, as opposed to refusing the request. */
 export function isTransient(thrown: unknown): boolean {
   const { retryable, outage } = asRocketMQError(thrown)
   return retryable || outage

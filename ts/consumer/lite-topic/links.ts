@@ -11,10 +11,10 @@ import { Link, isTransient } from './link.js'
 import type { LiteTopicConsumerConfig } from './options.js'
 import type { LiteService } from './service.js'
 
-/** Bounds the memory of names that wait for a retry or are suspended. */
+/** Bounds the memory of lite topics that wait for a retry or are suspended. */
 const MAX_HELD_MESSAGES = 10_000
 
-/** A member's names, and its links to all brokers of the parent: a name may be on any of them. */
+/** A member's subscriptions, and its links to all brokers of the parent, because a lite topic may be on any of them. */
 export class Links implements Popping, LinkOwner {
   readonly queues = []
   readonly member: GroupMember
@@ -24,9 +24,9 @@ export class Links implements Popping, LinkOwner {
   readonly #service: LiteService
   readonly #links = new Map<string, Link>()
   readonly #search: TopicSearch
-  /** The changes from before the start. */
+  /** The subscription changes that were made before the start. */
   #early: Change[] | undefined
-  /** A member that has never subscribed may be in a wildcard group, and takes what it gets. */
+  /** A member that has never subscribed may be in a wildcard group, so it accepts messages of any lite topic. */
   #hasSubscribed = false
   #timer: NodeJS.Timeout | undefined
   #wasFull = false
@@ -67,7 +67,7 @@ export class Links implements Popping, LinkOwner {
     this.update()
   }
 
-  /** The caller has changed {@link names} already. */
+  /** Sends a change to all brokers. The caller has already applied it to {@link names}. */
   async change(change: Change): Promise<void> {
     if (this.#early !== undefined) return void this.#early.push(change)
     if (change.action === 'PARTIAL_REMOVE' || change.from !== undefined)
@@ -76,7 +76,7 @@ export class Links implements Popping, LinkOwner {
     this.#hasSubscribed = true
   }
 
-  /** Every broker says so. */
+  /** Another member of an exclusive group has taken the lite topic. Every broker reports that, but only the first report counts. */
   lost(name: string): void {
     if (!this.names.delete(name)) return
     this.#service.drop(name)

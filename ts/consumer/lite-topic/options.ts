@@ -14,15 +14,18 @@ const OWN_OPTIONS = {
   consumerGroup: PUSH_CONSUMER_OPTIONS.consumerGroup,
   /** The parent topic. Required. */
   topic: str(''),
-  /** Called with a name that another member of an exclusive group has taken. @default a report to `onError` */
+  /** Called with a lite topic that another member of an exclusive group has taken. @default a report to `onError` */
   onLost: optionalFunction<(liteTopic: string) => unknown>(),
-  /** The maximum number of concurrent listener calls, each for another name. @default 20 */
+  /** The maximum number of concurrent listener calls, each for a different lite topic. @default 20 */
   consumeThreadMax: PUSH_CONSUMER_OPTIONS.consumeThreadMax,
-  /** After this many minutes a listener call is reported as a `ConsumeTimeoutError`. Its name waits for it. @default 15 */
+  /** After this many minutes a listener call is reported as a `ConsumeTimeoutError`. Its lite topic waits until the call ends. @default 15 */
   consumeTimeout: PUSH_CONSUMER_OPTIONS.consumeTimeout,
   /** The same limit in milliseconds; set only one of the two. @default `consumeTimeout` */
   consumeTimeoutMs: PUSH_CONSUMER_OPTIONS.consumeTimeoutMs,
-  /** How long the names of a crashed member stay closed, in milliseconds, from 1000. A running member renews it. @default 30000 */
+  /**
+   * After how many milliseconds a crashed member's messages are redelivered; at least 1000. A running member renews this time.
+   * @default 30000
+   */
   invisibleTimeMs: PUSH_CONSUMER_OPTIONS.invisibleTimeMs,
   /** The total number of `attempts`, and the `backoff` in milliseconds. @default `maxReconsumeTimes`; 10 s, 30 s, 1 min and so on */
   retry: PUSH_CONSUMER_OPTIONS.retry,

@@ -23,13 +23,16 @@ import { HeldName } from './held-name.js'
 
 type Context = Required<LiteTopicContext>
 
-/** Has a lane for each name. Retries wait here with their leases renewed, because a redelivery would bring back the whole batch. */
+/**
+ * Runs the listener, with a lane for each lite topic. Retries wait here with their leases renewed, because a redelivery by the broker
+ * would bring back the whole batch.
+ */
 export class LiteService extends LaneService<Context> implements Arrivals {
   readonly leases: Leases
   readonly #member: GroupMember
   readonly #config: CallSetup['config']
   readonly #names = new Map<string, HeldName>()
-  /** Messages that become dead letters when their turn comes, without a call. */
+  /** Messages that become dead letters when their turn comes, without a listener call. */
   readonly #faults: WeakMap<MessageExt, Error>
   readonly #suspensions = new WeakMap<Context, number>()
 
@@ -51,17 +54,17 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     this.leases = new Leases(new PopRequests(member.instance, consumerGroup), mqClientApiTimeout, member.report)
   }
 
-  /** How many more names could start right now. */
+  /** How many more lite topics could start right now. */
   get capacity(): number {
     return this.idle.length
   }
 
-  /** Takes the next messages of one name, whose leases are held. */
+  /** Takes the next messages of one lite topic. The caller already holds their leases. */
   add(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void {
     if (this.stopped) return this.leases.release(messages)
     const name = checkpoint.liteTopic!
     const [first] = this.#names.get(name)?.messages ?? []
-    // A broker that delivers an open name again has forgotten the earlier batch. Another broker has it after a move.
+    // A broker that delivers a second batch has forgotten the first. A batch from another broker means that the lite topic has moved.
     if (first?.brokerName === checkpoint.brokerName) this.drop(name)
     const held = this.#names.get(name) ?? new HeldName(this.#member, this.leases, checkpoint, timers.now())
     const wanted = messages.filter(message => {
@@ -75,7 +78,7 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     this.take(wanted, held)
   }
 
-  /** Hands back the messages of a name. A call in flight goes on. */
+  /** Returns the messages of a lite topic to the broker. A running listener call continues. */
   drop(name: string): void {
     this.#names.get(name)?.drop()
     this.#names.delete(name)
@@ -119,7 +122,7 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     }
   }
 
-  /** A crash is charged to the first message that is not acknowledged, so the next call waits for the acknowledgement. */
+  /** A crash uses an attempt of the first unacknowledged message, so the next call waits for the acknowledgement. */
   protected override advance(lane: OrderlyLane): void {
     const { messages, dropped } = lane.processQueue as HeldName
     if (messages.size === 0 && !dropped) this.#names.delete(lane.id!)

@@ -20,7 +20,7 @@ export function checkStart(from: LiteTopicStart | undefined): LiteTopicStart | u
   throw new InvalidArgumentError(`from must be 'first', 'end', { offset }, { last } or a Date, not ${quoted(from)}`)
 }
 
-/** Times and counts become offsets here: Apache's broker ignores a time, and counts back from the group's offset. */
+/** Converts times and counts to offsets, because Apache's broker ignores a time, and counts back from the group's offset. */
 export async function offsetOptionOf(from: LiteTopicStart, reads: Reads, source: Source): Promise<OffsetOption> {
   if (typeof from === 'string') return { type: 'POLICY', value: from === 'first' ? 1 : 2 }
   if (isDate(from)) return { type: 'OFFSET', value: await reads.search(source, from.getTime()) }

@@ -12,7 +12,7 @@ import type { Change, PopCheckpoint, PopRequests } from './requests.js'
  */
 const MIN_CHECKPOINT_AGE_MS = 2
 
-/** Covers the whole milliseconds of the four clock readings that an expiry depends on. */
+/** An expiry depends on four clock readings, each in whole milliseconds. This covers their rounding. */
 const CLOCK_ROUNDING_MS = 5
 
 const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
@@ -29,7 +29,7 @@ function ageMs({ popTime, invisibleTime }: PopCheckpoint): number {
 class Lease {
   checkpoint: PopCheckpoint
   readonly offset: number
-  /** What a renewal asks for. */
+  /** The invisible time that a renewal asks for. */
   readonly invisibleTimeMs: number
   /** When the checkpoint was received, and when it expires, by the local monotonic clock. */
   sinceMs: number
@@ -52,7 +52,7 @@ class Lease {
  * that it has handed out are the application's responsibility, and are not kept in memory.
  */
 export class Leases {
-  /** Resolves when the last message that was passed to {@link finish} is acknowledged, or that has failed. */
+  /** Resolves when the last message that was passed to {@link finish} is acknowledged, or its acknowledgement has failed. */
   finished = Promise.resolve()
   readonly #requests: PopRequests
   readonly #acks: AckBatcher
@@ -227,7 +227,7 @@ export class Leases {
     return changed
   }
 
-  /** @param doing reports a failure; without it the caller handles the failure */
+  /** @param doing the operation under which a failure is reported; without it the caller handles the failure */
   #track(request: Promise<unknown>, doing?: string): Promise<void> {
     const settled: Promise<void> = request
       .catch((error: unknown) => doing !== undefined && this.#report(toError(error), doing))

@@ -11,7 +11,7 @@ import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { Leases } from './leases.js'
 import type { PopCheckpoint, PopResponse } from './requests.js'
 
-/** The messages of one checkpoint. To the listener's service they are a queue whose finished messages are acknowledged. */
+/** The messages of one checkpoint. The listener's service treats them as a queue, and removing a message acknowledges it. */
 export class PoppedMessages implements HeldMessages {
   readonly messageQueue: MessageQueue
   readonly userQueue: MessageQueue

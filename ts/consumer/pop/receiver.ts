@@ -50,7 +50,7 @@ export interface PopSink {
   take(messages: readonly MessageExt[], queue: HeldMessages): void
   /** Removes and returns the messages that arrived before this time and that the application has not got. */
   withdraw(beforeMs: number): MessageExt[]
-  /** Every subscribed topic fails on every broker. */
+  /** Called when every subscribed topic fails on every broker. */
   failed?(error: Error): void
 }
 
@@ -112,7 +112,7 @@ export class PopReceiver implements Popping {
 
   async start(): Promise<void> {
     const { instance, retryTopic } = this.#member
-    // The first heartbeat has just created it.
+    // The first heartbeat has just created the retry topic.
     if (instance.routes.get(retryTopic) === undefined) await instance.updateTopicRoute(retryTopic)
     if (this.#state !== 'created') return
     this.#state = 'running'
@@ -140,7 +140,7 @@ export class PopReceiver implements Popping {
     this.wake()
   }
 
-  /** Sends requests for the sink's demand, once the current event loop iteration has freed all that it will. */
+  /** Sends requests for the sink's demand, once all workers that finish in this event loop iteration are free. */
   readonly wake = coalesced(() => this.#poll())
 
   /** Sends requests now, and waits for those that brokers respond to immediately. */
@@ -183,7 +183,7 @@ export class PopReceiver implements Popping {
   }
 
   #tick(): void {
-    // What a long poll brings to busy workers would wait here, and use up the group's limits.
+    // While all workers are busy, messages from a long poll would wait here and use up the group's limits.
     if (this.#member.suspended || (this.#sink.renews && this.#sink.demand().count <= 0)) this.cancel()
     this.leases.release(this.#sink.withdraw(timers.now() - MAX_WAIT_MS))
     this.leases.renew()
@@ -308,7 +308,7 @@ export class PopReceiver implements Popping {
     source.isReady = false
     source.hasBacklog = false
     this.#pause(source, config.pullTimeDelayMillsWhenException)
-    // A broker that fails for all topics is reported for those that the application knows.
+    // The application does not know the retry topic, so only its first failure is reported.
     if (topic !== retryTopic || !wasFailing) {
       report(
         error,

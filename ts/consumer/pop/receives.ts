@@ -112,7 +112,7 @@ export class Receives implements Arrivals, PopSink {
     return stale.map(({ message }) => message)
   }
 
-  /** An outage may end while calls wait, but a refusal will not. */
+  /** Rejects the waiting calls after a refusal. They keep waiting through an outage, which may end. */
   failed(error: Error): void {
     if (asRocketMQError(error).retryable) return
     for (const waiter of this.#waiters) this.#remove(waiter).reject(error)

@@ -21,7 +21,7 @@ export interface PopCheckpoint {
   readonly brokerName: string
   /** The topic in the request, also for messages from its retry topic. */
   readonly topic: string
-  /** Offsets are then those of this lite topic. */
+  /** Set for a lite topic. The offsets are then positions in that lite topic. */
   readonly liteTopic?: string
   readonly retryFlag: RetryFlag
   readonly queueId: number
@@ -64,7 +64,7 @@ export interface PopResponse {
   /** The stored records, concatenated. */
   readonly records: Buffer
   readonly checkpoints: readonly PopCheckpoint[]
-  /** For an ordered read: how often messages were delivered before, by `queueId%offset`. Their records do not say. */
+  /** For an ordered read: how often messages were delivered before, by `queueId%offset`. Their records do not count that. */
   readonly redeliveries?: ReadonlyMap<string, number>
   /** Whether the broker has more messages for the group. */
   readonly hasMore: boolean
@@ -84,7 +84,7 @@ export function isReadInOrder(topic: string): boolean {
 export class PopRequests {
   readonly #instance: ClientInstance
   readonly #group: string
-  /** Brokers before 5.1.4, and proxies. */
+  /** The addresses that lack BATCH_ACK_MESSAGE: brokers before 5.1.4, and proxies. */
   readonly #withoutBatchAck = new Set<string>()
 
   constructor(instance: ClientInstance, group: string) {
@@ -112,7 +112,7 @@ export class PopRequests {
       exp: subscription.subString,
       order: isReadInOrder(subscription.topic),
       bname: brokerName,
-      // Our broker hands back what it could only deliver later.
+      // Our broker makes messages visible again if it cannot deliver them within this time.
       timeout: timeoutMs,
       reportsGaps: true,
       ...(request.renews && { renews: true }),
@@ -138,7 +138,7 @@ export class PopRequests {
         )
       default: {
         const error = new BrokerError(response.code, response.remark, address, code)
-        // It has waited for its turn, and the next pop takes its place in line.
+        // A quota has refused the pop, which has already waited on the broker. So the next pop can follow at once.
         if (isOverRate(error)) return { records: Buffer.alloc(0), checkpoints: [], ...rest }
         throw error
       }

@@ -151,7 +151,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
 
   /**
    * Iterates over messages, receiving one at a time. Call {@link ack} or {@link nack} for each. Several loops can run
-   * concurrently. A loop ends when its signal fires or the consumer shuts down. It outlasts broker failures, which are
+   * concurrently. A loop ends when its signal fires or the consumer shuts down. It continues through broker failures, which are
    * reported to `onError`.
    *
    * @throws ClientStateError if the consumer is not running or has no subscription
@@ -231,7 +231,7 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
   ): AsyncGenerator<Received<Value>, void> {
     while (this.state === ServiceState.RUNNING && request.signal?.aborted !== true) {
       const [message] = await receives.receive(request).catch(async () => {
-        // The receiver has reported the failure, unless it is the signal's.
+        // The receiver has already reported the failure, unless the signal has caused it.
         const pause = new Promise(resolve => timers.setTimeout(resolve, LOOP_RETRY_MS).unref())
         await abortable('receiving messages', pause, request.signal).catch(() => undefined)
         return []

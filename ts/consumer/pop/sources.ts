@@ -9,7 +9,7 @@ export class Source {
   readonly brokerName: string
   /** Where the group starts in a queue for which it has no offset. */
   fromFirstOffset: boolean
-  /** Whether the broker has accepted a request since the last failure. Until then it only gets probes. */
+  /** Whether the broker has accepted a request since the last failure. Until then it only gets pops for zero messages. */
   isReady = false
   /** Whether the last response reported more messages. */
   hasBacklog = false
