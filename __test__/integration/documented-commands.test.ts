@@ -50,7 +50,9 @@ describe('the commands in the documentation', { concurrency: 2 }, () => {
         const { stdout: help } = await command([...words, '--help'])
         const unknown = words.filter(word => /^--?[a-z]/.test(word) && !new RegExp(` ${word}[, ]`).test(help))
         assert.deepEqual(unknown, [], words.join(' '))
-        if (!NOT_RUN.test(words.join(' '))) await command(help.includes(' --yes ') ? [...words, '--yes'] : words)
+        if (NOT_RUN.test(words.join(' '))) continue
+        const here = words.map((word, at) => (words[at - 1] === '-n' ? namesrvAddr : word))
+        await command(help.includes(' --yes ') ? [...here, '--yes'] : here)
       }
     })
   }

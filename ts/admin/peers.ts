@@ -175,7 +175,7 @@ export class PeerAdmin {
       throw new RouteError(`the leader at ${address} has stopped`)
     if (leader.peers === undefined) {
       throw new NotSupportedError(
-        `the controller at ${address} is Apache's or of an earlier release, and cannot change its peers; upgrade every node first`
+        `the controller at ${address} is Apache's or of an earlier release, and cannot change its peers; every node has to run this package's current release`
       )
     }
     const statuses = await Promise.all(leader.peers.map(peer => controllerAt(this.#requests, peer, options)))

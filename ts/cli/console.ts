@@ -23,7 +23,7 @@ const DEFAULT_PORT = 9877
 
 const NOTES = `
 Without --console-login, anyone who reaches the port can read all messages, and
-with --console-write also replay, publish and reset offsets.`
+with --console-write also replay, publish, reset offsets and change schedules.`
 
 /** `rocketmq-native console` */
 export function consoleCommand(): Command {
@@ -40,7 +40,7 @@ export function addConsoleOptions(command: Command, portText: string): Command {
   return command
     .option('--console-port <port>', portText, port)
     .option('--console-host <ip>', 'IP address of the console (default: 127.0.0.1)', ipAddress)
-    .option('--console-write', 'allow replay, publishing and offset resets')
+    .option('--console-write', 'allow replay, publishing, offset resets and changes of schedules')
     .option('--console-login <user>', 'require this user, and the password in ROCKETMQ_CONSOLE_PASSWORD')
     .option('--console-cert <file>', 'serve the console over HTTPS with this certificate')
     .option('--console-key <file>', 'its private key (passphrase: ROCKETMQ_TLS_PASSPHRASE)')

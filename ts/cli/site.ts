@@ -13,7 +13,7 @@ export function siteCommand(): Command {
       .summary('make a standby the first master of a new cluster')
       .description('Makes a standby the first master of a new cluster.')
       .argument('<directory>', 'data directory of the standby', directoryPath)
-      .option('--force', 'although the first site runs; it is stopped once this one starts')
+      .option('--force', 'take over even if the first site still runs, which then stops')
       .addOption(yesOption())
       .action(async (directory: string, options: object) =>
         (await import('./site/take-over.js')).takeOver(directory, options as never)

@@ -219,26 +219,26 @@ impl fmt::Display for BrokerEvent {
                  file is kept as {file}.damaged"
             ),
             Self::PersistFailed { file, cause } => {
-                write!(f, "config/{file} cannot be written: {cause}; tried again until it can")
+                write!(f, "config/{file} cannot be written: {cause}; the broker retries until you fix the cause")
             }
-            Self::Persisted { file } => write!(f, "config/{file} is written and has everything again"),
+            Self::Persisted { file } => write!(f, "config/{file} can be written again, and no change was lost"),
             Self::QueuesKept { topic, requested } => write!(
                 f,
-                "topic {topic} keeps its queues though {requested} were asked for: to take queues away set fewer to write than to read \
-                 (mqadmin updateTopic -w), and when the others are empty, as many to read"
+                "topic {topic} keeps its queues though {requested} were asked for, because they have messages: lower the number of \
+                 write queues first (mqadmin updateTopic -w), and that of read queues once the removed queues are empty"
             ),
             Self::StoreFailed { cause } => write!(f, "the store refuses writes: {cause}"),
             Self::LeftOver { what, topic, count } => write!(
                 f,
-                "{what}, up to {count} in {topic}, are not delivered by this broker: started on this directory before their files \
-                 expire, Apache's delivers them"
+                "{what}, up to {count} in {topic}, are not delivered by this broker: to deliver them, start Apache's broker on this \
+                 directory before their files expire"
             ),
             Self::OnewaysRefused { topic, cause, count } => {
                 write!(f, "refused {count} one-way request{}", if *count == 1 { "" } else { "s" })?;
                 if !topic.is_empty() {
                     write!(f, " for topic {topic}")?;
                 }
-                write!(f, ", which their senders do not learn: {cause}")
+                write!(f, ", whose senders get no error: {cause}")
             }
             Self::VipPortNotListenedOn { address, cause } => write!(
                 f,
@@ -247,7 +247,7 @@ impl fmt::Display for BrokerEvent {
             ),
             Self::ConnectionsRefused { cause } => write!(f, "new connections are refused: {cause}"),
             Self::ReplicationChanged { text } | Self::ReplicationProblem { text } => f.write_str(text),
-            Self::ConnectionsResumed => f.write_str("new connections are taken again"),
+            Self::ConnectionsResumed => f.write_str("new connections are accepted again"),
             Self::MessagesDropped { topic, count, cause } => {
                 write!(f, "dropped {count} waiting message(s) for topic {topic}: {cause}")
             }
@@ -287,7 +287,7 @@ impl fmt::Display for BrokerEvent {
             Self::StrayFiles { files } => {
                 let shown: Vec<_> = files.iter().take(SHOWN_FILES).map(|file| file.display().to_string()).collect();
                 let more = if files.len() > SHOWN_FILES { ", ..." } else { "" };
-                write!(f, "files of others in the directories of the store, left alone: {}{more}", shown.join(", "))
+                write!(f, "ignoring unknown files in the directories of the store: {}{more}", shown.join(", "))
             }
             Self::ConnectionRefused { peer, cause } => write!(f, "connection from {peer} ended: {cause}"),
         }

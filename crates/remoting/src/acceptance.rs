@@ -20,7 +20,7 @@ impl fmt::Display for Acceptance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused { cause } => write!(f, "new connections are refused: {cause}"),
-            Self::Resumed => f.write_str("new connections are taken again"),
+            Self::Resumed => f.write_str("new connections are accepted again"),
         }
     }
 }

@@ -41,7 +41,7 @@ impl Disk {
     pub(crate) fn new() -> Self {
         let files = FaultFs::new();
         files.set_clock(Arc::new(SystemClock::new()));
-        // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
+        // The record format cannot detect every sector that is torn in the middle (internals/storage.md).
         files.set_whole_sectors(true);
         Self { files, behavior: Arc::default(), beyond_repair: Arc::default() }
     }

@@ -33,7 +33,7 @@ pub enum StoreError {
     /// A valid record follows corrupt bytes: truncating the log there would lose acknowledged messages.
     #[error(
         "commit log is damaged at {damaged_at} ({}, byte {file_offset}) but a whole record follows at {record_at}: \
-         not cutting stored messages", file.display()
+         cutting the log there would lose messages, so restore the file from a backup, or start a replica with an empty directory", file.display()
     )]
     DamagedLog {
         /// Physical offset of the damage.

@@ -1,8 +1,9 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { printableSetting } from '../../admin/properties.js'
 import { pairs } from '../arguments.js'
 import { tableOr } from '../table.js'
+import { printErrorWrapped } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, done, show, withAdmin } from './command.js'
 
@@ -12,6 +13,7 @@ interface Options extends AdminCommandOptions {
   readonly broker?: string
   readonly nameServers?: true
   readonly set?: Settings
+  readonly replicas?: true
 }
 
 const NOTES = `
@@ -27,17 +29,19 @@ export function configCommand(): Command {
     .option('-b, --broker <broker>', 'broker name or address; needed if there are several')
     .option('--name-servers', 'the settings of the name servers instead')
     .option('--set <name=value>', 'change a setting; can be repeated', pairs)
+    .addOption(new Option('--replicas', 'with --set: on all replicas of the broker').conflicts('nameServers'))
     .addHelpText('after', NOTES)
     .action(run)
 }
 
 async function run(parts: readonly string[], options: Options): Promise<void> {
   const { set, nameServers } = options
+  if (options.replicas && set === undefined) throw new Error('--replicas needs --set')
   await withAdmin(options, async admin => {
     if (set !== undefined) {
-      const whose = nameServers ? undefined : await theBroker(admin, options)
-      await (whose === undefined ? admin.nameServers.updateConfig(set) : admin.brokers.updateConfig(whose, set))
-      return done(`${Object.keys(set).join(', ')} changed on ${whose ?? admin.nameServers.addresses.join(', ')}`)
+      if (!nameServers) return setOnBroker(admin, set, options)
+      await admin.nameServers.updateConfig(set)
+      return done(`${Object.keys(set).join(', ')} changed on ${admin.nameServers.addresses.join(', ')}`)
     }
     const load = async (): Promise<Settings> => {
       if (!nameServers) return admin.brokers.config(await theBroker(admin, options))
@@ -53,6 +57,23 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
       tableOr('no such setting', ['SETTING', 'VALUE'], Object.entries(settings), width)
     )
   })
+}
+
+/** Settings are not replicated, so a change on the master alone ends with its role. */
+async function setOnBroker(admin: Admin, set: Settings, options: Options): Promise<void> {
+  const broker = await theBroker(admin, options)
+  const named = (await admin.brokers.list()).find(({ brokerName }) => brokerName === broker)
+  const addresses = [...(named?.brokerAddrs.values() ?? [])]
+  if (options.replicas && named === undefined)
+    throw new Error(`--replicas needs the name of a registered broker, not ${broker}`)
+  for (const target of options.replicas ? addresses : [broker]) {
+    await admin.brokers.updateConfig(target, set)
+    done(`${Object.keys(set).join(', ')} changed on ${target}`)
+  }
+  if (!options.replicas && addresses.length > 1)
+    printErrorWrapped(
+      `warning: the slaves of ${broker} are unchanged, so a failover undoes this; repeat it with --replicas`
+    )
 }
 
 function hasPart(name: string, parts: readonly string[]): boolean {

@@ -82,7 +82,7 @@ function DeadLettersOf({ group, query }: { readonly group: string; readonly quer
         </a>
       )
     },
-    { title: 'Letters', kind: 'number', cell: row => count(row.count) },
+    { title: 'Count', kind: 'number', cell: row => count(row.count) },
     { title: 'Last failed', isMinor: true, cell: ({ latest }) => ago(latest?.timestamp ?? 0) }
   ]
   return (
@@ -118,7 +118,7 @@ function DeadLettersOf({ group, query }: { readonly group: string; readonly quer
             </>
           )}
           <h2>
-            {reason === undefined ? 'Pending letters' : shortError(reason)}{' '}
+            {reason === undefined ? 'Pending dead letters' : shortError(reason)}{' '}
             {reason !== undefined && (
               <small>
                 <a href={href('dead-letters', { group })}>Show all reasons</a>

@@ -136,7 +136,7 @@ export class Links implements Popping, LinkOwner {
     this.#service.leases.renew()
     const isFull = this.#service.leases.heldCount >= MAX_HELD_MESSAGES
     if (isFull && !this.#wasFull) {
-      const text = `${MAX_HELD_MESSAGES} messages wait for a retry or are suspended, so no other name is fetched; add members`
+      const text = `${MAX_HELD_MESSAGES} messages wait for a retry or are suspended, so no other lite topic is fetched; add members`
       this.member.report(new BusyError(text), 'consuming lite topics')
     }
     this.#wasFull = isFull

@@ -95,7 +95,7 @@ export class JobFields {
     const fields = jobFieldsOf(message) ?? []
     for (const name of fields) {
       const advice = adviceFor(name)
-      const cause = name === 'deduplicationId' ? `${name} is no string` : `a message has no field ${name}`
+      const cause = name === 'deduplicationId' ? `${name} is not a string` : `a message has no field ${name}`
       if (advice !== undefined) this.#report(topic, name, `${cause}, so it is ignored: ${advice}`)
     }
     if (!fields.includes('priority')) return message

@@ -59,7 +59,7 @@ pub(crate) fn is_served(mapping: &TopicQueueMappingDetail, broker_name: &str) ->
 pub(crate) fn unserved(mapping: &TopicQueueMappingDetail, broker_name: &str) -> Option<String> {
     (!is_served(mapping, broker_name)).then(|| {
         format!(
-            "static topic {} has queues that were moved or are numbered otherwise in the store, so it is served as an ordinary topic; \
+            "static topic {} has queues that were moved or have other ids in the store, so it is served as an ordinary topic; \
              let its consumers finish, delete it, and create it again",
             mapping.topic
         )

@@ -109,7 +109,9 @@ impl ConfigFile {
                 Ok(())
             }
             (Some(cause), before) => {
-                let remark = format!("config/{file} cannot be written ({cause}); it is tried again until it can");
+                let remark = format!(
+                    "config/{file} cannot be written ({cause}); the broker retries until you fix the cause"
+                );
                 if before.is_none() {
                     self.events.emit(BrokerEvent::PersistFailed { file, cause });
                 }

@@ -92,7 +92,8 @@ fn what_could_not_be_written_for_a_while_is_there_after_a_restart_and_what_was_d
     assert_eq!(refused.code, response_code::SERVICE_NOT_AVAILABLE, "{refused:?}");
     faults.heal();
     until("both files are written again", || {
-        events.lock().iter().filter(|event| event.ends_with("is written and has everything again")).count() == 2
+        events.lock().iter().filter(|event| event.ends_with("can be written again, and no change was lost")).count()
+            == 2
     });
     let failures = events.lock().iter().filter(|event| event.contains("cannot be written")).count();
     assert_eq!(failures, 2, "the operator hears once of each file: {:?}", events.lock());

@@ -45,7 +45,7 @@ impl Machine {
         let clock = Arc::new(VirtualClock::new(0));
         let disk = FaultFs::new();
         disk.set_clock(clock.clone());
-        // The record format cannot detect every sector that is torn in the middle (docs/failures.md).
+        // The record format cannot detect every sector that is torn in the middle (internals/storage.md).
         disk.set_whole_sectors(true);
         let name_server_loops = EventLoops::new(1, "namesrv")?;
         Ok(Self {
