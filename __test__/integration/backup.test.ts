@@ -245,6 +245,10 @@ describe('a backup', { concurrency: 2 }, () => {
       assert.equal(await lastBackup(source), 0)
       await source.backUp(at.backup)
       time = await lastBackup(source)
+      assert.match(
+        (await succeeds(['doctor', '-n', source.server.nameServerAddress])).stdout,
+        /last backed up \d+ s ago/
+      )
       assert.ok(time >= before && time <= Date.now(), `${time}`)
     }
     await succeeds(['restore', at.backup, '--data', at.other])
@@ -278,6 +282,12 @@ describe('a backup', { concurrency: 2 }, () => {
 
     await succeeds(['restore', backup, '--data', second.path('alone'), '--broker', 'broker-b'])
     await using alone = await open({ dataDir: second.path('alone') })
-    assert.equal((await bodiesIn(alone.admin, topic)).length, 10)
+    // A send that is retried changes its broker, so the share is not always half.
+    const queues = (await second.admin.topics.stats(topic)).queues.filter(
+      ({ queue }) => queue.brokerName === 'broker-b'
+    )
+    const share = queues.reduce((sum, { maxOffset }) => sum + maxOffset.toNumber(), 0)
+    assert.ok(share > 0 && share < sent.length, `${share}`)
+    assert.equal((await bodiesIn(alone.admin, topic)).length, share)
   })
 })

@@ -5,10 +5,14 @@ import { copyFileSync, readFileSync, statfsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { VERSION } from '../../ts/cli/version.js'
+import { examineBrokers } from '../../ts/doctor/servers.js'
 import { certificateOf, mixedVersions, versionOf } from '../../ts/doctor/upkeep.js'
-import { Admin, type Server, startServer } from '../../ts/index.js'
+import { Admin, type Server, startCluster, startServer } from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { PATIENT_CLUSTER } from '../interop/helpers/patient-cluster.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
+import { until } from '../interop/helpers/until.js'
+import { succeeds } from './helpers/site.js'
 
 const DAY_MS = 86_400_000
 
@@ -65,6 +69,21 @@ describe('doctor', () => {
     })
     assert.deepEqual(levels, [undefined, 'warning', 'fault'])
     assert.deepEqual(certificateOf('broker a', {}), [])
+  })
+
+  it('warns of a setting that only the master has, until it is set on all replicas', async () => {
+    await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+    const namesrvAddr = cluster.nameServerAddress
+    await using admin = new Admin({ namesrvAddr })
+    await admin.start()
+    const warnings = async () =>
+      (await examineBrokers(admin, await admin.brokers.list())).filter(({ what }) => what.includes('differ in'))
+    const set = ['config', '--set', 'fileReservedTime=96', '-n', namesrvAddr]
+    await until('all replicas are registered', async () => (await admin.brokers.list())[0]?.brokerAddrs.size === 3)
+    assert.match((await succeeds(set)).stderr, /repeat it with\s+--replicas/)
+    assert.match((await warnings())[0]!.what, /differ in fileReservedTime .*96 at/)
+    await succeeds([...set, '--replicas'])
+    assert.deepEqual(await warnings(), [])
   })
 
   it("warns of different versions of this package, but not of Apache's brokers beside it", () => {

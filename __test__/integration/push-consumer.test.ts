@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import Long from 'long'
 import {
+  Admin,
   type ConsumeMessageContext,
   type ConsumerHealth,
   MessageQueue,
@@ -34,6 +35,21 @@ describe('a push consumer', () => {
     assert.equal(own.assignedMessageQueues.filter(mq => mq.topic === topic).length, 4)
     own.resume()
     await consumer.untilReceived(13)
+  })
+
+  it('leaves no lag of the messages that its filter has rejected after the last one that it got', async () => {
+    const topic = 'FilteredEnd'
+    await using producer = await startProducer(server)
+    await producer.createTopic('TBW102', topic, 1)
+    for (const tags of ['paid', 'new', 'new']) await producer.send({ topic, tags, body: tags })
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+    await admin.start()
+    await until('all are in the queue', async () => (await admin.topics.stats(topic)).queues[0]!.maxOffset.eq(3))
+    {
+      await using consumer = await TestConsumer.start(server, { topic, consumerGroup: topic, expression: 'paid' })
+      await consumer.untilReceived(1)
+    }
+    assert.equal((await admin.groups.lag(topic)).lag.toNumber(), 0)
   })
 
   it('misses no message of the tag that it changes to while the broker holds its pull', async () => {

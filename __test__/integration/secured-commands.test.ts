@@ -1,7 +1,7 @@
 /** The command line and the console on our broker, with enforced TLS, client certificates and users. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { type Server, startServer } from '../../ts/index.js'
+import { Admin, type Server, startServer } from '../../ts/index.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { itManagesAccess } from './helpers/access-commands.js'
 import { Cli } from './helpers/cli.js'
@@ -69,6 +69,17 @@ describe('commands on a secured broker', () => {
       assert.match(command.stdout + command.stderr, expected)
       assert.doesNotMatch(command.stdout + command.stderr, /the-secret/)
     }
+  })
+
+  it('end consume with the permission that its user lacks', async () => {
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress, tls, credentials })
+    await admin.start()
+    await admin.topics.create('Closed')
+    await admin.access.createUser('guest', { password: 'the-secret-of-guest' })
+    await admin.access.allow('User:guest', [{ resource: 'Group:guests', actions: ['Sub'], decision: 'Allow' }])
+    const env = { ...secured(), ROCKETMQ_ACCESS_KEY: 'guest', ROCKETMQ_SECRET_KEY: 'the-secret-of-guest' }
+    await using consume = new Cli(['consume', '-t', 'Closed', '-g', 'guests'], env)
+    await consume.failsWith(/User:guest has no permission to access Topic:Closed/)
   })
 
   it('have doctor name what is wrong with a connection', async () => {

@@ -3,7 +3,9 @@ import type { MessageExt } from '../message/message-ext.js'
 import { whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
+import { BrokerError } from '../errors.js'
 import { counted } from '../format.js'
+import { ResponseCode } from '../remoting/request-code.js'
 import { jsonOf } from './message-json.js'
 import { exitOnOutputError, print, printError, stopSignal, untilStopped, warn } from './terminal.js'
 
@@ -40,12 +42,17 @@ async function run(options: Options): Promise<void> {
   const stop = stopSignal()
   exitOnOutputError()
   const { PushConsumer } = await import('../consumer/push-consumer.js')
+  let refusals: [error: Error, doing: string][] | undefined = []
   await using consumer = new PushConsumer({
     namesrvAddr: options.nameServer,
     consumerGroup: options.group,
     ...connectionOf(options),
     consumeFromWhere: options.fromFirst ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
-    onError: warn
+    onError: (error, doing) => {
+      const isRefusal = error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION
+      if (isRefusal && refusals !== undefined) refusals.push([error, doing])
+      else warn(error, doing)
+    }
   })
   const enough = new AbortController()
   const format = options.json ? jsonLine : textLine
@@ -59,6 +66,11 @@ async function run(options: Options): Promise<void> {
     enough.abort()
   })
   await consumer.start()
+  // One broker may refuse while another has queues to read.
+  if (refusals.length > 0 && !consumer.assignedMessageQueues.some(({ topic }) => topic === options.topic))
+    throw refusals[0]![0]
+  for (const [error, doing] of refusals) warn(error, doing)
+  refusals = undefined
   await untilStopped(AbortSignal.any([stop, enough.signal]))
   await consumer.shutdown()
   printError(`consumed ${counted(printed, 'message')}`)

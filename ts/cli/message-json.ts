@@ -54,6 +54,7 @@ const METADATA_FIELDS = new Set([
   'bornTimestamp',
   'storeTimestamp',
   'failure',
+  'replayed',
   'track'
 ])
 

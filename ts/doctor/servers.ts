@@ -9,7 +9,7 @@ import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { isLoopback } from './loopback.js'
-import { certificateOf, mixedVersions, versionOf } from './upkeep.js'
+import { backupOf, certificateOf, mixedVersions, unequalSettings, versionOf } from './upkeep.js'
 
 /** Delayed messages follow the broker's clock, which is known only to the second. */
 const CLOCK_SKEW_MS = 3_000
@@ -108,7 +108,18 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
       )
     )
   const responding = examined.flatMap(({ address, runtime }) => (isError(runtime) ? [] : [{ address, runtime }]))
-  return [...findings, ...examined.flatMap(judge), ...mixedVersions(responding)]
+  const configured = examined.flatMap(({ address, config }) => (isError(config) ? [] : [{ address, config }]))
+  const backups = brokers.flatMap(({ brokerName, brokerAddrs }) => {
+    const master = responding.find(({ address }) => address === brokerAddrs.get(MASTER_ID))
+    return master === undefined ? [] : backupOf(`broker ${brokerName}`, master.runtime)
+  })
+  return [
+    ...findings,
+    ...examined.flatMap(judge),
+    ...mixedVersions(responding),
+    ...unequalSettings(configured),
+    ...backups
+  ]
 }
 
 async function examine(admin: Admin, machine: { brokerName: string; address: string }): Promise<Examined> {

@@ -2,12 +2,28 @@
 import { isNativeBroker } from '../admin/runtime-info.js'
 import { localTime, span } from '../format.js'
 import type { Finding } from './finding.js'
-import { fault, warning } from './finding.js'
+import { fault, ok, warning } from './finding.js'
 
 type Runtime = Readonly<Record<string, string>>
 
 /** Let's Encrypt renews 30 days ahead, so a certificate with less than this has missed its renewal. */
 const RENEWAL_MS = 21 * 86_400_000
+
+/** They decide which messages are accepted, and how safely and how long they are kept. */
+const SHARED_SETTINGS = [
+  'autoCreateSubscriptionGroup',
+  'autoCreateTopicEnable',
+  'commitLogMaxBytes',
+  'enablePropertyFilter',
+  'fileReservedTime',
+  'flushDiskType',
+  'maxMessageSize',
+  'messageDelayLevel',
+  'minInSyncReplicas',
+  'recallMessageEnable',
+  'timerMaxDelaySec',
+  'transactionCheckMax'
+]
 
 export function versionOf(runtime: Runtime): string {
   if (!isNativeBroker(runtime)) return runtime['brokerVersionDesc'] ?? 'unknown'
@@ -22,6 +38,32 @@ export function certificateOf(who: string, { certificateExpiryTimestamp, certifi
   const advice = 'replace the file; the broker loads it without a restart'
   if (leftMs <= 0) return [fault(`${what} expired on ${localTime(expiresMs)}`, advice)]
   return [warning(`${what} expires in ${span(leftMs)}, on ${localTime(expiresMs)}`, advice)]
+}
+
+/** A backup that has stopped running is easily overlooked. */
+export function backupOf(who: string, { lastBackupTimestamp }: Runtime): Finding[] {
+  const beganMs = Number(lastBackupTimestamp ?? 0)
+  return beganMs > 0 ? [ok(`${who} was last backed up ${span(Date.now() - beganMs)} ago`)] : []
+}
+
+/** Settings are not replicated, so a node that was replaced, or down during a change, has others. */
+export function unequalSettings(
+  replicas: readonly { readonly address: string; readonly config: Runtime }[]
+): Finding[] {
+  // Only these can become the master. A standby may keep messages longer on purpose.
+  const electable = replicas.filter(
+    ({ config }) => config['enableControllerMode'] === 'true' && config['asyncLearner'] !== 'true'
+  )
+  return [...new Set(electable.map(({ config }) => config['brokerName']))].flatMap(brokerName => {
+    const own = electable.filter(({ config }) => config['brokerName'] === brokerName)
+    return SHARED_SETTINGS.filter(name => new Set(own.map(({ config }) => config[name])).size > 1).map(name => {
+      const values = own.map(({ address, config }) => `${config[name] ?? 'unset'} at ${address}`)
+      return warning(
+        `the replicas of ${brokerName} differ in ${name} (${values.join(', ')}), so a failover changes it`,
+        `give all the same value in broker.conf, or with rocketmq-native config --broker ${brokerName} --replicas --set ${name}=<value>`
+      )
+    })
+  })
 }
 
 /** An upgrade that was not finished. */

@@ -119,6 +119,7 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP, '--key', 'other'), { group: GROUP, sent: 0 })
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 1 })
       assert.match(await run('dlq', 'ls', '-g', GROUP, '--all'), /refused \(already replayed\)/)
+      assert.match(await run('dlq', 'ls', '-g', GROUP, '--all', '--json'), /"replayed":true/)
       assert.deepEqual(await json('dlq', 'replay', '-g', GROUP), { group: GROUP, sent: 0 })
       assert.match(await run('messages', 'find', '-t', TOPIC, '--max', '1'), /order 3\n$/)
       await using misspelt = cli('dlq', 'ls', '-g', 'CommandGruop', '-n', ask().nameServer)

@@ -9,6 +9,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { nonBlank, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
+import { jsonOf } from '../message-json.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
 import { print, printError, stopSignal, terminalWidth } from '../terminal.js'
@@ -188,13 +189,17 @@ async function listLetters(admin: Admin, group: string, options: Options): Promi
     }
   }
   const reasons = await countReasons(keepingFirst())
-  if (json) return listMessages(options, shown)
+  const replayed = options.all ? await replayedAmong(admin, group, shown) : new Set<string>()
+  if (json) {
+    for (const letter of shown.toSorted((a, b) => a.storeTimestamp - b.storeTimestamp))
+      print(JSON.stringify({ ...jsonOf(letter), ...(replayed.has(letter.offsetMsgId) && { replayed: true }) }))
+    return
+  }
   if (shown.length === 0) return print(noLetters(options))
   const top = reasons.slice(0, SHOWN_REASONS)
   const rows = top.map(({ count, latest, reason }) => [grouped(count), clock(latest?.timestamp ?? 0), reason])
   for (const line of table(['COUNT', 'LAST FAILED', 'REASON'], rows, terminalWidth())) print(line)
   if (reasons.length > top.length) print(`and ${counted(reasons.length - top.length, 'more reason')}`)
-  const replayed = options.all ? await replayedAmong(admin, group, shown) : new Set<string>()
   for (const { reason } of reasons) {
     for (const wasReplayed of [false, true]) {
       const letters = shown.filter(

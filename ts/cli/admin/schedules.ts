@@ -111,10 +111,12 @@ function lines(schedules: readonly ScheduleInfo[], width: number): string[] {
     grouped(each.missed)
   ])
   const problems = schedules.flatMap(({ name, problem }) => (problem === undefined ? [] : `${name}: ${problem}`))
+  const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone
   return [
     ...tableOr('no schedules', ['NAME', 'TOPIC', 'WHEN', 'NEXT', 'LAST', 'MISSED'], rows, width, {
       minor: ['LAST', 'TOPIC']
     }),
+    ...(schedules.some(({ timeZone }) => timeZone !== undefined && timeZone !== zone) ? [`times are in ${zone}`] : []),
     ...(problems.length === 0 ? [] : ['', ...problems])
   ]
 }

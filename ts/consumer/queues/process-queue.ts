@@ -44,6 +44,8 @@ export class ProcessQueue {
   #messageBytes = 0
   /** The highest offset seen. */
   #lastOffset = -1
+  /** Where the next pull starts. The filter has rejected all between the highest offset and this one. */
+  pulledTo = 0
   /** Listener calls and send-backs in flight. */
   #inFlight = 0
   #onDrained: (() => void)[] = []
@@ -131,7 +133,7 @@ export class ProcessQueue {
     while (this.#head < this.#tail && this.#done[this.#head & mask] === 1) this.#head++
     while (this.#head < this.#tail && this.#done[(this.#tail - 1) & mask] === 1) this.#tail--
     if (this.offsetReleased) return -1
-    return this.#head === this.#tail ? this.#lastOffset + 1 : this.#offset(this.#head)
+    return this.#head === this.#tail ? Math.max(this.#lastOffset + 1, this.pulledTo) : this.#offset(this.#head)
   }
 
   /** Records the start of a listener call or a send-back. */

@@ -312,6 +312,7 @@ export class PullTask implements QueueReader {
 
   /** Moves the group's offset over filtered and expired messages, but never past an unfinished one. */
   #skipIfIdle(): void {
+    this.processQueue.pulledTo = this.#nextOffset
     if (this.processQueue.messageCount === 0) this.#context.skipTo(this.#mq, this.#nextOffset)
   }
 
