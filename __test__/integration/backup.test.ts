@@ -58,6 +58,12 @@ function filesOf(backup: string): Map<string, number> {
   return new Map(names.map(name => [name, statSync(join(backup, name)).mtimeMs]))
 }
 
+/** As the console shows it. */
+async function lastBackup({ admin }: { admin: Admin }): Promise<number> {
+  const { runtime } = (await listBrokers(admin, {}))[0]!
+  return 'error' in runtime ? assert.fail(runtime.error) : runtime.backupTimestamp!
+}
+
 const envOf = (user: string) => ({ ROCKETMQ_ACCESS_KEY: user, ROCKETMQ_SECRET_KEY: keyOf(user).secretKey })
 
 describe('a backup', { concurrency: 2 }, () => {
@@ -235,9 +241,6 @@ describe('a backup', { concurrency: 2 }, () => {
 
   it('is remembered by the broker across a restart, and by the broker that is restored from it', async () => {
     using at = paths()
-    const lastBackup = async ({ admin, server }: Awaited<ReturnType<typeof open>>) =>
-      (await listBrokers(admin, {})).map(({ runtime }) => ('error' in runtime ? NaN : runtime.backupTimestamp))[0] ??
-      assert.fail(`${server.nameServerAddress} lists no broker`)
     const before = Date.now()
     let time: number
     {

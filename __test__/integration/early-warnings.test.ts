@@ -12,6 +12,7 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { PATIENT_CLUSTER } from '../interop/helpers/patient-cluster.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { until } from '../interop/helpers/until.js'
+import { cli } from './helpers/cli.js'
 import { succeeds } from './helpers/site.js'
 
 const DAY_MS = 86_400_000
@@ -80,10 +81,18 @@ describe('doctor', () => {
       (await examineBrokers(admin, await admin.brokers.list())).filter(({ what }) => what.includes('differ in'))
     const set = ['config', '--set', 'fileReservedTime=96', '-n', namesrvAddr]
     await until('all replicas are registered', async () => (await admin.brokers.list())[0]?.brokerAddrs.size === 3)
-    assert.match((await succeeds(set)).stderr, /repeat it with\s+--replicas/)
+    assert.match((await succeeds(set)).stderr, /--replicas changes all/)
     assert.match((await warnings())[0]!.what, /differ in fileReservedTime .*96 at/)
     await succeeds([...set, '--replicas'])
     assert.deepEqual(await warnings(), [])
+
+    const master = await cluster.master()
+    const slave = cluster.nodes.find(each => each !== master)!
+    await slave.stop()
+    await using partly = cli('config', '--set', 'fileReservedTime=120', '--replicas', '-n', namesrvAddr)
+    assert.equal(await partly.exited(), 1)
+    assert.equal(partly.stderr.match(/fileReservedTime changed on/g)?.length, 2)
+    assert.match(partly.stderr, /some replicas of broker-a may be unchanged/)
   })
 
   it("warns of different versions of this package, but not of Apache's brokers beside it", () => {

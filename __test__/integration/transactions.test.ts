@@ -54,12 +54,11 @@ describe('transactions on our broker', () => {
   it('warn once of a local transaction that returns nothing, and not of one that does not know', async () => {
     await using server: Server = await startServer()
     const warnings: string[] = []
-    const ignore = () => undefined
     await using producer = new TransactionProducer({
       namesrvAddr: server.nameServerAddress,
       producerGroup: 'transactions',
       transactionListener: { checkLocalTransaction: unknown },
-      logger: { debug: ignore, info: ignore, error: ignore, warn: (_, text) => void warnings.push(text) }
+      logger: { debug: unknown, info: unknown, error: unknown, warn: (_, text) => void warnings.push(text) }
     })
     await producer.start()
     await producer.sendMessageInTransaction({ topic: 'Meant', body: 'x' }, () => 'UNKNOWN')

@@ -79,7 +79,7 @@ export async function takeBackup(
 async function reportComplete(source: Source, { onWarning }: BackupOptions): Promise<void> {
   await source.complete().catch((error: unknown) => {
     const { brokerName } = source.summary
-    onWarning(`the backup is complete, but broker ${brokerName} still shows the one before: ${toError(error).message}`)
+    onWarning(`the backup is complete, but broker ${brokerName} has not recorded its time: ${toError(error).message}`)
   })
 }
 

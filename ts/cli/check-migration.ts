@@ -3,7 +3,7 @@ import type { Admin } from '../admin/admin.js'
 import { counted } from '../format.js'
 import { type AdminCommandOptions, adminCommand, withAdmin } from './admin/command.js'
 import { directoryPath } from './arguments.js'
-import { print, terminalWidth, wrapped } from './terminal.js'
+import { print, printBeside } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
   readonly config?: string
@@ -56,11 +56,6 @@ async function run(options: Options): Promise<void> {
   }
   print()
   print(`${counted(count('refused'), 'refusal')}, ${counted(count('differs'), 'difference')}`)
-}
-
-function printBeside(mark: string, text: string): void {
-  for (const [index, line] of wrapped(text, terminalWidth() - mark.length).entries())
-    print((index === 0 ? mark : ' '.repeat(mark.length)) + line.trimStart())
 }
 
 async function examine(subject: string, settings: string, topics?: Buffer): Promise<Item[]> {

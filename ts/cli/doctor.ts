@@ -5,7 +5,7 @@ import { whole } from './arguments.js'
 import type { Finding } from '../doctor/finding.js'
 import { unexamined } from '../doctor/finding.js'
 import { counted } from '../format.js'
-import { inFlagTerms, print, printError } from './terminal.js'
+import { inFlagTerms, print, printBeside, printError } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
   readonly topic?: string
@@ -42,8 +42,8 @@ async function run(options: Options): Promise<void> {
       all.push(...findings)
       if (json) return
       for (const { level, what, advice } of findings) {
-        print(`${MARKS[level]} ${inFlagTerms(what)}`)
-        if (advice !== undefined) print(`        -> ${advice}`)
+        printBeside(`${MARKS[level]} `, inFlagTerms(what))
+        if (advice !== undefined) printBeside('        -> ', advice)
       }
     }
     const { hasBrokers, isProxy } = await examineCluster(admin, report)

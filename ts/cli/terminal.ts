@@ -47,6 +47,12 @@ export function wrapped(line: string, width: number): string[] {
   return [...lines, current]
 }
 
+/** Prints a text after a mark. In a terminal it is wrapped, and further lines are indented to its start. */
+export function printBeside(mark: string, text: string): void {
+  for (const [index, line] of wrapped(text, terminalWidth() - mark.length).entries())
+    print((index === 0 ? mark : ' '.repeat(mark.length)) + line.trimStart())
+}
+
 /** Writes a line to standard error, wrapped if that is a terminal. */
 export function printErrorWrapped(line: string): void {
   wrapped(line, process.stderr.columns || Infinity).forEach(printError)

@@ -60,7 +60,7 @@ export function unequalSettings(
       const values = own.map(({ address, config }) => `${config[name] ?? 'unset'} at ${address}`)
       return warning(
         `the replicas of ${brokerName} differ in ${name} (${values.join(', ')}), so a failover changes it`,
-        `give all the same value in broker.conf, or with rocketmq-native config --broker ${brokerName} --replicas --set ${name}=<value>`
+        `give ${name} the same value in the broker.conf of every node, and restart those that you change`
       )
     })
   })

@@ -239,6 +239,14 @@ impl Election<'_> {
         Change::Elect { id, based_on: self.group.epochs, keeps_eligible, is_held: Some(is_held) }
     }
 
+    /// Whether electing `id` makes up for a fault, unlike a group's first election and a planned move that loses nothing.
+    pub(crate) fn is_failover(&self, id: i64, chooser: Chooser) -> bool {
+        let is_planned = matches!(chooser, Chooser::Operator)
+            || self.group.master.is_some_and(|master| self.is_draining(master))
+            || self.preferred_successor() == Some(id);
+        self.group.epochs.master > 0 && !(is_planned && self.group.is_complete(id))
+    }
+
     /// What the event of the election of `id` has to add.
     pub(crate) fn remark(&self, id: i64) -> String {
         let group = self.group;

@@ -86,10 +86,10 @@ impl Node {
         chooser: Chooser,
     ) -> Result<Group, Refusal> {
         self.prepare_hand_over(broker_name, before).await;
-        let (change, remark) =
-            self.decide(broker_name, before, |election| (election.elect(id, chooser), election.remark(id)));
+        let (change, remark, is_failover) = self.decide(broker_name, before, |election| {
+            (election.elect(id, chooser), election.remark(id), election.is_failover(id, chooser))
+        });
         let group = self.write(broker_name, change).await?;
-        let is_failover = matches!(chooser, Chooser::Controller) && before.epochs.master > 0;
         let event = if is_failover { Event::Problem } else { Event::Change };
         (self.on_event)(event(format!(
             "{broker_name}: elected replica {id} at {} as master of epoch {}{remark}",

@@ -1,6 +1,8 @@
 import { type Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { printableSetting } from '../../admin/properties.js'
+import { toError } from '../../errors.js'
+import type { BrokerData } from '../../route/topic-route-data.js'
 import { pairs } from '../arguments.js'
 import { tableOr } from '../table.js'
 import { printErrorWrapped } from '../terminal.js'
@@ -29,7 +31,9 @@ export function configCommand(): Command {
     .option('-b, --broker <broker>', 'broker name or address; needed if there are several')
     .option('--name-servers', 'the settings of the name servers instead')
     .option('--set <name=value>', 'change a setting; can be repeated', pairs)
-    .addOption(new Option('--replicas', 'with --set: on all replicas of the broker').conflicts('nameServers'))
+    .addOption(
+      new Option('--replicas', 'with --set: on all replicas of the broker, except standbys').conflicts('nameServers')
+    )
     .addHelpText('after', NOTES)
     .action(run)
 }
@@ -59,21 +63,42 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
   })
 }
 
-/** Settings are not replicated, so a change on the master alone ends with its role. */
+/** Settings are not replicated, so a change on one replica ends with its role. */
 async function setOnBroker(admin: Admin, set: Settings, options: Options): Promise<void> {
   const broker = await theBroker(admin, options)
-  const named = (await admin.brokers.list()).find(({ brokerName }) => brokerName === broker)
-  const addresses = [...(named?.brokerAddrs.values() ?? [])]
-  if (options.replicas && named === undefined)
-    throw new Error(`--replicas needs the name of a registered broker, not ${broker}`)
-  for (const target of options.replicas ? addresses : [broker]) {
-    await admin.brokers.updateConfig(target, set)
-    done(`${Object.keys(set).join(', ')} changed on ${target}`)
+  const known = (await admin.brokers.list()).find(
+    ({ brokerName, brokerAddrs }) => brokerName === broker || [...brokerAddrs.values()].includes(broker)
+  )
+  if (options.replicas) {
+    if (known === undefined) throw new Error(`no name server lists the broker ${broker}, so its replicas are unknown`)
+    return setOnReplicas(admin, set, known)
   }
-  if (!options.replicas && addresses.length > 1)
-    printErrorWrapped(
-      `warning: the slaves of ${broker} are unchanged, so a failover undoes this; repeat it with --replicas`
-    )
+  await admin.brokers.updateConfig(broker, set)
+  done(`${Object.keys(set).join(', ')} changed on ${broker}`)
+  if (known !== undefined && known.brokerAddrs.size > 1)
+    printErrorWrapped(`warning: the other replicas of ${known.brokerName} are unchanged; --replicas changes all`)
+}
+
+/** Changes as many as it can. @throws Error that names the others */
+async function setOnReplicas(admin: Admin, set: Settings, { brokerName, brokerAddrs }: BrokerData): Promise<void> {
+  // Name servers forget a replica that is down, but a controller does not.
+  const isElected = (await admin.replicas.controllers()).some(({ brokerNames }) => brokerNames?.includes(brokerName))
+  const replicas = isElected ? (await admin.replicas.get(brokerName)).replicas : []
+  const failures: string[] = []
+  for (const address of new Set([...brokerAddrs.values(), ...replicas.map(each => each.address)])) {
+    try {
+      // A standby often differs on purpose, such as by a longer retention.
+      if ((await admin.brokers.config(address))['asyncLearner'] === 'true') {
+        done(`the standby ${address} is left as it is; --broker ${address} changes it`)
+        continue
+      }
+      await admin.brokers.updateConfig(address, set)
+      done(`${Object.keys(set).join(', ')} changed on ${address}`)
+    } catch (error) {
+      failures.push(`${address}: ${toError(error).message}`)
+    }
+  }
+  if (failures.length > 0) throw new Error(`some replicas of ${brokerName} may be unchanged: ${failures.join('; ')}`)
 }
 
 function hasPart(name: string, parts: readonly string[]): boolean {

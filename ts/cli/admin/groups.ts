@@ -142,7 +142,7 @@ function settingLines<Config extends GroupConfig>(
       'ORDERLY',
       'RETRIES',
       ...(hasLimits ? ['LIMITS'] : []),
-      ...(hasLite ? ['LITE PARENT', 'MODE'] : [])
+      ...(hasLite ? ['LITE PARENT', 'LITE MODE'] : [])
     ],
     rows,
     width,
@@ -189,6 +189,12 @@ async function describe(group: string, options: Options): Promise<void> {
   })
 }
 
+const CONSUMER_KINDS: Readonly<Record<string, string>> = {
+  CONSUME_PASSIVELY: 'push consumers',
+  CONSUME_ACTIVELY: 'pull consumers',
+  CONSUME_POP: 'POP consumers'
+}
+
 function memberLines({ connections, subscriptions, consumeType, messageModel }: GroupMembers, width: number): string[] {
   return [
     ...table(
@@ -203,7 +209,7 @@ function memberLines({ connections, subscriptions, consumeType, messageModel }: 
       width
     ),
     '',
-    `${consumeType}, ${messageModel}`
+    `${consumeType}, ${messageModel}: ${CONSUMER_KINDS[consumeType] ?? 'consumers'} that ${messageModel === 'BROADCASTING' ? 'each get all messages' : 'share the messages'}`
   ]
 }
 

@@ -188,14 +188,14 @@ async function status(id: string | undefined, options: Options): Promise<void> {
   })
 }
 
-function statusLines(statuses: readonly MessageStatus[]): string[] {
+function statusLines(statuses: readonly MessageStatus[], width: number): string[] {
   const rows = statuses.map(each => [
     each.msgId,
     each.group ?? '-',
     statusText(each),
     each.failure === undefined ? '-' : failureText(each.failure)
   ])
-  return table(['ID', 'GROUP', 'STATE', 'LAST ERROR'], rows)
+  return table(['ID', 'GROUP', 'STATE', 'LAST ERROR'], rows, width, { whole: 'ID' })
 }
 
 async function resend(id: string, options: Options): Promise<void> {

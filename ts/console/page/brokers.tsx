@@ -40,7 +40,11 @@ const COLUMNS: readonly Column<BrokerRow>[] = [
   { title: 'Stored today', kind: 'number', isMinor: true, cell: ifReported(({ putToday }) => count(putToday)) },
   { title: 'Disk', cell: ifReported(runtime => <Disk runtime={runtime} />) },
   { title: 'Oldest message', isMinor: true, cell: ifReported(({ earliestTimestamp }) => ago(earliestTimestamp)) },
-  { title: 'Last backup', cell: ifReported(({ backupTimestamp: at }) => (at === 0 ? 'none' : ago(at ?? 0))) },
+  {
+    title: 'Last backup',
+    isMinor: true,
+    cell: ifReported(({ backupTimestamp: at }) => (at === 0 ? 'none' : ago(at ?? 0)))
+  },
   { title: 'Uptime', isMinor: true, cell: ifReported(({ bootTimestamp }) => span(Date.now() - bootTimestamp)) },
   { title: 'Version', isMinor: true, cell: ifReported(({ version }) => version) }
 ]

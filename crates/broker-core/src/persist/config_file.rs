@@ -109,9 +109,8 @@ impl ConfigFile {
                 Ok(())
             }
             (Some(cause), before) => {
-                let remark = format!(
-                    "config/{file} cannot be written ({cause}); the broker retries until you fix the cause"
-                );
+                let remark =
+                    format!("config/{file} cannot be written ({cause}); the broker retries until you fix the cause");
                 if before.is_none() {
                     self.events.emit(BrokerEvent::PersistFailed { file, cause });
                 }

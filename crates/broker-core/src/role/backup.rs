@@ -10,6 +10,7 @@ use super::snapshot::{Tables, progress};
 use super::states::{owner_of, states};
 use crate::context::Core;
 use crate::meta::progress::{Digests, Progress};
+use crate::persist::Table;
 use crate::pipeline::store_error;
 
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
@@ -76,9 +77,11 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
     Ok(lines.join(&b'\n'))
 }
 
-/// Records that a backup of the state with this time is complete. Slaves copy the time, so it outlasts a failover.
-pub fn record(core: &Core, time_ms: i64) {
-    core.meta.last_backup.lock().time_ms = Some(time_ms);
+/// Records that a backup of the state with this time is complete, and returns an empty body. Slaves copy the time. Blocks.
+pub fn record(time_ms: &i64, core: &Core) -> Result<Vec<u8>, Refusal> {
+    core.meta.last_backup.lock().time_ms = Some(*time_ms);
+    let is_saved = core.meta.last_backup.persist();
+    is_saved.then(Vec::new).ok_or_else(|| Refusal::system_error("config/lastBackup.json cannot be written"))
 }
 
 fn term(core: &Core) -> String {

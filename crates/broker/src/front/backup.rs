@@ -4,7 +4,7 @@ use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::backup::{self, LogRequest};
 use rocketmq_codec::{Refusal, response_code};
-use rocketmq_remoting::reply::{Handled, field, json_body, succeed_empty};
+use rocketmq_remoting::reply::{Handled, field};
 
 use super::context::Call;
 
@@ -34,10 +34,7 @@ pub(super) fn read_backup(call: Call<'_>) -> Handled {
             let export = move |_: &_| access.export_file(&user).map_err(std::io::Error::other);
             snapshots.page_of(core, connection, request, false, export)
         }
-        ("complete", _) => {
-            backup::record(core, json_body(request)?);
-            succeed_empty(request, call.out)
-        }
+        ("complete", _) => snapshots.read_store(core, connection, request, backup::record),
         _ => Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup")),
     }
 }
