@@ -170,6 +170,7 @@ describe('of the same work', () => {
       'damagedPlaces',
       'droppedMessages',
       'ignoredRetention',
+      'lastBackupTimestamp',
       'lastDamage',
       'lastDropReason',
       'lastRemovalReason',
