@@ -89,6 +89,12 @@ function detailOf(error: Error): string {
   return isError(error.cause) ? `because: ${error.cause.message}` : ''
 }
 
+/** Warns of a likely mistake in the application: through its logger, or without one as a process warning. */
+export function warnOfMistake(logger: Logger | undefined, fields: object, warning: string): void {
+  if (logger === undefined) process.emitWarning(warning)
+  else guarded(() => logger.warn(fields, warning))
+}
+
 /** Calls a user callback. Its exception is rethrown as uncaught, and interrupts nothing here. */
 export function guarded(callback: () => void): void {
   try {

@@ -104,3 +104,22 @@ describe('doctor', () => {
     )
   })
 })
+
+describe('config --set', () => {
+  it('needs no name server for a broker that is named by its address', async () => {
+    await using server = await startServer()
+    const gone = await startServer()
+    const nowhere = gone.nameServerAddress
+    await gone.shutdown()
+    const { stderr } = await succeeds([
+      'config',
+      '-b',
+      server.brokerAddress,
+      '--set',
+      'fileReservedTime=96',
+      '-n',
+      nowhere
+    ])
+    assert.match(stderr, /fileReservedTime changed on/)
+  })
+})

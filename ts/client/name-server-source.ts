@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import type { Logger } from '../diagnostics.js'
-import { guarded } from '../diagnostics.js'
+import { guarded, warnOfMistake } from '../diagnostics.js'
 import { ClientErrorCode, ConfigError, RouteError, quoted, toError } from '../errors.js'
 import { isError } from '../realm.js'
 import { timers } from '../timers.js'
@@ -185,8 +185,7 @@ export class HttpNameServers implements NameServerSource {
     }
     hasWarnedOfDefault = true
     const warning = `${text}. That is an outside host: set namesrvAddr, or choose an address server with namesrvDomain`
-    if (logger === undefined) process.emitWarning(warning)
-    else guarded(() => logger.warn(fields, warning))
+    warnOfMistake(logger, fields, warning)
   }
 
   async #fetch(): Promise<string> {

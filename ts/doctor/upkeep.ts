@@ -60,7 +60,7 @@ export function unequalSettings(
       const values = own.map(({ address, config }) => `${config[name] ?? 'unset'} at ${address}`)
       return warning(
         `the replicas of ${brokerName} differ in ${name} (${values.join(', ')}), so a failover changes it`,
-        `give ${name} the same value in the broker.conf of every node, and restart those that you change`
+        `give ${name} the same value in the broker.conf of every node, and restart those that you change; if the difference comes from config --set, repeat that with --replicas`
       )
     })
   })

@@ -66,15 +66,19 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
 /** Settings are not replicated, so a change on one replica ends with its role. */
 async function setOnBroker(admin: Admin, set: Settings, options: Options): Promise<void> {
   const broker = await theBroker(admin, options)
-  const known = (await admin.brokers.list()).find(
-    ({ brokerName, brokerAddrs }) => brokerName === broker || [...brokerAddrs.values()].includes(broker)
-  )
+  const registered = async (): Promise<BrokerData | undefined> =>
+    (await admin.brokers.list()).find(
+      ({ brokerName, brokerAddrs }) => brokerName === broker || [...brokerAddrs.values()].includes(broker)
+    )
   if (options.replicas) {
+    const known = await registered()
     if (known === undefined) throw new Error(`no name server lists the broker ${broker}, so its replicas are unknown`)
     return setOnReplicas(admin, set, known)
   }
   await admin.brokers.updateConfig(broker, set)
   done(`${Object.keys(set).join(', ')} changed on ${broker}`)
+  // A broker that is named by its address needs no name server, so only the warning depends on one.
+  const known = await registered().catch(() => undefined)
   if (known !== undefined && known.brokerAddrs.size > 1)
     printErrorWrapped(`warning: the other replicas of ${known.brokerName} are unchanged; --replicas changes all`)
 }

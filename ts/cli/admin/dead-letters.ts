@@ -219,7 +219,14 @@ async function listLetters(admin: Admin, group: string, options: Options): Promi
 /** The `offsetMsgId`s of those that are no longer pending. */
 async function replayedAmong(admin: Admin, group: string, letters: readonly MessageExt[]): Promise<Set<string>> {
   const ids = new Set(letters.map(({ offsetMsgId }) => offsetMsgId))
-  for await (const { offsetMsgId } of admin.messages.deadLetters(group)) ids.delete(offsetMsgId)
+  // The last one that is listed of each queue, so that a large backlog after those is not read.
+  const ends = new Map(letters.map(({ brokerName, queueId, queueOffset }) => [`${brokerName}:${queueId}`, queueOffset]))
+  for await (const { offsetMsgId, brokerName, queueId, queueOffset } of admin.messages.deadLetters(group)) {
+    ids.delete(offsetMsgId)
+    const queue = `${brokerName}:${queueId}`
+    if (ends.get(queue)?.lte(queueOffset) === true) ends.delete(queue)
+    if (ends.size === 0) break
+  }
   return ids
 }
 

@@ -1,4 +1,4 @@
-import { guarded } from '../../diagnostics.js'
+import { warnOfMistake } from '../../diagnostics.js'
 import { ConfigError, InvalidArgumentError, RouteError, shortened, toError } from '../../errors.js'
 import { readOptions } from '../../options.js'
 import { abortable } from '../../client/abortable.js'
@@ -216,9 +216,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     const warning =
       `a local transaction for topic ${topic} has returned nothing, so its message waits for the broker's check: ` +
       "return 'COMMIT_MESSAGE' or 'ROLLBACK_MESSAGE', or 'UNKNOWN' if that is what you mean"
-    const { logger } = this.#config
-    if (logger === undefined) process.emitWarning(warning)
-    else guarded(() => logger.warn({ topic }, warning))
+    warnOfMistake(this.#config.logger, { topic }, warning)
   }
 
   /** `impl/producer/DefaultMQProducerImpl.java#endTransaction`. */
