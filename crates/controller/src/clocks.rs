@@ -12,6 +12,25 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// More than two of Apache's `syncBrokerMetadataPeriod`.
 const MAX_AGE: Duration = Duration::from_secs(12);
 
+/// What is known about the clock of a replica that is alive.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum PeerClock {
+    /// It has not announced any readings: it is Apache's, or of an earlier release.
+    Hidden,
+    /// Its first reading has yet to reach this controller, which takes long on a busy machine or after an election.
+    Awaited,
+    Read(Sample),
+}
+
+impl PeerClock {
+    pub(crate) fn sample(self) -> Option<Sample> {
+        match self {
+            Self::Read(sample) => Some(sample),
+            Self::Hidden | Self::Awaited => None,
+        }
+    }
+}
+
 /// What the readings of one replica have shown. Times are the controller's uptime.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample {
@@ -55,9 +74,10 @@ impl Sample {
     }
 
     /// Judges the latest reading. `others` has an entry for each other replica that is alive.
-    pub(crate) fn judge(&mut self, others: &[Option<Self>]) -> ClockVerdict {
-        let known: Vec<_> = others.iter().flatten().filter(|other| other.is_current(self.at)).collect();
-        let all = || known.iter().copied().chain([&*self]);
+    pub(crate) fn judge(&mut self, others: &[PeerClock]) -> ClockVerdict {
+        let samples = others.iter().filter_map(|other| other.sample());
+        let known: Vec<_> = samples.filter(|other| other.is_current(self.at)).collect();
+        let all = || known.iter().chain([&*self]);
         let has_majority = |clock: &Self| {
             let agreeing: u32 = all().filter(|other| other.agrees(clock)).map(Self::weight).sum();
             2 * agreeing > all().map(Self::weight).sum()
@@ -65,16 +85,17 @@ impl Sample {
         // An older reading may precede a step of all clocks, or a pause of this controller.
         let is_witness = |other: &Self| other.is_steady() && other.at >= self.since && !other.agrees(self);
         let is_patient = self.at - self.since < PATIENCE;
+        let are_all_hidden = !others.is_empty() && others.iter().all(|other| matches!(other, PeerClock::Hidden));
         let verdict = if known.iter().any(|other| other.agrees(self)) && has_majority(self) {
             ClockVerdict::Agreed
         } else if let Some(right) = known.iter().find(|it| self.is_steady() && is_witness(it) && has_majority(it)) {
             ClockVerdict::Ahead(self.offset_ms.saturating_sub(right.offset_ms))
         } else if is_patient {
             ClockVerdict::Pending
-        } else if others.is_empty() {
-            ClockVerdict::Alone
-        } else if known.is_empty() {
+        } else if are_all_hidden {
             ClockVerdict::Uncompared
+        } else if known.is_empty() {
+            ClockVerdict::Alone
         } else {
             ClockVerdict::Disputed
         };
@@ -90,42 +111,52 @@ impl Sample {
 #[cfg(test)]
 mod tests {
     use ClockVerdict::{Agreed, Ahead, Alone, Disputed, Pending, Uncompared};
+    use PeerClock::{Awaited, Hidden, Read};
 
     use super::*;
 
     const HOUR_MS: i64 = 3_600_000;
 
     /// A clock with this error, as read in these seconds.
-    fn read(error_ms: i64, is_confirmed: bool, seconds: &[u32]) -> Option<Sample> {
-        seconds.iter().fold(None, |before, second| {
+    fn read(error_ms: i64, is_confirmed: bool, seconds: &[u32]) -> Sample {
+        let last = seconds.iter().fold(None, |before, second| {
             let reading = ClockReading { replica_id: 1, wall_ms: i64::from(*second) * 1_000 + error_ms, is_confirmed };
             Some(Sample::new(&reading, before, Duration::from_secs((*second).into())))
-        })
+        });
+        last.unwrap()
     }
 
     #[test]
     fn a_clock_is_wrong_only_against_a_majority_that_was_read_after_its_step() {
-        let right = [read(0, true, &[1, 2, 3]); 2];
-        assert_eq!(read(900, false, &[3]).unwrap().judge(&right), Agreed);
-        assert_eq!(read(HOUR_MS, false, &[3]).unwrap().judge(&right), Pending);
-        assert_eq!(read(HOUR_MS, false, &[3, 4]).unwrap().judge(&right), Ahead(HOUR_MS));
-        assert_eq!(read(-HOUR_MS, false, &[3, 4]).unwrap().judge(&right), Ahead(-HOUR_MS));
-        assert_eq!(read(HOUR_MS, false, &[4, 5]).unwrap().judge(&right), Pending);
+        let right = [Read(read(0, true, &[1, 2, 3])); 2];
+        assert_eq!(read(900, false, &[3]).judge(&right), Agreed);
+        assert_eq!(read(HOUR_MS, false, &[3]).judge(&right), Pending);
+        assert_eq!(read(HOUR_MS, false, &[3, 4]).judge(&right), Ahead(HOUR_MS));
+        assert_eq!(read(-HOUR_MS, false, &[3, 4]).judge(&right), Ahead(-HOUR_MS));
+        assert_eq!(read(HOUR_MS, false, &[4, 5]).judge(&right), Pending);
     }
 
     #[test]
     fn a_confirmed_clock_wins_against_one_other_but_not_against_two() {
-        let ahead = read(HOUR_MS, false, &[1, 4]);
-        assert_eq!(ahead.unwrap().judge(&[read(0, true, &[1, 4])]), Ahead(HOUR_MS));
-        assert_eq!(ahead.unwrap().judge(&[read(0, false, &[1, 4])]), Disputed);
-        assert_eq!(read(0, true, &[1, 4]).unwrap().judge(&[ahead]), Disputed);
-        assert_eq!(read(0, true, &[1, 4]).unwrap().judge(&[ahead, ahead]), Ahead(-HOUR_MS));
+        let mut ahead = read(HOUR_MS, false, &[1, 4]);
+        assert_eq!(ahead.judge(&[Read(read(0, true, &[1, 4]))]), Ahead(HOUR_MS));
+        assert_eq!(ahead.judge(&[Read(read(0, false, &[1, 4]))]), Disputed);
+        assert_eq!(read(0, true, &[1, 4]).judge(&[Read(ahead)]), Disputed);
+        assert_eq!(read(0, true, &[1, 4]).judge(&[Read(ahead); 2]), Ahead(-HOUR_MS));
     }
 
     #[test]
     fn replicas_that_send_no_readings_are_awaited_only_briefly() {
-        assert_eq!(read(0, false, &[1]).unwrap().judge(&[None]), Pending);
-        assert_eq!(read(0, false, &[1, 3]).unwrap().judge(&[None]), Uncompared);
-        assert_eq!(read(0, false, &[1, 3]).unwrap().judge(&[]), Alone);
+        assert_eq!(read(0, false, &[1]).judge(&[Hidden]), Pending);
+        assert_eq!(read(0, false, &[1, 3]).judge(&[Hidden]), Uncompared);
+        assert_eq!(read(0, false, &[1, 3]).judge(&[]), Alone);
+    }
+
+    #[test]
+    fn a_replica_whose_reading_is_late_does_not_make_a_clock_free_to_follow_its_machine() {
+        let mut ahead = read(HOUR_MS, false, &[14, 17]);
+        assert_eq!(ahead.judge(&[Awaited]), Alone);
+        assert_eq!(ahead.judge(&[Hidden, Awaited]), Alone);
+        assert_eq!(ahead.judge(&[Read(read(0, true, &[1]))]), Alone);
     }
 }

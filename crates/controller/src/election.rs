@@ -349,6 +349,7 @@ mod tests {
             is_preferred: Some(id == PREFERRED),
             is_draining: None,
             is_standby: None,
+            compares_clock: None,
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, ClockReading, ClockVerdict, Impairment};
 
-use crate::clocks::Sample;
+use crate::clocks::{PeerClock, Sample};
 use crate::state::{MAX_GROUPS, MAX_NAME_BYTES, MAX_REPLICAS};
 
 /// Apache's `controllerHeartBeatTimeoutMills`.
@@ -80,7 +80,7 @@ struct Heartbeat {
     connection: Option<u64>,
     at: Duration,
     confirm_offset: i64,
-    clock: Option<Sample>,
+    clock: PeerClock,
     report: Report,
 }
 
@@ -116,8 +116,12 @@ impl Liveness {
             .and_then(|ms| u64::try_from(ms).ok())
             .map_or(DEFAULT_TIMEOUT, Duration::from_millis);
         let group = self.heartbeats.entry(name.to_owned()).or_default();
-        let clock = group.get(&id).filter(|last| last.connection == Some(connection)).and_then(|last| last.clock);
-        let has_wrong_clock = clock.is_some_and(|clock| clock.is_wrong(self.now));
+        let clock = match group.get(&id) {
+            Some(last) if last.connection == Some(connection) => last.clock,
+            _ if header.compares_clock == Some(true) => PeerClock::Awaited,
+            _ => PeerClock::Hidden,
+        };
+        let has_wrong_clock = clock.sample().is_some_and(|clock| clock.is_wrong(self.now));
         let impairment = header.impairment.or(has_wrong_clock.then_some(Impairment::WrongClock));
         let continued = group.get(&id).filter(|last| {
             last.connection.is_some() && self.now - last.at <= timeout && last.report.impairment == impairment
@@ -154,11 +158,15 @@ impl Liveness {
         let group = self.heartbeats.get(broker_name).into_iter().flatten();
         let others = group.filter(|(id, _)| **id != reading.replica_id && self.is_alive(broker_name, **id));
         let others: Vec<_> = others.map(|(_, last)| last.clock).collect();
-        match self.heartbeats.get_mut(broker_name).and_then(|group| group.get_mut(&reading.replica_id)) {
-            Some(own) => own.clock.insert(Sample::new(reading, own.clock, self.now)).judge(&others),
+        let Some(own) = self.heartbeats.get_mut(broker_name).and_then(|group| group.get_mut(&reading.replica_id))
+        else {
             // Its first heartbeat is on its way.
-            None => ClockVerdict::Pending,
-        }
+            return ClockVerdict::Pending;
+        };
+        let mut sample = Sample::new(reading, own.clock.sample(), self.now);
+        let verdict = sample.judge(&others);
+        own.clock = PeerClock::Read(sample);
+        verdict
     }
 
     /// Returns whether the connection was a broker's.

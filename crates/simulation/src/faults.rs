@@ -97,6 +97,13 @@ pub(crate) fn disturb(cluster: &mut Cluster) {
         has_hung_master: false,
         wrong_clock: None,
     };
+    // The founder of a cluster takes messages before its clock is first compared.
+    if plan.is_cluster() && one_in(4) {
+        kernel::sleep(millis(0..300));
+        let master = until(|| faults.cluster.master());
+        trace!("FAULT a wrong clock in a new cluster: node {master}");
+        step_clock(&mut faults, master);
+    }
     for _ in 0..number(2..5) {
         kernel::sleep(millis(100..2_000));
         if plan.expires {

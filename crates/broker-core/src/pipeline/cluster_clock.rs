@@ -1,7 +1,9 @@
 //! The time of a replica under a controller: its machine's wall clock while that agrees with the majority of the replicas, and
 //! otherwise the majority's time, continued by the monotonic clock.
 //!
-//! Store timestamps, delays, schedules and retention all read it, so a step of one machine's clock reaches none of them.
+//! Store timestamps, delays, schedules and retention all read it, so a step of one machine's clock reaches none of them. A step
+//! counts only by a verdict on a reading that shows it, even if nothing has compared the clock so far: the first replica of a new
+//! cluster takes messages as soon as the others have joined, which can be before its next poll.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -16,19 +18,16 @@ use rocketmq_env::{Clock, TimerId};
 pub(crate) const CLOCKS_DISAGREE: &str =
     "the replicas' clocks disagree, and none has a majority; synchronize them, or start another replica";
 
-/// In place of an offset: the machine's clock counts, whatever it shows.
-const UNCHECKED: i64 = i64::MIN;
-
 /// What is known about the time that the clock keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Trust {
     /// The first comparison is not finished.
     Awaited,
-    /// No other replica has been alive. It continues the time that the machine showed at the start.
+    /// No other replica has sent a reading. It continues the time that it had.
     Alone,
     /// The same time, but another replica disagrees, and neither has a majority.
     Disputed,
-    /// Nothing compares it.
+    /// Nothing compares it, so it is the time of the machine's last reading.
     Unchecked,
     /// It is the majority's.
     Confirmed,
@@ -61,7 +60,7 @@ impl ClusterClock {
 
     /// The kept time, if the machine's is too far from it.
     fn correction(&self, wall_ms: i64) -> Option<i64> {
-        let offset_ms = Some(self.offset_ms.load(Ordering::Relaxed)).filter(|offset| *offset != UNCHECKED)?;
+        let offset_ms = self.offset_ms.load(Ordering::Relaxed);
         let uptime = self.machine.uptime();
         // Avoids the 128-bit arithmetic of `as_millis`.
         let kept_ms = offset_ms.saturating_add(uptime.as_secs() as i64 * 1_000 + i64::from(uptime.subsec_millis()));
@@ -111,7 +110,7 @@ impl ClusterClock {
             (Some(ClockVerdict::Alone), Trust::Unchecked) => return,
             (Some(ClockVerdict::Alone), _) => (Trust::Alone, kept_offset),
             (Some(ClockVerdict::Disputed), _) => (Trust::Disputed, kept_offset),
-            (Some(ClockVerdict::Uncompared) | None, _) => (Trust::Unchecked, UNCHECKED),
+            (Some(ClockVerdict::Uncompared) | None, _) => (Trust::Unchecked, own_offset),
         };
         self.offset_ms.store(offset_ms, Ordering::Relaxed);
         *trust = new_trust;
@@ -183,11 +182,23 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_nothing_compares_follows_the_machine() {
+    fn a_clock_that_nothing_compares_follows_the_machine_at_the_next_poll() {
         for verdict in [None, Some(ClockVerdict::Uncompared)] {
             let (machine, clock) = judged(verdict);
             machine.set_wall_ms(START_MS + HOUR_MS);
+            clock.adopt(clock.read(), verdict);
             assert_eq!((clock.now_ms(), clock.is_doubtful()), (START_MS + HOUR_MS, false));
+        }
+    }
+
+    #[test]
+    fn a_step_has_no_effect_on_a_founder_that_has_not_heard_of_the_other_replicas_yet() {
+        let (machine, clock) = judged(None);
+        machine.set_wall_ms(START_MS + HOUR_MS);
+        assert_eq!(clock.now_ms(), START_MS);
+        for verdict in [ClockVerdict::Pending, ClockVerdict::Alone, ClockVerdict::Ahead(HOUR_MS)] {
+            clock.adopt(clock.read(), Some(verdict));
+            assert_eq!(clock.now_ms(), START_MS);
         }
     }
 }

@@ -34,7 +34,7 @@ pub enum ClockVerdict {
     Pending,
     /// The clocks disagree, and none has a majority.
     Disputed,
-    /// No other replica is alive.
+    /// No other replica is alive, or those that compare clocks have sent no reading yet.
     Alone,
     /// The other replicas send no readings: they are Apache's, or of an earlier release.
     Uncompared,

@@ -104,6 +104,8 @@ headers! {
         is_draining: Option<bool> = "draining",
         /// Not Apache's: it never joins the in-sync set.
         is_standby: Option<bool> = "standby",
+        /// Not Apache's: its polls for the role carry its clock.
+        compares_clock: Option<bool> = "comparesClock",
     }
 
     /// Request header of GET_TOPICS_BY_CLUSTER (224), `GetTopicsByClusterRequestHeader.java`.

@@ -188,6 +188,7 @@ impl World {
             is_preferred: Some(self.preferred == Some(index)),
             is_draining: None,
             is_standby: None,
+            compares_clock: None,
         };
         if process.sends_heartbeats {
             self.post(index, process.pid, Body::Heartbeat(header));

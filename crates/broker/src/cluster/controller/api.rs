@@ -258,6 +258,7 @@ impl ControllerApi {
             is_preferred: self.config.placement.is_preferred.then_some(true),
             is_draining: core.writer.replicas.drain.is_on().then_some(true),
             is_standby: config.is_learner.then_some(true),
+            compares_clock: core.cluster_clock.is_some().then_some(true),
         };
         let header = Claimed(&header, self.claim());
         for address in &core.meta.config().replication.controllers {

@@ -369,6 +369,7 @@ fn client_topic_and_broker_headers_decode_and_encode_like_apaches() {
             is_preferred: None,
             is_draining: None,
             is_standby: None,
+            compares_clock: None,
         },
         None,
         false
