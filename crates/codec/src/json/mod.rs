@@ -7,6 +7,7 @@
 
 mod read;
 pub(crate) mod scan;
+mod tokens;
 mod write;
 
 pub use read::{JsonError, from_slice};

@@ -1,11 +1,15 @@
-//! The reading side of the dialect: plain JSON first, and only when that fails a tolerant parse into a small tree.
+//! The reading side of the dialect.
+//!
+//! The generic functions here are compiled again for each of the hundreds of types that are read. So each of them calls only the
+//! visitor's method that fits the type's hint, and leaves all other work to functions that are not generic.
 
 use std::borrow::Cow;
+use std::marker::PhantomData;
 
-use serde::de::value::{MapDeserializer, SeqDeserializer};
-use serde::de::{self, DeserializeOwned, IntoDeserializer, Visitor};
+use serde::de::{self, DeserializeOwned, DeserializeSeed, Error as _, Expected, Unexpected, Visitor};
 
-use super::scan::{MAX_DEPTH, ScanError, Scanner};
+use super::scan::ScanError;
+use super::tokens::{Token, Tokens, is_number};
 
 /// A text that is neither JSON nor fastjson's dialect, or does not fit the type it should have.
 #[derive(Debug, thiserror::Error)]
@@ -37,255 +41,385 @@ pub enum JsonError {
 /// # Errors
 /// [`JsonError`], with the line.
 pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonError> {
-    if let Ok(value) = serde_json::from_slice(bytes) {
+    // Nearly every text fits as it stands. This also keeps the nulls of a type that can hold them.
+    let mut reader = Reader::of_all_members(bytes)?;
+    if let Ok(value) = reader.value(PhantomData)
+        && reader.tokens.end().is_ok()
+    {
         return Ok(value);
     }
-    let line_of = |at: usize| 1 + bytes.iter().take(at).filter(|byte| **byte == b'\n').count();
-    let node = parse(bytes).map_err(|ScanError { at, what }| JsonError::Syntax { at, line: line_of(at), what })?;
-    T::deserialize(node).map_err(|Misfit { at, what }| JsonError::Shape { line: line_of(at.unwrap_or_default()), what })
+    // A null member now leaves the default, which is what Java's setters amount to for every type used here.
+    Reader::of_effective_members(bytes)?.value(PhantomData).map_err(|misfit| JsonError::shape(bytes, misfit))
 }
 
-/// Why a value is not of the type it should be.
+impl JsonError {
+    fn syntax(bytes: &[u8], ScanError { at, what }: ScanError) -> Self {
+        Self::Syntax { at, line: line_of(bytes, at), what }
+    }
+
+    fn shape(bytes: &[u8], Misfit(cause): Misfit) -> Self {
+        Self::Shape { line: line_of(bytes, cause.at.unwrap_or_default()), what: cause.what }
+    }
+}
+
+fn line_of(bytes: &[u8], at: usize) -> usize {
+    1 + bytes.iter().take(at).filter(|byte| **byte == b'\n').count()
+}
+
+/// Checks the syntax of the whole text, and returns the sorted positions of the members that have no effect.
+fn overruled_members(bytes: &[u8]) -> Result<Vec<usize>, ScanError> {
+    let (mut tokens, mut overruled) = (Tokens::new(bytes)?, Vec::new());
+    tokens.skip(&mut overruled)?;
+    tokens.end()?;
+    overruled.sort_unstable();
+    Ok(overruled)
+}
+
+/// Why a value is not of the type it should be. Boxed, because every step of every type returns it.
 #[derive(Debug, thiserror::Error)]
-#[error("{what}")]
-struct Misfit {
+#[error("{}", .0.what)]
+struct Misfit(Box<Cause>);
+
+#[derive(Debug)]
+struct Cause {
     /// Where the innermost invalid value begins.
     at: Option<usize>,
     what: String,
 }
 
-impl de::Error for Misfit {
-    fn custom<T: std::fmt::Display>(message: T) -> Self {
-        Self { at: None, what: message.to_string() }
-    }
-}
-
-/// A tolerantly parsed value and where it begins.
-#[derive(Debug)]
-struct Node<'a> {
-    at: usize,
-    value: Value<'a>,
-}
-
-#[derive(Debug)]
-enum Value<'a> {
-    Null,
-    Bool(bool),
-    Number(Cow<'a, str>),
-    Text(Cow<'a, str>),
-    List(Vec<Node<'a>>),
-    Object(Vec<(Cow<'a, str>, Node<'a>)>),
-}
-
-fn parse(bytes: &[u8]) -> Result<Node<'_>, ScanError> {
-    // A file whose end was not written may have zeros there.
-    let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-    let mut scanner = Scanner::tolerant(bytes.get(..written).unwrap_or_default())?;
-    let node = parse_node(&mut scanner, MAX_DEPTH)?;
-    scanner.eat(b',');
-    scanner.end()?;
-    Ok(node)
-}
-
-fn parse_node<'a>(scanner: &mut Scanner<'a>, depth: usize) -> Result<Node<'a>, ScanError> {
-    let next = scanner.peek();
-    let at = scanner.at();
-    let deeper = || depth.checked_sub(1).ok_or(ScanError { at, what: "nested too deeply" });
-    let value = match next {
-        Some(quote @ (b'"' | b'\'')) => Value::Text(scanner.quoted(quote)?),
-        Some(b'{') => parse_object(scanner, deeper()?)?,
-        Some(b'[') => parse_list(scanner, deeper()?)?,
-        _ => match scanner.scalar()? {
-            "null" => Value::Null,
-            "true" => Value::Bool(true),
-            "false" => Value::Bool(false),
-            number if is_number(number) => Value::Number(number.into()),
-            _ => return Err(ScanError { at, what: "expected a value" }),
-        },
-    };
-    Ok(Node { at, value })
-}
-
-/// Rust's own parser also takes `inf` and `nan`.
-fn is_number(text: &str) -> bool {
-    let known = |byte: u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
-    text.bytes().all(known) && text.parse::<f64>().is_ok()
-}
-
-fn parse_list<'a>(scanner: &mut Scanner<'a>, depth: usize) -> Result<Value<'a>, ScanError> {
-    scanner.expect(b'[')?;
-    let mut items = Vec::new();
-    while !scanner.eat(b']') {
-        items.push(parse_node(scanner, depth)?);
-        while scanner.eat(b',') {}
-    }
-    Ok(Value::List(items))
-}
-
-fn parse_object<'a>(scanner: &mut Scanner<'a>, depth: usize) -> Result<Value<'a>, ScanError> {
-    /// No struct has more members. Maps may, and handle duplicate keys themselves.
-    const MOST_MEMBERS: usize = 32;
-    scanner.expect(b'{')?;
-    let mut members: Vec<(Cow<'a, str>, Node<'a>)> = Vec::new();
-    while !scanner.eat(b'}') {
-        let key = match scanner.peek() {
-            Some(quote @ (b'"' | b'\'')) => scanner.quoted(quote)?,
-            Some(b'{') => match scanner.value()? {
-                super::scan::Token::Raw(object) => Cow::Borrowed(object),
-                super::scan::Token::String(text) => text,
-            },
-            _ => Cow::Borrowed(scanner.scalar()?),
-        };
-        scanner.expect(b':')?;
-        let node = parse_node(scanner, depth)?;
-        while scanner.eat(b',') {}
-        // A null member leaves the default, which is what Java's setters amount to for every type used here.
-        if matches!(node.value, Value::Null) {
-            continue;
-        }
-        match members.iter_mut().take(MOST_MEMBERS).find(|(known, _)| *known == key) {
-            Some((_, earlier)) => *earlier = node,
-            None => members.push((key, node)),
-        }
-    }
-    Ok(Value::Object(members))
-}
-
-impl<'de> IntoDeserializer<'de, Misfit> for Node<'de> {
-    type Deserializer = Self;
-
-    fn into_deserializer(self) -> Self {
+impl Misfit {
+    fn within(mut self, at: usize) -> Self {
+        self.0.at.get_or_insert(at);
         self
     }
-}
 
-fn visit_number<'de, V: Visitor<'de>>(text: &str, visitor: V) -> Result<V::Value, Misfit> {
-    if let Ok(value) = text.parse::<i64>() {
-        return visitor.visit_i64(value);
-    }
-    if let Ok(value) = text.parse::<u64>() {
-        return visitor.visit_u64(value);
-    }
-    match text.parse::<f64>() {
-        // An integer written as 4.0; below 2^53 the conversion is exact.
-        Ok(value) if value.fract() == 0.0 && value.abs() < 9.0e15 => visitor.visit_i64(value as i64),
-        Ok(value) if is_number(text) => visitor.visit_f64(value),
-        _ => Err(de::Error::custom(format_args!("expected a number, found {text:?}"))),
-    }
-}
-
-impl<'de> Node<'de> {
-    /// Passes the value to the visitor, as is or converted by `adapted`, and adds its position to any error.
-    fn visit<V: Visitor<'de>>(
-        self,
-        visitor: V,
-        adapted: impl FnOnce(Value<'de>) -> Value<'de>,
-    ) -> Result<V::Value, Misfit> {
-        let visited = match adapted(self.value) {
-            Value::Null => visitor.visit_unit(),
-            Value::Bool(value) => visitor.visit_bool(value),
-            Value::Number(text) => visit_number(&text, visitor),
-            Value::Text(text) => visitor.visit_string(text.into_owned()),
-            Value::List(items) => visitor.visit_seq(SeqDeserializer::new(items.into_iter())),
-            Value::Object(members) => {
-                visitor.visit_map(MapDeserializer::new(members.into_iter().map(|(key, node)| (MapKey(key), node))))
-            }
+    fn unexpected(token: &Token<'_>, expected: &dyn Expected) -> Self {
+        let found = match token {
+            Token::Null => Unexpected::Other("null"),
+            Token::Bool(value) => Unexpected::Bool(*value),
+            Token::Number(_) => Unexpected::Other("number"),
+            Token::Text(text) => Unexpected::Str(text),
+            Token::List => Unexpected::Seq,
+            Token::Object => Unexpected::Map,
         };
-        visited.map_err(|misfit| Misfit { at: misfit.at.or(Some(self.at)), ..misfit })
+        Self::invalid_type(found, expected)
     }
 }
 
-/// Deserializes a number from a number or a quoted one.
-macro_rules! deserialize_numbers {
-    ($($method:ident)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-            self.visit(visitor, |value| match value {
-                Value::Text(text) => Value::Number(text),
-                other => other,
-            })
+impl de::Error for Misfit {
+    fn custom<T: std::fmt::Display>(message: T) -> Self {
+        Self(Box::new(Cause { at: None, what: message.to_string() }))
+    }
+}
+
+impl From<ScanError> for Misfit {
+    fn from(error: ScanError) -> Self {
+        Self::custom(error.what).within(error.at)
+    }
+}
+
+enum Number {
+    Signed(i64),
+    Unsigned(u64),
+    Float(f64),
+}
+
+impl Number {
+    fn parse(text: &str) -> Result<Self, Misfit> {
+        if let Ok(value) = text.parse() {
+            return Ok(Self::Signed(value));
+        }
+        if let Ok(value) = text.parse() {
+            return Ok(Self::Unsigned(value));
+        }
+        match text.parse::<f64>() {
+            // An integer written as 4.0; below 2^53 the conversion is exact.
+            Ok(value) if value.fract() == 0.0 && value.abs() < 9.0e15 => Ok(Self::Signed(value as i64)),
+            Ok(value) if is_number(text) => Ok(Self::Float(value)),
+            _ => Err(Misfit::custom(format_args!("expected a number, found {text:?}"))),
+        }
+    }
+
+    fn visit<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        match self {
+            Self::Signed(value) => visitor.visit_i64(value),
+            Self::Unsigned(value) => visitor.visit_u64(value),
+            Self::Float(value) => visitor.visit_f64(value),
+        }
+    }
+}
+
+struct Reader<'a> {
+    tokens: Tokens<'a>,
+    /// The name of a member or variant, which is read like a quoted value before the next token.
+    name: Option<Cow<'a, str>>,
+    /// The sorted positions of the members to pass over.
+    overruled: Vec<usize>,
+}
+
+impl<'a> Reader<'a> {
+    fn of_all_members(bytes: &'a [u8]) -> Result<Self, JsonError> {
+        let tokens = Tokens::new(bytes).map_err(|error| JsonError::syntax(bytes, error))?;
+        Ok(Self { tokens, name: None, overruled: Vec::new() })
+    }
+
+    fn of_effective_members(bytes: &'a [u8]) -> Result<Self, JsonError> {
+        let overruled = overruled_members(bytes).map_err(|error| JsonError::syntax(bytes, error))?;
+        Ok(Self { overruled, ..Self::of_all_members(bytes)? })
+    }
+
+    fn token(&mut self) -> Result<Token<'a>, Misfit> {
+        match self.name.take() {
+            Some(name) => Ok(Token::Text(name)),
+            None => Ok(self.tokens.token()?),
+        }
+    }
+
+    fn skip(&mut self) -> Result<(), Misfit> {
+        if self.name.take().is_none() {
+            self.tokens.skip(&mut Vec::new())?;
+        }
+        Ok(())
+    }
+
+    fn takes_null(&mut self) -> Result<bool, Misfit> {
+        if self.name.is_some() || !self.tokens.is_null_next() {
+            return Ok(false);
+        }
+        self.tokens.token()?;
+        Ok(true)
+    }
+
+    fn number(&mut self, expected: &dyn Expected) -> Result<Number, Misfit> {
+        match self.token()? {
+            Token::Number(text) => Number::parse(text),
+            Token::Text(text) => Number::parse(&text),
+            other => Err(Misfit::unexpected(&other, expected)),
+        }
+    }
+
+    fn boolean(&mut self, expected: &dyn Expected) -> Result<bool, Misfit> {
+        match self.token()? {
+            Token::Bool(value) => Ok(value),
+            Token::Text(text) => Ok(text.eq_ignore_ascii_case("true")),
+            other => Err(Misfit::unexpected(&other, expected)),
+        }
+    }
+
+    fn text(&mut self, expected: &dyn Expected) -> Result<Cow<'a, str>, Misfit> {
+        match self.token()? {
+            Token::Text(text) => Ok(text),
+            Token::Number(text) => Ok(text.into()),
+            Token::Bool(value) => Ok(if value { "true" } else { "false" }.into()),
+            other => Err(Misfit::unexpected(&other, expected)),
+        }
+    }
+
+    fn open(&mut self, bracket: u8, expected: &dyn Expected) -> Result<(), Misfit> {
+        match (self.token()?, bracket) {
+            (Token::List, b'[') | (Token::Object, b'{') => Ok(()),
+            (other, _) => Err(Misfit::unexpected(&other, expected)),
+        }
+    }
+
+    fn close(&mut self, bracket: u8) -> Result<(), Misfit> {
+        if self.tokens.has_more(bracket) {
+            return Err(Misfit::custom("more elements than expected"));
+        }
+        Ok(self.tokens.close(bracket)?)
+    }
+
+    /// Moves to the name of the next member that has an effect, and returns whether there is one.
+    fn next_member(&mut self) -> Result<bool, Misfit> {
+        while self.tokens.has_more(b'}') {
+            let at = self.tokens.position();
+            let name = self.tokens.name()?;
+            if self.overruled.binary_search(&at).is_err() {
+                self.name = Some(name);
+                return Ok(true);
+            }
+            self.skip()?;
+        }
+        Ok(false)
+    }
+
+    /// Moves to the name of a variant. Returns whether that is the only member of an object, and not a text.
+    fn open_variant(&mut self, expected: &dyn Expected) -> Result<bool, Misfit> {
+        match self.token()? {
+            Token::Text(name) => {
+                self.name = Some(name);
+                Ok(false)
+            }
+            Token::Object if self.next_member()? => Ok(true),
+            other => Err(Misfit::unexpected(&other, expected)),
+        }
+    }
+
+    /// Reads the next value, and adds its position to any error.
+    fn value<S: DeserializeSeed<'a>>(&mut self, seed: S) -> Result<S::Value, Misfit> {
+        let at = self.tokens.position();
+        match seed.deserialize(self) {
+            Err(misfit) => Err(misfit.within(at)),
+            value => value,
+        }
+    }
+
+    fn elements<V: Visitor<'a>>(&mut self, visitor: V) -> Result<V::Value, Misfit> {
+        let value = visitor.visit_seq(&mut *self)?;
+        self.close(b']')?;
+        Ok(value)
+    }
+
+    fn members<V: Visitor<'a>>(&mut self, visitor: V) -> Result<V::Value, Misfit> {
+        let value = visitor.visit_map(&mut *self)?;
+        self.close(b'}')?;
+        Ok(value)
+    }
+}
+
+/// Gives several of serde's hints the meaning of one.
+macro_rules! same_as {
+    ($target:ident: $($method:ident($($argument:ty),*))*) => {$(
+        fn $method<V: Visitor<'de>>(self, $(_: $argument,)* visitor: V) -> Result<V::Value, Misfit> {
+            self.$target(visitor)
         }
     )*};
 }
 
-impl<'de> de::Deserializer<'de> for Node<'de> {
+type Names = &'static [&'static str];
+
+impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     type Error = Misfit;
 
-    deserialize_numbers!(deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_u8 deserialize_u16
-        deserialize_u32 deserialize_u64 deserialize_f32 deserialize_f64);
+    same_as!(deserialize_i64: deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i128() deserialize_u8()
+        deserialize_u16() deserialize_u32() deserialize_u64() deserialize_u128() deserialize_f32() deserialize_f64());
+    same_as!(deserialize_str: deserialize_string() deserialize_char() deserialize_identifier());
+    same_as!(deserialize_seq: deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize));
+    same_as!(deserialize_map: deserialize_struct(&'static str, Names));
+    same_as!(deserialize_any: deserialize_bytes() deserialize_byte_buf() deserialize_unit()
+        deserialize_unit_struct(&'static str));
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-        self.visit(visitor, |value| value)
+        match self.token()? {
+            Token::Null => visitor.visit_unit(),
+            Token::Bool(value) => visitor.visit_bool(value),
+            Token::Number(text) => Number::parse(text)?.visit(visitor),
+            Token::Text(text) => visitor.visit_str(&text),
+            Token::List => self.elements(visitor),
+            Token::Object => self.members(visitor),
+        }
+    }
+
+    fn deserialize_i64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.number(&visitor)?.visit(visitor)
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-        self.visit(visitor, |value| match value {
-            Value::Text(text) => Value::Bool(text.eq_ignore_ascii_case("true")),
-            other => other,
-        })
+        let value = self.boolean(&visitor)?;
+        visitor.visit_bool(value)
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-        self.visit(visitor, |value| match value {
-            Value::Number(text) => Value::Text(text),
-            Value::Bool(value) => Value::Text(if value { "true" } else { "false" }.into()),
-            other => other,
-        })
+        let text = self.text(&visitor)?;
+        visitor.visit_str(&text)
     }
 
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-        self.deserialize_str(visitor)
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.open(b'[', &visitor)?;
+        self.elements(visitor)
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.open(b'{', &visitor)?;
+        self.members(visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-        match self.value {
-            Value::Null => visitor.visit_none(),
-            _ => visitor.visit_some(self),
-        }
+        if self.takes_null()? { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Misfit> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Misfit> {
         visitor.visit_newtype_struct(self)
     }
 
-    serde::forward_to_deserialize_any! {
-        char bytes byte_buf unit unit_struct seq tuple tuple_struct map struct enum identifier ignored_any i128 u128
-    }
-}
-
-/// A map key: text that may stand for a number.
-struct MapKey<'a>(Cow<'a, str>);
-
-impl<'de> IntoDeserializer<'de, Misfit> for MapKey<'de> {
-    type Deserializer = Self;
-
-    fn into_deserializer(self) -> Self {
-        self
-    }
-}
-
-macro_rules! deserialize_number_keys {
-    ($($method:ident)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-            visit_number(&self.0, visitor)
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &'static str, _: Names, visitor: V) -> Result<V::Value, Misfit> {
+        let has_value = self.open_variant(&visitor)?;
+        let value = visitor.visit_enum(Variant { reader: self, has_value })?;
+        if has_value {
+            self.close(b'}')?;
         }
-    )*};
+        Ok(value)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
+        self.skip()?;
+        visitor.visit_unit()
+    }
 }
 
-impl<'de> de::Deserializer<'de> for MapKey<'de> {
+impl<'de> de::SeqAccess<'de> for Reader<'de> {
     type Error = Misfit;
 
-    deserialize_number_keys!(deserialize_i32 deserialize_i64 deserialize_u32 deserialize_u64);
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Misfit> {
+        if self.tokens.has_more(b']') { Ok(Some(self.value(seed)?)) } else { Ok(None) }
+    }
+}
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misfit> {
-        visitor.visit_str(&self.0)
+impl<'de> de::MapAccess<'de> for Reader<'de> {
+    type Error = Misfit;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Misfit> {
+        if self.next_member()? { Ok(Some(self.value(seed)?)) } else { Ok(None) }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _name: &'static str, visitor: V) -> Result<V::Value, Misfit> {
-        visitor.visit_newtype_struct(self)
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Misfit> {
+        self.value(seed)
+    }
+}
+
+/// A variant of an enum: `"name"` or `{"name": value}`.
+struct Variant<'r, 'de> {
+    reader: &'r mut Reader<'de>,
+    has_value: bool,
+}
+
+impl<'r, 'de> Variant<'r, 'de> {
+    fn content(self) -> Result<&'r mut Reader<'de>, Misfit> {
+        if !self.has_value {
+            return Err(Misfit::invalid_type(Unexpected::UnitVariant, &"a variant with a value"));
+        }
+        Ok(self.reader)
+    }
+}
+
+impl<'de> de::EnumAccess<'de> for Variant<'_, 'de> {
+    type Error = Misfit;
+    type Variant = Self;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Misfit> {
+        Ok((self.reader.value(seed)?, self))
+    }
+}
+
+impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
+    type Error = Misfit;
+
+    fn unit_variant(self) -> Result<(), Misfit> {
+        if self.has_value && !self.reader.takes_null()? {
+            return Err(Misfit::invalid_type(Unexpected::NewtypeVariant, &"a variant without a value"));
+        }
+        Ok(())
     }
 
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 u8 u16 f32 f64 char str string bytes byte_buf option unit unit_struct seq tuple tuple_struct map struct enum
-        identifier ignored_any i128 u128
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Misfit> {
+        self.content()?.value(seed)
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Misfit> {
+        de::Deserializer::deserialize_seq(self.content()?, visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, _: Names, visitor: V) -> Result<V::Value, Misfit> {
+        de::Deserializer::deserialize_map(self.content()?, visitor)
     }
 }
