@@ -15,6 +15,7 @@ use rocketmq_broker_core::metrics::tables::unserved_static_topics;
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clocks, Fs, sleep};
+use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions};
 
 use crate::cluster::master_location::MasterLocation;
@@ -352,13 +353,13 @@ impl Broker {
         };
         self.tasks.stop();
         let repairs = self.repairs.lock().take();
-        let ended = tokio::task::spawn_blocking(move || drop(repairs)).await;
+        let ended = spawn_blocking(move || drop(repairs)).await;
         resigned.and(ended.map_err(|panic| BrokerError::Replication(panic.to_string())))
     }
 
     async fn close(&self) -> Result<(), BrokerError> {
         let runtime = Arc::clone(&self.runtime);
-        let closed = tokio::task::spawn_blocking(move || runtime.close()).await;
+        let closed = spawn_blocking(move || runtime.close()).await;
         closed.map_err(|panic| BrokerError::NotPersisted(panic.to_string()))?
     }
 }

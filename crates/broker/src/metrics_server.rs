@@ -13,8 +13,9 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::prometheus::metrics_page;
 use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
+use rocketmq_remoting::task::{spawn, spawn_blocking};
 use tokio::sync::Semaphore;
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 
 use crate::cluster::survey::{node_readiness, survey_node};
 use crate::listener::Listener;
@@ -48,7 +49,7 @@ pub(crate) async fn serve_metrics(
                 TokioIo::new(socket),
                 service_fn(move |request| respond(Arc::clone(&core), client.clone(), certificates.clone(), request)),
             );
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::select! {
                 // An error means that the client has gone, or does not speak HTTP.
                 _ = connection => {}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rocketmq_broker_core::stats::BrokerStats;
 use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::EventLoops;
+use rocketmq_remoting::task::{Boxed, boxed, spawn};
 use tokio::sync::watch;
 
 /// Runs tasks until it is stopped or dropped, and reports one that panics.
@@ -20,10 +21,14 @@ impl Tasks {
     }
 
     pub(crate) fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.supervise(name, boxed(task));
+    }
+
+    fn supervise(&self, name: &'static str, task: Boxed<()>) {
         let (mut stopped, stats) = (self.stop.subscribe(), Arc::clone(&self.stats));
         self.loops.spawn(async move {
             injection_point(name);
-            let mut task = tokio::spawn(task);
+            let mut task = spawn(task);
             tokio::select! {
                 Err(panic) = &mut task => stats.health.round_ended(name, Some(format!("{panic}; restart the broker"))),
                 _ = stopped.wait_for(|stop| *stop) => task.abort(),

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::{Refusal, request_code};
 use rocketmq_remoting::Client;
+use rocketmq_remoting::task::spawn;
 use tokio::sync::Notify;
 
 use crate::election::{Chooser, Election};
@@ -48,8 +49,8 @@ impl Node {
             started: Instant::now(),
             broker_lost: Notify::new(),
         });
-        tokio::spawn(Arc::clone(&node).watch_masters());
-        tokio::spawn(Arc::clone(&node).move_masters());
+        spawn(Arc::clone(&node).watch_masters());
+        spawn(Arc::clone(&node).move_masters());
         Ok(node)
     }
 
@@ -106,7 +107,7 @@ impl Node {
             let header = master_header(group);
             let (peers, address, body) =
                 (Arc::clone(&self.consensus.peers), replica.address.clone(), in_sync_body(group));
-            tokio::spawn(async move {
+            spawn(async move {
                 let _ = peers
                     .client
                     .invoke(&address, request_code::NOTIFY_BROKER_ROLE_CHANGED, &header, &body, NOTIFY_TIMEOUT)

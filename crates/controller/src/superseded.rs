@@ -9,6 +9,7 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::response_code::SYSTEM_BUSY;
 use rocketmq_env::panics::FaultDomain;
 use rocketmq_env::{Fs, OpenMode};
+use rocketmq_remoting::task::spawn;
 
 use crate::node::Node;
 
@@ -63,7 +64,7 @@ impl Node {
         }
         // It stops on a failing disk too, and is then told again at its next start.
         let (written, reason) = (self.superseded.write(successor), explanation(successor));
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::time::sleep(STOP_DELAY).await;
             FaultDomain::current().fail(reason);
         });

@@ -27,7 +27,17 @@ impl Worker {
         name: &str,
         parker: Parker,
         first: Duration,
-        mut work: impl FnMut(bool) -> Duration + Send + 'static,
+        work: impl FnMut(bool) -> Duration + Send + 'static,
+    ) -> io::Result<Self> {
+        Self::start_boxed(name, parker, first, Box::new(work))
+    }
+
+    /// Not generic, so that the code to start a thread is compiled once and not for each worker.
+    fn start_boxed(
+        name: &str,
+        parker: Parker,
+        first: Duration,
+        mut work: Box<dyn FnMut(bool) -> Duration + Send>,
     ) -> io::Result<Self> {
         let unparker = parker.unparker();
         let stopping = Arc::new(AtomicBool::new(false));

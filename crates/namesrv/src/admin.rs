@@ -7,6 +7,7 @@ use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{
     Handled, Refusal, Written, field, succeed, succeed_empty, succeed_when, succeed_with_body, succeed_with_json,
 };
+use rocketmq_remoting::task::spawn_blocking;
 
 use crate::NameServerConfig;
 use crate::kept::BLACK_LIST;
@@ -97,7 +98,7 @@ impl NameServerService {
         let kept = Arc::clone(&self.kept);
         let persist = |then: Written| {
             // Requests are served on an event loop, so a runtime is available.
-            tokio::task::spawn_blocking(move || {
+            spawn_blocking(move || {
                 then(kept.persist().map_err(|error| {
                     format!(
                         "kvConfig.json cannot be written ({error}): what was changed is lost when the name server ends"

@@ -9,6 +9,7 @@ use rocketmq_codec::message::body_crc;
 use rocketmq_codec::{Command, FrameWriter, Head, json, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Refusal, header, json_body, respond, succeed};
+use rocketmq_remoting::task::{spawn, spawn_blocking};
 
 use crate::awaited::tell;
 use crate::kept::ORDER_TOPIC_CONFIG;
@@ -45,9 +46,9 @@ impl NameServerService {
         else {
             return Err(Refusal::new(response_code::SYSTEM_BUSY, "too many registrations are waiting: retry later"));
         };
-        tokio::spawn(async move {
+        spawn(async move {
             let turn = Arc::clone(&service.decoding).lock_owned().await;
-            tokio::task::spawn_blocking(move || {
+            spawn_blocking(move || {
                 let _held = (turn, queued);
                 if from.is_open()
                     && let Ok(request) = Command::decode(&frame)

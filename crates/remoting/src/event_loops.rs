@@ -87,7 +87,7 @@ impl EventLoops {
 
     /// Runs `task` on the first loop.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.first().spawn(task);
+        self.first().spawn(crate::task::boxed(task));
     }
 }
 

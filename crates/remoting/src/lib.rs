@@ -30,6 +30,7 @@ mod reception;
 pub mod reply;
 mod resolver;
 mod server;
+pub mod task;
 mod tls;
 
 pub use acceptance::Acceptance;

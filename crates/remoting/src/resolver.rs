@@ -10,6 +10,8 @@ use parking_lot::{Condvar, Mutex};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
+use crate::task::spawn_blocking;
+
 /// How long a connection that has an address to fall back on waits for a lookup. A failover takes several connections.
 const PATIENCE: Duration = Duration::from_millis(300);
 /// A lookup that has hung for this long is no longer shared, because the DNS server may be back.
@@ -134,7 +136,7 @@ impl Resolver {
                 let is_pending = |_: &mut HashMap<String, Host>| outcome.borrow().is_none();
                 this.lookup_ended.wait_while_until(&mut this.hosts.lock(), is_pending, started + PATIENCE);
             };
-            tokio::task::spawn_blocking(wait).await.map_err(|error| error.to_string())?;
+            spawn_blocking(wait).await.map_err(|error| error.to_string())?;
         }
         let outcome = outcome.borrow().clone();
         outcome.unwrap_or_else(|| Err(format!("the lookup of {name} has not returned")))

@@ -53,6 +53,12 @@ pub struct Loaded<T> {
     pub fallback: Option<String>,
 }
 
+impl<T> Loaded<T> {
+    fn of(value: Option<T>, found: Option<Loaded<()>>) -> Option<Self> {
+        Some(Self { value: value?, fallback: found?.fallback })
+    }
+}
+
 /// One of the two versions that could not be loaded.
 struct Unusable {
     why: String,
@@ -78,13 +84,12 @@ impl ConfigFile {
     /// # Errors
     /// `InvalidData`, with advice, if no readable version is left; otherwise the I/O error.
     pub fn load<T, E: Error>(&self, parse: impl Fn(&[u8]) -> Result<T, E>) -> io::Result<Option<Loaded<T>>> {
-        let loaded = self.load_stream(|text, _| {
-            let mut bytes = Vec::new();
-            text.take(MAX_BYTES).read_to_end(&mut bytes)?;
-            parse(&bytes).map_err(|error| damaged(error.to_string()))
-        });
-        let advice = "Bring either back from a copy, or move both away to start without what they held";
-        loaded.map_err(|error| if is_damage(&error) { damaged(format!("{error}. {advice}")) } else { error })
+        let mut value = None;
+        let found = self.find_bytes(&mut |bytes| {
+            value = Some(parse(bytes).map_err(|error| error.to_string())?);
+            Ok(())
+        })?;
+        Ok(Loaded::of(value, found))
     }
 
     /// As [`load`](Self::load), without holding the file in memory. `read` also gets whether it reads the `.bak`, and rejects a
@@ -93,15 +98,33 @@ impl ConfigFile {
         &self,
         read: impl Fn(&mut dyn BufRead, bool) -> io::Result<T>,
     ) -> io::Result<Option<Loaded<T>>> {
-        let newest = match self.version(&self.path, |text| read(text, false))? {
-            Ok(value) => return Ok(Some(Loaded { value, fallback: None })),
-            Err(unusable) => unusable,
+        let mut value = None;
+        let found = self.find(&mut |text, is_backup| {
+            value = Some(read(text, is_backup)?);
+            Ok(())
+        })?;
+        Ok(Loaded::of(value, found))
+    }
+
+    fn find_bytes(&self, accept: &mut dyn FnMut(&[u8]) -> Result<(), String>) -> io::Result<Option<Loaded<()>>> {
+        let found = self.find(&mut |text, _| {
+            let mut bytes = Vec::new();
+            text.take(MAX_BYTES).read_to_end(&mut bytes)?;
+            accept(&bytes).map_err(damaged)
+        });
+        let advice = "Bring either back from a copy, or move both away to start without what they held";
+        found.map_err(|error| if is_damage(&error) { damaged(format!("{error}. {advice}")) } else { error })
+    }
+
+    /// Offers the versions to `accept`, the newest first. It is not generic, because dozens of types are loaded.
+    fn find(&self, accept: &mut dyn FnMut(&mut dyn BufRead, bool) -> io::Result<()>) -> io::Result<Option<Loaded<()>>> {
+        let Err(newest) = self.version(&self.path, |text| accept(text, false))? else {
+            return Ok(Some(Loaded { value: (), fallback: None }));
         };
         self.state.lock().newest = if newest.is_damaged { Newest::Refused } else { Newest::Partial };
         let backup = self.with_suffix(".bak");
-        let previous = match self.version(&backup, |text| read(text, true))? {
-            Ok(value) => return Ok(Some(Loaded { value, fallback: Some(newest.why) })),
-            Err(unusable) => unusable,
+        let Err(previous) = self.version(&backup, |text| accept(text, true))? else {
+            return Ok(Some(Loaded { value: (), fallback: Some(newest.why) }));
         };
         if !newest.is_damaged && !previous.is_damaged {
             return Ok(None);
@@ -115,11 +138,11 @@ impl ConfigFile {
         )))
     }
 
-    fn version<T>(
+    fn version(
         &self,
         path: &Path,
-        read: impl Fn(&mut dyn BufRead) -> io::Result<T>,
-    ) -> io::Result<Result<T, Unusable>> {
+        read: impl FnOnce(&mut dyn BufRead) -> io::Result<()>,
+    ) -> io::Result<Result<(), Unusable>> {
         let nothing = |why: &str| Ok(Err(Unusable { why: why.to_owned(), is_damaged: false }));
         let mut text = match self.reader(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return nothing("it is missing"),

@@ -10,6 +10,7 @@ use rocketmq_broker_core::role::repair::{Lineage, Wanted};
 use rocketmq_env::sleep;
 use rocketmq_log::with_causes;
 use rocketmq_remoting::EventLoops;
+use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_store::{Damage, MessageStore, ObjectName};
 use tokio::sync::Notify;
 
@@ -87,7 +88,7 @@ async fn restore_indexes(node: Arc<Node>) {
         if node.runtime.has_index_files() {
             let runtime = Arc::clone(&node.runtime);
             let restore = move || runtime.restore_indexes().map_err(|error| with_causes(&*error));
-            match tokio::task::spawn_blocking(restore).await.unwrap_or_else(|panic| Err(panic.to_string())) {
+            match spawn_blocking(restore).await.unwrap_or_else(|panic| Err(panic.to_string())) {
                 Ok(()) => retry.succeeded(),
                 Err(cause) => retry.failed(cause.into()).await,
             }
@@ -145,7 +146,7 @@ impl<'n> Repairs<'n> {
         let core = &self.node.core;
         // On another thread, because a long search ends only when this task does.
         let store = Arc::clone(&core.store);
-        for (place, is_repaired) in tokio::task::spawn_blocking(move || store.examine_suspects()).await?? {
+        for (place, is_repaired) in spawn_blocking(move || store.examine_suspects()).await?? {
             if is_repaired {
                 core.stats
                     .health

@@ -11,6 +11,7 @@ use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::meta::advertised::host_and_port;
 use rocketmq_env::sleep;
 use rocketmq_remoting::EventLoops;
+use rocketmq_remoting::task::spawn_blocking;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 
@@ -84,7 +85,7 @@ impl Replication {
             controller.inspect(|api| api.close());
             node.runtime.resign()
         };
-        tokio::task::spawn_blocking(end).await.map_err(|panic| BrokerError::Replication(panic.to_string()))?
+        spawn_blocking(end).await.map_err(|panic| BrokerError::Replication(panic.to_string()))?
     }
 }
 

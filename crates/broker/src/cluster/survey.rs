@@ -10,6 +10,7 @@ use rocketmq_codec::request_code::{
     CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_STATUS, CONTROLLER_GET_SYNC_STATE_DATA,
 };
 use rocketmq_codec::{json, response_code};
+use rocketmq_remoting::task::spawn;
 use rocketmq_remoting::{Client, OwnedCommand};
 use serde::Deserialize;
 
@@ -29,7 +30,7 @@ struct Status {
 pub(crate) async fn survey_node(core: &Arc<Core>, client: &Weak<Client>) -> Vec<(Arc<Core>, ClusterView)> {
     let start = |core: Arc<Core>| {
         let (asking, client) = (Arc::clone(&core), client.clone());
-        (core, tokio::spawn(async move { survey(&asking, &client).await }))
+        (core, spawn(async move { survey(&asking, &client).await }))
     };
     let calls: Vec<_> = [Arc::clone(core)].into_iter().chain(core.neighbors()).map(start).collect();
     let mut views = Vec::new();
@@ -60,7 +61,7 @@ async fn survey(core: &Core, client: &Weak<Client>) -> ClusterView {
     };
     let ask = |address: &String| {
         let (client, address, name) = (Arc::clone(&client), address.clone(), config.broker_name.clone());
-        tokio::spawn(async move { tokio::join!(state_of(&client, &address), group_at(&client, &address, &name)) })
+        spawn(async move { tokio::join!(state_of(&client, &address), group_at(&client, &address, &name)) })
     };
     let calls: Vec<_> = config.replication.controllers.iter().map(|address| (address, ask(address))).collect();
     let mut view = ClusterView::default();

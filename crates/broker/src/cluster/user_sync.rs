@@ -19,6 +19,7 @@ use rocketmq_codec::body::ClusterInfo;
 use rocketmq_codec::json;
 use rocketmq_codec::request_code::{AUTH_LIST_USER, GET_BROKER_CLUSTER_INFO};
 use rocketmq_env::sleep;
+use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_remoting::{Client, OwnedCommand};
 use tokio::sync::Notify;
 
@@ -123,7 +124,7 @@ impl UserSync {
             }
             after = parsed(&page, "next");
             let (this, source) = (Arc::clone(self), address.clone());
-            tokio::task::spawn_blocking(move || this.adopt(&page.body, updates, &source)).await??;
+            spawn_blocking(move || this.adopt(&page.body, updates, &source)).await??;
         }
         Ok(())
     }
@@ -213,7 +214,7 @@ impl UserSync {
                 .map(|page| (page.next.map(|next| ("next", next)), page.sealed)),
             None => access.digest(&user).map(|digest| (Some(("digest", digest)), Vec::new())),
         };
-        let (field, body) = tokio::task::spawn_blocking(export).await??;
+        let (field, body) = spawn_blocking(export).await??;
         Ok((origin.into_iter().chain(field).map(|(key, value)| (key.to_owned(), value)).collect(), body))
     }
 
@@ -251,7 +252,7 @@ impl UserSync {
 
     async fn has_digest(&self, digest: &str) -> Attempt<bool> {
         let (access, digest) = (Arc::clone(&self.access), digest.to_owned());
-        Ok(tokio::task::spawn_blocking(move || access.has_digest(&digest)).await?)
+        Ok(spawn_blocking(move || access.has_digest(&digest)).await?)
     }
 
     /// Whether this is the master, and has found none of a later epoch.

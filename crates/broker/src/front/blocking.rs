@@ -6,6 +6,7 @@ use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_codec::Command;
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::respond;
+use rocketmq_remoting::task::spawn_blocking;
 
 use super::context::{Call, Front, Session};
 use super::gate::admit;
@@ -31,7 +32,7 @@ pub(super) fn serve_in_order(
         serve(&front, &of_thread, &mut session, frame.as_deref());
     };
     async move {
-        if tokio::task::spawn_blocking(serve).await.is_err() {
+        if spawn_blocking(serve).await.is_err() {
             // Its later sends must not be stored without the earlier ones.
             connection.close("a request has failed on another thread");
         }

@@ -17,6 +17,7 @@ use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::{Command, FrameWriter, Refusal, json, request_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, field, header};
+use rocketmq_remoting::task::spawn;
 use serde::{Deserialize, Serialize};
 
 use super::client_calls::{CALL_TIMEOUT, CallError, ClientCalls};
@@ -63,7 +64,7 @@ pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }:
         })
         .collect();
     let responder = Responder::of(connection, request);
-    tokio::spawn(async move {
+    spawn(async move {
         let mut body = GetConsumerStatusBody::default();
         // All requests are already in flight. As in Java, members that do not respond are omitted.
         for (client_id, call) in calls {
@@ -124,7 +125,7 @@ fn call_consumer(
         } else {
             client.running_info(clock, request.ext.get("jstackEnable") == Some("true"))
         };
-        tokio::spawn(async move {
+        spawn(async move {
             match response.await {
                 Ok(body) => responder.send(
                     &responder.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body)),
@@ -149,7 +150,7 @@ fn call_consumer(
     });
     let call = call.map_err(&failed)?;
     let responder = Responder::of(connection, request);
-    tokio::spawn(async move {
+    spawn(async move {
         match call.answer().await {
             Ok(answer) => responder.send(&responder.frame(answer.code, answer.remark.as_deref(), |frame| {
                 for (key, value) in &answer.ext {

@@ -11,6 +11,7 @@ use rocketmq_broker_core::ops::tickets::when_acknowledged;
 use rocketmq_codec::{Command, Refusal, language_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, field, succeed_empty};
+use rocketmq_remoting::task::spawn;
 use tokio::sync::oneshot;
 
 use super::context::{Call, Front, Session};
@@ -88,7 +89,7 @@ pub(super) fn prepare_hand_over(Call { front, connection, request, .. }: Call<'_
     let (responder, drained) = (Responder::of(connection, request), front.master.yield_role());
     let core = Arc::clone(&front.core);
     release_responses(&core);
-    tokio::spawn(async move {
+    spawn(async move {
         let is_drained = drained.await;
         // Or the next master would repeat the last acknowledged messages of lite topics.
         let logged = lite::upkeep::log(&core).unwrap_or_default();

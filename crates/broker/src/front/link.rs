@@ -12,6 +12,7 @@ use rocketmq_codec::{
 };
 use rocketmq_env::sleep;
 use rocketmq_remoting::reply::Handled;
+use rocketmq_remoting::task::spawn;
 use rocketmq_remoting::{ByteStream, Connection};
 use tokio::sync::Notify;
 
@@ -80,7 +81,7 @@ impl Link {
             dropped: Notify::new(),
         });
         // On the client's event loop, so that the two never contend.
-        tokio::spawn(Arc::clone(&shared).run(Arc::clone(outgoing)));
+        spawn(Arc::clone(&shared).run(Arc::clone(outgoing)));
         Self(shared)
     }
 

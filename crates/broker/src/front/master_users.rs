@@ -6,6 +6,7 @@ use rocketmq_auth::User;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::OwnedCommand;
 use rocketmq_remoting::reply::{Handled, Responder};
+use rocketmq_remoting::task::spawn;
 
 use super::context::Call;
 use crate::cluster::user_sync::{PAGE, PART};
@@ -20,7 +21,7 @@ pub(super) fn serve(call: &Call<'_>, user: Arc<User>) -> Handled {
     }
     let slot = first.shared_users.take_slot()?;
     let (responder, request) = (Responder::of(connection, request), OwnedCommand::from_command(request));
-    tokio::spawn(async move {
+    spawn(async move {
         match sync.respond(&request, user).await {
             Ok((fields, body)) => responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {
                 fields.iter().for_each(|(key, value)| frame.ext_str(key, value));

@@ -7,6 +7,7 @@ use rocketmq_broker_core::ops::clients::assignment::AssignmentQuery;
 use rocketmq_codec::body::QueryAssignmentResponseBody;
 use rocketmq_codec::{FrameWriter, Head, json, response_code};
 use rocketmq_remoting::reply::{Handled, json_body};
+use rocketmq_remoting::task::spawn;
 
 use super::context::Call;
 use crate::cluster::topic_routes::first_route;
@@ -18,7 +19,7 @@ pub(super) fn query_assignment(Call { front, core, connection, request, .. }: Ca
         (front.name_server_client.upgrade(), Arc::clone(&core.config()), Arc::clone(connection));
     let (serialize_type, opaque, is_oneway) = (request.serialize_type, request.opaque, request.is_oneway());
     // Requests are served on an event loop, so a runtime is available.
-    tokio::spawn(async move {
+    spawn(async move {
         let route = match client {
             Some(client) => first_route(&client, &config.namesrv_addrs, query.topic()).await,
             None => None,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, Responder};
+use rocketmq_remoting::task::spawn;
 
 use super::context::{Call, MAX_READINESS_CHECKS};
 use crate::cluster::survey::node_readiness;
@@ -18,7 +19,7 @@ pub(super) fn get_broker_readiness(Call { front, core, connection, request, .. }
     })?;
     let (responder, core, client) =
         (Responder::of(connection, request), Arc::clone(core), front.name_server_client.clone());
-    tokio::spawn(async move {
+    spawn(async move {
         let readiness = node_readiness(&core, &client).await;
         drop(slot);
         responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {

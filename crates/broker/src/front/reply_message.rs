@@ -11,6 +11,7 @@ use rocketmq_codec::message::message_id::offset_id;
 use rocketmq_codec::message::{HostAddr, properties};
 use rocketmq_codec::{request_code, response_code};
 use rocketmq_remoting::reply::{Handled, Responder};
+use rocketmq_remoting::task::spawn;
 
 use super::client_calls::{CALL_TIMEOUT, ClientCall};
 use super::context::{Call, Front};
@@ -30,7 +31,7 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
     let pushed = push_reply(front, &header, &reply);
     let (responder, core, connection) = (Responder::of(connection, request), Arc::clone(core), Arc::clone(connection));
     // Requests are served on an event loop, so a runtime is available.
-    tokio::spawn(async move {
+    spawn(async move {
         let refusal = match pushed {
             Ok((client_id, call)) => match call.answer().await {
                 Ok(answer) if answer.code == response_code::SUCCESS => None,

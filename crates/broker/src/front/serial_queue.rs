@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::Handled;
+use rocketmq_remoting::task::{spawn, spawn_blocking};
 use tokio::sync::{Mutex, Semaphore};
 
 const CAPACITY: u32 = 1024;
@@ -28,9 +29,9 @@ impl SerialQueue {
             ));
         };
         let turn = Arc::clone(&self.turn).lock_owned();
-        tokio::spawn(async move {
+        spawn(async move {
             let held = (turn.await, slot);
-            tokio::task::spawn_blocking(move || {
+            spawn_blocking(move || {
                 job();
                 drop(held);
             });

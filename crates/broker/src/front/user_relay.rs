@@ -7,6 +7,7 @@ use rocketmq_auth::{AuditKind, Change};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::OwnedCommand;
 use rocketmq_remoting::reply::{Handled, Responder};
+use rocketmq_remoting::task::spawn;
 
 use super::context::{Call, Front};
 use crate::cluster::master_location::Place;
@@ -36,7 +37,7 @@ pub(super) fn pass_on(call: &Call<'_>, first: Arc<Front>, change: &Change) -> Ha
     let (responder, code, body) = (Responder::of(connection, request), request.code, request.body.to_vec());
     let caller = call.caller();
     let line = caller.line(resource_of(change), format!("{caller} {change}"));
-    tokio::spawn(async move {
+    spawn(async move {
         let fields: Vec<_> = fields.iter().map(|(key, value)| (*key, value.as_str())).collect();
         match ask_master(&first, code, &fields, &body).await {
             Ok(response) => {

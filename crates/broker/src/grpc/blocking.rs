@@ -1,6 +1,7 @@
 //! Repeats the part of a call that has to wait for the disk on a thread that may block.
 
 use rocketmq_broker_core::ops::backlog::WOULD_BLOCK;
+use rocketmq_remoting::task::spawn_blocking;
 
 use super::context::Call;
 use super::proto::{Code, Status};
@@ -22,6 +23,6 @@ pub(super) async fn run<R: Clone + Send + 'static, T: Send + 'static>(
         return outcome;
     }
     let (call, request) = (call.clone(), request.clone());
-    let ended = tokio::task::spawn_blocking(move || work(&call, &request)).await;
+    let ended = spawn_blocking(move || work(&call, &request)).await;
     ended.map_err(|cause| Status::new(Code::InternalServerError, cause.to_string()))?
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::RwLock;
 use rocketmq_broker_core::meta::topic::topic_sys_flag;
 use rocketmq_codec::body::{MASTER_ID, QueueData, TopicRouteData, perm};
+use rocketmq_remoting::task::spawn;
 use smol_str::SmolStr;
 
 use crate::cluster::replica_groups::absent_queues;
@@ -160,7 +161,7 @@ impl Directory {
         if needs_refresh && let Some(entry) = self.topics.write().get_mut(topic).filter(|entry| is_old(entry)) {
             entry.requested_at = Instant::now();
             let (this, topic) = (Arc::clone(self), SmolStr::from(topic));
-            tokio::spawn(async move { this.lookup(&topic).await });
+            spawn(async move { this.lookup(&topic).await });
         }
         targets
     }

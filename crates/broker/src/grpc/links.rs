@@ -13,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use rocketmq_env::{Clock, sleep};
 use rocketmq_log::with_causes;
+use rocketmq_remoting::task::spawn;
 use rocketmq_remoting::{Http2Stream, Slot};
 use smol_str::SmolStr;
 use tokio::sync::watch;
@@ -64,7 +65,7 @@ impl Links {
         }
         // A task, so that its timeout runs even while no call waits for it.
         let (client, is_closed) = (Arc::clone(&self.client), self.is_closed.subscribe());
-        let connecting = tokio::spawn(connect(dialer.clone(), broker.clone(), address.clone(), client, is_closed));
+        let connecting = spawn(connect(dialer.clone(), broker.clone(), address.clone(), client, is_closed));
         let link = connecting.map(|joined| joined.map_err(|error| error.to_string())?).boxed().shared();
         links.insert(broker.clone(), (address.clone(), link.clone()));
         link
@@ -87,7 +88,7 @@ async fn connect(
     let (sender, connection) = handshake.await.map_err(|error| with_causes(&error))?;
     // Calls in flight report its error themselves.
     LinkTasks(tasks).execute(connection);
-    tokio::spawn(async move {
+    spawn(async move {
         tokio::select! {
             () = closing.closed() => {}
             () = replaced(&dialer, &broker, &address) => {}
@@ -105,7 +106,7 @@ struct LinkTasks(watch::Receiver<bool>);
 impl<F: Future + Send + 'static> Executor<F> for LinkTasks {
     fn execute(&self, task: F) {
         let mut closing = self.0.clone();
-        tokio::spawn(async move {
+        spawn(async move {
             tokio::select! {
                 biased;
                 _ = task => {}

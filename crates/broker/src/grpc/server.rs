@@ -15,6 +15,7 @@ use rocketmq_auth::{AuditKind, AuditLine, Party, User};
 use rocketmq_broker_core::ops::traffic;
 use rocketmq_env::panics::{contain_async, injection_point};
 use rocketmq_env::{Descriptor, sleep};
+use rocketmq_remoting::task::spawn;
 use rocketmq_remoting::{Admission, EventLoops, Http2Stream, Slot};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, oneshot, watch};
@@ -237,7 +238,7 @@ struct Calls;
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Calls {
     fn execute(&self, call: F) {
-        tokio::spawn(async move {
+        spawn(async move {
             if let Err(panic) = contain_async(pin!(call)).await {
                 tracing::error!("a gRPC call was reset: {panic}");
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_env::{Fs, OpenMode};
+use rocketmq_remoting::task::spawn_blocking;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -87,7 +88,7 @@ impl<T: Content> Durable<T> {
             let (this, change) = (Arc::clone(self), Arc::clone(&change));
             // Boxed so that tokio's task machinery is instantiated once.
             let write: Box<dyn FnOnce() -> io::Result<()> + Send> = Box::new(move || this.try_update(&*change));
-            let written = tokio::task::spawn_blocking(write).await.unwrap_or_else(|panic| Err(panic.into()));
+            let written = spawn_blocking(write).await.unwrap_or_else(|panic| Err(panic.into()));
             let path = self.path.display();
             let Err(cause) = written else {
                 if self.failure.lock().take().is_some() {

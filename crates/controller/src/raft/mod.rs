@@ -31,6 +31,7 @@ use openraft::{Config, Instant as _, Raft, RaftMetrics, ReadPolicy, SnapshotPoli
 use parking_lot::Mutex;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::Client;
+use rocketmq_remoting::task::spawn;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -152,11 +153,11 @@ impl Consensus {
             leader_lost: Notify::new(),
             on_event,
         });
-        tokio::spawn(Arc::clone(&this).find_moved_members());
+        spawn(Arc::clone(&this).find_moved_members());
         if this.next_step(&Responses::new(), false) == Step::Run {
             this.run().await?;
         } else {
-            tokio::spawn(Arc::clone(&this).join());
+            spawn(Arc::clone(&this).join());
         }
         Ok(this)
     }

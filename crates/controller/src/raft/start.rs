@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use rocketmq_codec::response_code::CONTROLLER_INVALID_REQUEST;
+use rocketmq_remoting::task::spawn;
 use tokio::time::sleep;
 
 use super::format::*;
@@ -89,7 +90,7 @@ impl Consensus {
         self.waiting.send_replace(Some("the controller is starting".to_owned()));
         self.invitation.send_replace(None);
         let this = Arc::clone(self);
-        tokio::spawn(async move {
+        spawn(async move {
             // It fails only if Raft has stopped already.
             let _ = raft.shutdown().await;
             this.join().await;

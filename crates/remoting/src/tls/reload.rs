@@ -8,6 +8,7 @@ use rocketmq_env::Fs;
 
 use super::expiry::Expiries;
 use super::pem_files::PemFiles;
+use crate::task::spawn_blocking;
 
 type Build<T> = Box<dyn Fn(&PemFiles) -> Result<T, SecurityError> + Send + Sync>;
 
@@ -42,7 +43,7 @@ impl<T: Send + Sync + 'static> Reloading<T> {
         if has_files && let Ok(mut seen) = Arc::clone(&self.seen).try_lock_owned() {
             let this = Arc::clone(self);
             // It fails only when the event loop stops.
-            let _ = tokio::task::spawn_blocking(move || this.check(&mut seen)).await;
+            let _ = spawn_blocking(move || this.check(&mut seen)).await;
         }
         Arc::clone(&self.current.lock().0)
     }

@@ -12,6 +12,11 @@ use crate::services::runner::Attempt;
 
 /// Runs `work` on a thread of its own and passes its result to `then`.
 pub(super) fn in_background(core: &Arc<Core>, work: impl FnOnce(&Core) -> Attempt + Send + 'static, then: Written) {
+    start_thread(core, Box::new(work), then);
+}
+
+/// Not generic, so that it is compiled once.
+fn start_thread(core: &Arc<Core>, work: Box<dyn FnOnce(&Core) -> Attempt + Send>, then: Written) {
     let (core, then) = (Arc::clone(core), Arc::new(Mutex::new(Some(then))));
     let finish = move |outcome| {
         if let Some(then) = then.lock().take() {

@@ -14,6 +14,7 @@ use rocketmq_codec::request_code::CONTROLLER_SUPERSEDE;
 use rocketmq_codec::response_code::SYSTEM_BUSY;
 use rocketmq_env::{Fs, sleep};
 use rocketmq_remoting::Client;
+use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_store::config_file::ConfigFile;
 
 use super::{TakeOver, file, load};
@@ -57,7 +58,7 @@ async fn tell_all(node: Arc<Node>, client: Arc<Client>, mut take_over: TakeOver,
         node.inform(format!("{address} no longer serves the former cluster {cluster_id}"));
         take_over.controllers.retain(|other| *other != address);
         let (file, bytes) = (Arc::clone(&file), rocketmq_codec::json::to_vec_strict(&take_over));
-        let written = tokio::task::spawn_blocking(move || file.persist(&bytes)).await;
+        let written = spawn_blocking(move || file.persist(&bytes)).await;
         if let Err(cause) = written.unwrap_or_else(|error| Err(error.into())) {
             node.warn(format!("cannot write takeOver.json, so the next start tells {address} again: {cause}"));
         }

@@ -11,6 +11,7 @@ use futures_util::stream;
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use rocketmq_env::sleep;
+use rocketmq_remoting::task::spawn;
 use smol_str::SmolStr;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -77,7 +78,7 @@ pub(in crate::grpc) async fn repeat(call: &Call, client: &Client, request: &impl
 /// Brings those masters up to date in the background.
 pub(in crate::grpc) fn announce(call: &Call, client: Arc<Client>, heartbeat: Option<HeartbeatRequest>) {
     let call = call.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         mirror(&call, &client).await;
         if let Some(heartbeat) = heartbeat {
             repeat(&call, &client, &heartbeat).await;
@@ -99,7 +100,7 @@ async fn mirror(call: &Call, client: &Arc<Client>) {
                 publishing.topics = state.published_topics.iter().map(resource).collect();
             }
             let (call, client) = (call.clone(), Arc::clone(client));
-            Mirror(tokio::spawn(async move {
+            Mirror(spawn(async move {
                 // The next heartbeat opens another.
                 let Err(cause) = pass_commands(&call, &client, &broker, &address, settings).await else { return };
                 tracing::debug!(client = %client.key.id, %broker, cause, "a forwarded telemetry stream has failed");
