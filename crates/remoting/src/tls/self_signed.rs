@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
+use pkcs8::der::pem::{LineEnding, encode_string};
 use rcgen::{CertificateParams, DnType, KeyPair};
 use rocketmq_auth::SecurityError;
 use rustls::crypto::ring;
@@ -25,7 +26,11 @@ impl SelfSigned {
         // Issuers are looked up by name, so each certificate needs its own.
         let suffix: String = key.public_key_raw().iter().rev().take(8).map(|byte| format!("{byte:02x}")).collect();
         params.distinguished_name.push(DnType::CommonName, format!("rocketmq-native {suffix}"));
-        Ok(Self { certificate: params.self_signed(&key).map_err(failed)?.pem(), key: key.serialize_pem() })
+        let certificate = params.self_signed(&key).map_err(failed)?;
+        Ok(Self {
+            certificate: encode_string("CERTIFICATE", LineEnding::default(), certificate.der()).map_err(failed)?,
+            key: encode_string("PRIVATE KEY", LineEnding::default(), key.serialized_der()).map_err(failed)?,
+        })
     }
 }
 

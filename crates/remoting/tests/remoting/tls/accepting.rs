@@ -6,6 +6,7 @@ use rcgen::KeyPair;
 use rocketmq_auth::SecurityError;
 use tempfile::TempDir;
 
+use super::certificates::{key_from_pem, key_pem};
 use super::*;
 use crate::server::Secured;
 
@@ -108,7 +109,7 @@ fn renewed_files_serve_the_next_connection_once_they_fit_together() {
     files.write("server.pem", &second.issue(&key, 1).0);
     assert!(connects(&server, trusting(&first.pem)) && connects(&server, trusting(&first.pem)));
     assert_eq!(server.log.lock().matches("the previous certificates stay in use").count(), 1);
-    files.write("server.key", &key.serialize_pem());
+    files.write("server.key", &key_pem(&key));
     assert!(connects(&server, trusting(&second.pem)) && !connects(&server, trusting(&first.pem)));
     files.write("server.pem", &third.issue(&key, 1).0);
     assert!(connects(&server, trusting(&third.pem)), "a new certificate for the same key");
@@ -124,9 +125,9 @@ fn a_bad_file_is_named_with_its_cause_and_never_quoted() {
     for (name, text, cause) in [
         ("server.pem", key.clone(), "no PEM certificate"),
         ("server.pem", files.read("server.pem")[..200].to_owned(), "truncated"),
-        ("server.pem", authority.issue(&KeyPair::from_pem(&key).unwrap(), -1).0, "expired"),
+        ("server.pem", authority.issue(&key_from_pem(&key), -1).0, "expired"),
         ("server.key", key.replace('\n', " "), "no intact PEM private key"),
-        ("server.key", KeyPair::generate().unwrap().serialize_pem(), "not the key of"),
+        ("server.key", key_pem(&KeyPair::generate().unwrap()), "not the key of"),
         ("ca.pem", String::new(), "no PEM certificate"),
     ] {
         let good = files.read(name);

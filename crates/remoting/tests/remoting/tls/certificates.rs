@@ -2,11 +2,24 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use pkcs8::der::pem::{LineEnding, decode_vec, encode_string};
 use rcgen::{BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use time::{Duration, OffsetDateTime};
 
 use super::server::ServerSettings;
+
+fn certificate_pem(certificate: &Certificate) -> String {
+    encode_string("CERTIFICATE", LineEnding::LF, certificate.der()).unwrap()
+}
+
+pub fn key_pem(key: &KeyPair) -> String {
+    encode_string("PRIVATE KEY", LineEnding::LF, key.serialized_der()).unwrap()
+}
+
+pub fn key_from_pem(pem: &str) -> KeyPair {
+    KeyPair::try_from(decode_vec(pem.as_bytes()).unwrap().1).unwrap()
+}
 
 /// So many days from now.
 pub fn days(days: i64) -> OffsetDateTime {
@@ -47,7 +60,7 @@ impl Authority {
         let params = authority_params(name, names, from, to);
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
         let certificate: &Certificate = issuer.as_ref();
-        let pem = certificate.pem();
+        let pem = certificate_pem(certificate);
         Self { issuer, name: name.to_owned(), pem }
     }
 
@@ -76,15 +89,13 @@ impl Authority {
     pub fn client(&self) -> (String, Vec<u8>) {
         let key = KeyPair::generate().unwrap();
         let certificate = params(&["client"], days(-1), days(1)).signed_by(&key, &self.issuer).unwrap();
-        (certificate.pem(), key.serialize_der())
+        (certificate_pem(&certificate), key.serialize_der())
     }
 
     /// Certificate and key in PEM for 127.0.0.1, valid until so many days from now.
     pub fn issue(&self, key: &KeyPair, until: i64) -> (String, String) {
-        (
-            params(&["127.0.0.1"], days(-10), days(until)).signed_by(key, &self.issuer).unwrap().pem(),
-            key.serialize_pem(),
-        )
+        let certificate = params(&["127.0.0.1"], days(-10), days(until)).signed_by(key, &self.issuer).unwrap();
+        (certificate_pem(&certificate), key_pem(key))
     }
 
     /// The certificate itself.
