@@ -5,6 +5,13 @@
  *
  * @packageDocumentation
  */
+
+// The build makes each export load its module on first use. These two cannot wait: a missing addon has to fail the
+// import, and the real timers have to be captured before an application's tests install fake ones.
+/* oxlint-disable import/no-unassigned-import */
+import './native.js'
+import './timers.js'
+
 export {
   AbortedError,
   BrokerError,

@@ -23,6 +23,8 @@ export async function install(platform) {
 
   const directory = join(modules, manifest.name)
   cpSync(join(root, 'build/__test__'), join(directory, 'build/__test__'), { recursive: true })
+  // The tests import modules through the files of build/ts, whose bundles are replaced by those of the package.
+  cpSync(join(root, 'build/ts'), join(directory, 'build/ts'), { recursive: true })
   cpSync(join(directory, 'dist'), join(directory, 'build/ts'), { recursive: true })
   for (const name of READ_BY_TESTS) symlinkSync(join(root, name), join(directory, name))
   return { project, directory, addon: join(modules, addons[0], `${manifest.name}.${platform}.node`) }

@@ -13,17 +13,19 @@ import { ipBytes, ipText, localAddress } from './local-address.js'
 const HEX_DIGITS = Buffer.from('0123456789ABCDEF')
 const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => byte.toString(16).toUpperCase().padStart(2, '0'))
 
+const ADDRESS = ipBytes(localAddress())
+const PREFIX_TAIL_BYTES = 6
+
 /** Address, process id, four random bytes where Java has the hash of its class loader. */
 function uniqueIdPrefix(): string {
-  const tail = Buffer.alloc(6)
+  const tail = Buffer.alloc(PREFIX_TAIL_BYTES)
   tail.writeUInt16BE(process.pid & 0xffff)
   randomBytes(4).copy(tail, 2)
-  return Buffer.concat([ipBytes(localAddress()), tail])
-    .toString('hex')
-    .toUpperCase()
+  return Buffer.concat([ADDRESS, tail]).toString('hex').toUpperCase()
 }
 
-const PREFIX = uniqueIdPrefix()
+/** Created with the first id, so that a process that sends nothing does not load `node:crypto` for it. */
+let prefix: string | undefined
 let monthStartMs = 0
 let nextMonthStartMs = 0
 /** The millisecond that `currentHead` was computed for. */
@@ -39,7 +41,8 @@ function newHead(nowMs: number): string {
     nextMonthStartMs = new Date(now.getFullYear(), now.getMonth() + 1, 1).getTime()
   }
   const elapsedMs = (nowMs - monthStartMs) | 0
-  return PREFIX + (elapsedMs >>> 0).toString(16).toUpperCase().padStart(8, '0')
+  prefix ??= uniqueIdPrefix()
+  return prefix + (elapsedMs >>> 0).toString(16).toUpperCase().padStart(8, '0')
 }
 
 /**
@@ -85,7 +88,7 @@ export function writeUniqueIdTail(bytes: Uint8Array, at: number, count: number):
 /** Length of the part of a unique id that differs within a millisecond. */
 export const UNIQUE_ID_TAIL_LENGTH = 4
 /** A placeholder with the length of this process's unique ids. */
-export const SOME_UNIQUE_ID = '0'.repeat(PREFIX.length + 8 + UNIQUE_ID_TAIL_LENGTH)
+export const SOME_UNIQUE_ID = '0'.repeat(2 * (ADDRESS.length + PREFIX_TAIL_BYTES) + 8 + UNIQUE_ID_TAIL_LENGTH)
 
 /** Where a message is stored. */
 export interface OffsetMessageId {
