@@ -36,7 +36,7 @@ const DEFERRING_MODULES = new Set([
   'consumer/pop/simple-consumer.js',
   'consumer/push-consumer.js'
 ])
-/** Every module loads these on first use. Each takes a millisecond or more, and a plain send calls none of them. */
+/** Every module loads these on first use. Each takes a millisecond or more, and none is called for every send. */
 const DEFERRED_BUILT_INS = new Set(['node:crypto', 'node:dns/promises', 'node:fs/promises', 'node:net', 'node:tls'])
 
 const RELATIVE_REQUIRE = /\brequire\(["'](\.[^"']+)["']\)/g
@@ -92,12 +92,9 @@ function deferImports(id, code) {
     const { name, call, specifier } = groups
     const mayWait = DEFERRED_BUILT_INS.has(specifier) || (DEFERRING_MODULES.has(id) && specifier.startsWith('.'))
     if (name === undefined || !mayWait) continue
-    // A base class, or a part of a constant, is needed at once. The getter of a re-export, or a parameter's default, is not.
-    const isUsedAtTopLevel = new RegExp(
-      `^(?!Object\\.defineProperty|(?:async )?function )\\S.*\\b${name}\\.`,
-      'm'
-    ).test(code)
-    if (isUsedAtTopLevel) continue
+    // A base class or a part of a constant is needed at once, unlike a re-export or the default of a parameter.
+    const useAtTopLevel = new RegExp(`^(?!Object\\.defineProperty|(?:async )?function )\\S.*\\b${name}\\.`, 'm')
+    if (useAtTopLevel.test(code)) continue
     const uses = new RegExp(`\\b${name}\\b`, 'g')
     const parts = deferred.split(statement).map(part => part.replace(uses, `(${name} ??= ${call})`))
     deferred = parts.join(`let ${name};`)
@@ -183,7 +180,8 @@ function writeBundle(file) {
     const sources = [pathToFileURL(resolve('ts', id.replace(/\.js$/, '.ts'))).href]
     return { offset: { line: line + 1, column: 0 }, map: { ...modules.get(id).map, sources } }
   })
-  write(`${file}.map`, JSON.stringify({ version: 3, sections }))
+  // Node.js ignores a map without `sources`, although one with sections needs none.
+  write(`${file}.map`, JSON.stringify({ version: 3, sources: [], sections }))
   write(file, `${parts.join('')}//# sourceMappingURL=${posix.basename(file)}.map\n`)
 }
 

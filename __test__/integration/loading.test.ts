@@ -106,7 +106,8 @@ describe('loading the package', () => {
       const timers = require('node:timers')
       timers.setTimeout = timers.setInterval = () => { throw new Error('a fake timer was called') }
       rocketmq.startServer().then(async server => {
-        const producer = new rocketmq.Producer({ namesrvAddr: server.nameServerAddress, producerGroup: 'g', sendMsgTimeout: 30_000 })
+        const namesrvAddr = server.nameServerAddress
+        const producer = new rocketmq.Producer({ namesrvAddr, producerGroup: 'g', sendMsgTimeout: 30_000 })
         await producer.start()
         console.log((await producer.send({ topic: 'T', body: 'x' })).sendStatus)
         await producer.shutdown()
@@ -118,8 +119,8 @@ describe('loading the package', () => {
   it('keeps the names of classes and functions, for stack traces', async () => {
     const program = `
       const rocketmq = require('rocketmq-native')
-      const renamed = Object.entries(rocketmq).filter(([name, value]) => typeof value === 'function' && value.name !== name)
-      console.log(JSON.stringify(renamed.map(([name]) => name)))
+      const isRenamed = name => typeof rocketmq[name] === 'function' && rocketmq[name].name !== name
+      console.log(JSON.stringify(Object.keys(rocketmq).filter(isRenamed)))
       try { new rocketmq.Producer({ unknown: 1 }) } catch (error) { console.log(error.stack) }`
     assert.match(await run(program), /^\[\]\nConfigError: .* at readOptions .* at new Producer /s)
   })
