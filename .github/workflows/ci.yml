@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24]
+        node: [20, 22, 24, 26]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -36,12 +36,26 @@ jobs:
       - run: .ci/run
       - run: npm run lint:workflows
 
+  # `.ci/run` has only the core of these tests.
+  interop:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+          cache: npm
+      - uses: ./.github/actions/interop-tools
+      - run: npm ci
+      - run: npm run test:interop
+
   other-systems:
     strategy:
       fail-fast: false
       matrix:
         system: [macos-latest, windows-latest]
-        node: [22, 24]
+        node: [22, 24, 26]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60
     steps:
@@ -66,17 +80,35 @@ jobs:
   long:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the previous release and the tags
       - uses: actions/setup-node@v6
         with:
           node-version: 24
           cache: npm
-      - uses: actions/setup-java@v5
+      - uses: ./.github/actions/interop-tools
+      # long/chart installs Helm and Kubernetes with it.
+      - uses: mamba-org/setup-micromamba@v2
         with:
-          distribution: temurin
-          java-version: 17
+          init-shell: none
+      # long/upgrade and long/operator-year skip without PREVIOUS_RELEASE.
+      - name: Build the previous release
+        env:
+          RELEASE_BEFORE_TAGS: 5dd27e009089bff8faab7bd520cd58fc67cf8040
+        run: |
+          # The newest tag before this commit, so that a release is not upgraded to itself.
+          release=$(git describe --tags --match 'v*' --abbrev=0 HEAD^ 2>/dev/null || echo "$RELEASE_BEFORE_TAGS")
+          echo "The previous release is $release"
+          git worktree add --detach "$RUNNER_TEMP/previous-release" "$release"
+          cd "$RUNNER_TEMP/previous-release"
+          npm ci
+          npm run build
+          # Its addon and dist/ are complete, and the tests need the disk space.
+          cargo clean
+          echo "PREVIOUS_RELEASE=$PWD" >>"$GITHUB_ENV"
       - run: npm ci
       - run: npm run test:long
 
