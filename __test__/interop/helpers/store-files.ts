@@ -22,6 +22,8 @@ const SMALL_FILES = [
   'maxHashSlotNum=100',
   'maxIndexNum=400'
 ]
+/** How each turn ends. */
+const ENDINGS = ['kill', 'kill', 'stop', 'stop', 'stop'] as const
 
 /** Opens a store directory, does what the words say, ends, and tells the answers that it printed. */
 type Store = (directory: string, keys: readonly string[], words: readonly string[]) => Promise<string[]>
@@ -129,12 +131,15 @@ function findsAll(more: Map<string, string[]>, fewer: Map<string, string[]>, wha
 }
 
 /**
- * After a clean stop the answers are the same. After a kill Apache's store indexes again only what its queues lack as well, so
- * of what was in an index file that was not full a part is not found by key any more; ours finds at least what was found before. It also
- * rebuilds an index file that Apache's has deleted after an earlier kill, so it can find more after a clean stop too.
+ * After a clean stop the answers are the same. After a kill Apache's store deletes an index file that was not full, and
+ * indexes again only what its queues lack as well, so it may find fewer messages by key. Ours finds at least what was
+ * found before. It may find more after a kill, and in the turn after Apache's store has recovered from one, because it
+ * rebuilds the deleted file.
  */
-function sameAfter(halted: boolean, isApache: boolean, found: string, last: string, what: string): void {
-  if (!halted && isApache) return sameAnswers(found, last, what)
+function sameAfter(turn: number, isApache: boolean, found: string, last: string, what: string): void {
+  const followsKill = ENDINGS[turn - 1] === 'kill'
+  const rebuildsIndex = !isApache && ENDINGS[turn - 2] === 'kill'
+  if (!followsKill && !rebuildsIndex) return sameAnswers(found, last, what)
   const [queries, others] = queriesApart(found)
   const [lastQueries, lastOthers] = queriesApart(last)
   sameAnswers(others, lastOthers, what)
@@ -174,9 +179,9 @@ export function storeFilesMatrix(part: MatrixPart): void {
     using temporary = new TemporaryDirectory()
     const directory = join(temporary.path, 'store')
     let last = ''
-    let halted = false
     let kept = ''
-    for (const [turn, halt] of [true, true, false, false, false].entries()) {
+    for (const [turn, ending] of ENDINGS.entries()) {
+      const halt = ending === 'kill'
       const isApache = (first === 'apache') === (turn % 2 === 0)
       const kind = isApache ? fixture.kind : (fixture.ourKind ?? fixture.kind)
       const words = ['answers', 'fill', kind, String(fixture.count), String(turn * fixture.count)]
@@ -188,11 +193,10 @@ export function storeFilesMatrix(part: MatrixPart): void {
       const [foundHere, foundKept] = apart(found, fixture)
       const [leftHere, leftKept] = apart(left, fixture)
       const what = `${isApache ? 'Apache' : 'ours'} in turn ${turn}`
-      if (turn > 0) sameAfter(halted, isApache, foundHere, last, what)
+      if (turn > 0) sameAfter(turn, isApache, foundHere, last, what)
       if (isApache && turn > 1) assert.equal(foundKept, kept, `${fixture.keptTopic} in turn ${turn}`)
       if (isApache) kept = leftKept
       last = leftHere
-      halted = halt
     }
   }
 
