@@ -79,7 +79,7 @@ describe('unread responses', () => {
       await Promise.any(stalled.map(({ session }) => once(session, 'goaway')))
       // On a busy machine, closing enough of them takes longer than one receive waits.
       const isServed = async (): Promise<boolean> => (await other.receive('T', 'other', WAIT)).messages.length === 1
-      await until('the other client gets its message', isServed, { timeoutMs: 120_000 })
+      await until('the other client gets its message', isServed, { timeoutMs: 120_000, retryOn: () => false })
     } finally {
       for (const { session } of stalled) session.destroy()
     }

@@ -6,6 +6,8 @@ export interface UntilOptions {
   readonly timeoutMs?: number
   /** Milliseconds between two tries; 50 by default. */
   readonly everyMs?: number
+  /** Which rejections count as "not yet"; all by default. Any other is thrown at once. */
+  readonly retryOn?: (error: unknown) => boolean
 }
 
 /**
@@ -15,7 +17,7 @@ export interface UntilOptions {
 export async function until<T>(
   what: string,
   condition: () => T | Promise<T>,
-  { timeoutMs = 60_000, everyMs = 50 }: UntilOptions = {}
+  { timeoutMs = 60_000, everyMs = 50, retryOn = () => true }: UntilOptions = {}
 ): Promise<Exclude<T, false | null | undefined>> {
   const end = performance.now() + timeoutMs
   for (;;) {
@@ -24,6 +26,7 @@ export async function until<T>(
       const answer = await condition()
       if (answer) return answer as Exclude<T, false | null | undefined>
     } catch (error) {
+      if (!retryOn(error)) throw error
       cause = error
     }
     if (performance.now() >= end) throw new Error(`${what}: not so after ${timeoutMs} ms`, { cause })
