@@ -8,6 +8,7 @@ import { Admin, type Server, type ServerOptions, startServer } from '../../ts/in
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { numbered, sendTexts, startProducer } from './helpers/clients.js'
+import { handOverWhenInSync } from './helpers/masters.js'
 import { GROUPS, brokersWith, messageCount, onAll } from './helpers/replica-groups.js'
 
 const onError = (): void => undefined
@@ -139,11 +140,7 @@ test('a group without a master catches up with creations and deletions, and dela
   await until('node 2 is out of sync', isLeftOut, PATIENT)
   await moveThirdGroup('group-c', 'away', 2)
   await start(2, 3)
-  await until(
-    'node 2 has a master',
-    () => admin.replicas.handOver('broker-a', { to: servers[2]!.brokerAddress }),
-    PATIENT
-  )
+  await handOverWhenInSync(admin, 'broker-a', servers[2]!.brokerAddress)
   await ready(0)
   await untilRouted(admin)
   await assert.rejects(admin.topics.stats('Kept'), /broker-c has no master/)

@@ -10,6 +10,7 @@ import { cli } from './helpers/cli.js'
 import { TestConsumer, numbered, startProducer } from './helpers/clients.js'
 import { setUp } from './helpers/group-setup.js'
 import { GrpcClient, message as grpcMessage } from './helpers/grpc.js'
+import { makeMaster } from './helpers/masters.js'
 import { StaleClient } from './helpers/stale-client.js'
 import { bodiesIn, storedIn } from './helpers/stored.js'
 
@@ -241,7 +242,7 @@ describe('a message with a deduplication id', { concurrency: 3 }, () => {
     master.reconnect()
     await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
     await admin.start()
-    await until('it is the master again', () => admin.replicas.handOver('broker-a', { to: master.brokerAddress }))
+    await makeMaster(cluster, admin, master)
     assert.equal((await producer.send(withId('a'))).duplicate, false)
     assert.deepEqual(await bodiesIn(admin, topic), ['a', 'before'])
   })

@@ -20,6 +20,7 @@ import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer } from './helpers/clients.js'
 import { FakeServer, knows, reply } from './helpers/fake-server.js'
+import { makeMaster } from './helpers/masters.js'
 import { keyOf, setUpSecured } from './helpers/secured-setup.js'
 
 const START = Date.parse('2027-03-27T00:00Z')
@@ -320,8 +321,7 @@ describe('a schedule', () => {
     await using majority = await startAdmin(await cluster.master())
     await firesAgain(majority)
     second.reconnect()
-    await cluster.ready()
-    await until('it is the master again', () => admin.replicas.handOver('broker-a', { to: second.brokerAddress }))
+    await makeMaster(cluster, admin, second)
     await firesAgain()
     const times = (await until('the topic can be read', () => stored(admin))).map(({ schedule }) => schedule!.dueAt)
     assert.ok(times.length >= 4)

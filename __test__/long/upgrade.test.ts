@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Admin } from '../../ts/index.js'
+import { handOverWhenInSync } from '../integration/helpers/masters.js'
 import { until } from '../interop/helpers/until.js'
 import { Load, TOPIC } from './failover/load.js'
 import { judge } from './failover/oracle.js'
@@ -46,7 +47,7 @@ for (const keepsData of [true, false]) {
       return untilInSync(expected)
     }
     const handOver = async (to: NodeProcess): Promise<void> => {
-      await until('it is master', () => admin.replicas.handOver('broker-a', { to: to.address }).then(() => true), WAIT)
+      await handOverWhenInSync(admin, 'broker-a', to.address)
       assert.equal(await settle(), to)
     }
 
