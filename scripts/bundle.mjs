@@ -8,6 +8,7 @@
  * `--tests` writes the same bundles into build/ts, with source maps, and with a file for every module to import it by.
  */
 import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, posix, resolve, sep } from 'node:path'
@@ -47,13 +48,17 @@ const EXPORTED_NAME = /(?<=\bexports\.)\w+(?= =)|(?<=\bObject\.defineProperty\(e
 
 /**
  * dist/load.js. It alone has state, so a bundle that is first read after `jest.resetModules()` joins the modules that
- * are loaded already, instead of loading second copies of their classes.
+ * are loaded already, instead of loading second copies of their classes. It refuses a bundle of another build, which a
+ * process finds if the package was upgraded while it ran.
  */
-const LOADER = `'use strict'
+const loaderOf = build => `'use strict'
 const loaded = new Map()
 
 module.exports = function load(bundle, id) {
   if (loaded.has(id)) return loaded.get(id)
+  if (bundle.build !== '${build}') {
+    throw new Error('the files of rocketmq-native were replaced while this process was running: restart it')
+  }
   const moduleExports = {}
   loaded.set(id, moduleExports)
   try {
@@ -104,6 +109,9 @@ function deferImports(id, code) {
 
 const modules = compile()
 for (const [id, compiled] of modules) compiled.code = deferImports(id, compiled.code)
+
+const allCode = [...modules.values()].map(({ code }) => code).join('')
+const build = createHash('sha256').update(allCode).digest('hex').slice(0, 16)
 
 function resolveImport(importer, specifier) {
   const id = posix.join(posix.dirname(importer), specifier)
@@ -171,7 +179,8 @@ const countLines = text => text.split('\n').length - 1
 
 function writeBundle(file) {
   const ids = [...modules.keys()].filter(id => bundleOf(id) === file)
-  const parts = ['"use strict";\nconst __bundle = module.exports = {\n', ...ids.map(definitionOf), '};\n']
+  const head = `"use strict";\nconst __bundle = module.exports = {\nbuild: "${build}",\n`
+  const parts = [head, ...ids.map(definitionOf), '};\n']
   if (!tests) return write(file, parts.join(''))
 
   let line = 0
@@ -204,6 +213,6 @@ const taken = ['load.js', ...bundles].find(file => modules.has(file))
 if (taken !== undefined) throw new Error(`${taken} is the name of a generated file: rename that module of ts/`)
 
 rmSync(output, { recursive: true, force: true })
-write('load.js', LOADER)
+write('load.js', loaderOf(build))
 for (const file of bundles) writeBundle(file)
 for (const id of tests ? modules.keys() : ENTRIES) writeEntry(id)

@@ -100,6 +100,14 @@ describe('loading the package', () => {
     assert.equal(await run(program), 'true\n')
   })
 
+  it('refuses to mix its files with those of an upgrade that came after the start', async () => {
+    const program = `
+      const rocketmq = require('rocketmq-native')
+      require('./dist/producer/bundle.js').build = 'of the upgrade'
+      try { rocketmq.Producer } catch (error) { console.log(error.message) }`
+    assert.match(await run(program), /were replaced while this process was running: restart it/)
+  })
+
   it('keeps real timers if fake ones are installed before the first use of an export', async () => {
     const program = `
       const rocketmq = require('rocketmq-native')
