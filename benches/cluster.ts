@@ -3,6 +3,7 @@
  *
  * `node build/benches/cluster.js [rounds: 3] [seconds to measure: 3]`; Linux only.
  */
+import './optimized-addon.js'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'

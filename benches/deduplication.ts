@@ -3,6 +3,7 @@
  *
  * `node build/benches/deduplication.js [rounds: 3] [messages of a round: 500000] [ids for the memory: 10000000]`; Linux only, NATS needs Go or nats-server.
  */
+import './optimized-addon.js'
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'

@@ -2,6 +2,7 @@
  * Apache's gRPC SDK for Java against our broker, and against Apache's broker behind its proxy, in interleaved rounds.
  * Usage: node build/benches/grpc.js [seconds of each measurement = 5] [rounds = 3]. Linux only.
  */
+import './optimized-addon.js'
 import { ApacheBroker, ApacheNameServer } from '../__test__/interop/helpers/apache-server.js'
 import { LineProcess } from '../__test__/interop/helpers/line-process.js'
 import { NativeServer } from '../__test__/interop/helpers/native-server.js'

@@ -4,6 +4,7 @@
  *
  * `node build/benches/quotas.js [rounds: 5] [seconds: 5]`; needs 8 GiB in TMPDIR
  */
+import './optimized-addon.js'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'

@@ -3,6 +3,7 @@
  *
  * `node build/benches/replication.js [GiB to copy: 2] [seconds to measure: 10]`; needs twice that space in TMPDIR.
  */
+import './optimized-addon.js'
 import assert from 'node:assert/strict'
 import { createReadStream, createWriteStream, readdirSync } from 'node:fs'
 import { join } from 'node:path'

@@ -4,6 +4,7 @@
  * `node build/benches/retention.js [messages: 100000] [KiB of another topic after each: 16]`; needs their product in TMPDIR. Before
  * each read the files are dropped from the page cache with GNU `dd`, so it needs Linux, and a TMPDIR on a disk.
  */
+import './optimized-addon.js'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'

@@ -12,6 +12,9 @@ const BUNDLED =
   "webpack: externals: { 'rocketmq-native': 'commonjs rocketmq-native' }; " +
   "Next.js: serverExternalPackages: ['rocketmq-native']"
 
+const QUICK =
+  "rocketmq-native runs with the demo's addon, which is slower. `npm run build` makes the fully optimized one."
+
 /** Bundlers replace `module` with an object of their own, which has no file name. */
 const isBundled = typeof module.filename !== 'string'
 
@@ -22,9 +25,11 @@ function reasonsOf(error) {
   return reasons
 }
 
+const isMissing = reason => reason.startsWith('Cannot find module')
+
 function explanation(reasons) {
   if (isBundled) return BUNDLED
-  const broken = reasons.find(reason => !reason.startsWith('Cannot find module'))
+  const broken = reasons.find(reason => !isMissing(reason))
   if (broken !== undefined) return `the addon of rocketmq-native failed to load: ${broken.split('\n')[0]}. ${BUILD}`
   const { optionalDependencies = {} } = require('../package.json')
   const addon = Object.keys(optionalDependencies).find(name => reasons.some(reason => reason.includes(`'${name}'`)))
@@ -33,12 +38,28 @@ function explanation(reasons) {
   return `the package ${addon} is not installed (${why}). Run: npm install ${addon}@${optionalDependencies[addon]}`
 }
 
-try {
-  // Set by `npm test`. The variable of napi-rs would also replace the addons of other packages.
-  const testAddon = process.env.ROCKETMQ_TEST_ADDON
-  module.exports = testAddon ? module.require(testAddon) : require('../native.js')
-} catch (cause) {
-  throw new Error(explanation(reasonsOf(cause)), { cause })
+/** The addon that `npm run demo` has left in a clone, so that the clone can be tried further. No package contains it. */
+function quickAddon() {
+  const path = require('node:path').join(module.filename, '../../build/quick-addon.node')
+  if (!require('node:fs').existsSync(path)) return undefined
+  process.emitWarning(QUICK)
+  return module.require(path)
 }
+
+function load() {
+  try {
+    // Set by `npm test` and `npm run demo`. The variable of napi-rs would also replace the addons of other packages.
+    const chosen = process.env.ROCKETMQ_TEST_ADDON
+    return chosen ? module.require(chosen) : require('../native.js')
+  } catch (cause) {
+    const reasons = reasonsOf(cause)
+    const isOnlyMissing = !isBundled && reasons.length > 0 && reasons.every(isMissing)
+    const addon = isOnlyMissing ? quickAddon() : undefined
+    if (addon === undefined) throw new Error(explanation(reasons), { cause })
+    return addon
+  }
+}
+
+module.exports = load()
 // A bundler that treats the addon as an asset returns its path instead of loading it.
 if (isBundled && typeof module.exports.crc32 !== 'function') throw new Error(BUNDLED)

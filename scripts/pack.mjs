@@ -77,7 +77,13 @@ const optionalDependencies = Object.fromEntries(
 rmSync('npm/main', { recursive: true, force: true })
 mkdirSync('npm/main')
 for (const name of [...files, 'README.md', 'LICENSE']) cpSync(name, join('npm/main', name), { recursive: true })
-const ofClone = { napi: undefined, scripts: undefined, devDependencies: undefined, overrides: undefined }
+const ofClone = {
+  allowScripts: undefined,
+  napi: undefined,
+  scripts: undefined,
+  devDependencies: undefined,
+  overrides: undefined
+}
 writeJson('npm/main/package.json', { ...manifest, ...ofClone, files, optionalDependencies })
 pack('npm/main')
 

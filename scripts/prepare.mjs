@@ -3,31 +3,10 @@
  * Nothing is built for `npm install` or `npm ci` in a clone, where the developer runs `npm run build`.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, readdirSync, realpathSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
+import { checkPackages } from './build-tools.mjs'
 
 const windows = process.platform === 'win32'
-
-function fail(text) {
-  console.error(`rocketmq-native is built from source here and needs ${text}`)
-  process.exit(1)
-}
-
-/** A tool's version output, or nothing if it does not run. */
-function version(tool) {
-  const { status, stdout } = spawnSync(tool, ['--version'], { encoding: 'utf8' })
-  return status === 0 ? stdout : undefined
-}
-
-function needBuildTools() {
-  if (!existsSync('node_modules/@napi-rs/cli')) fail(`its development packages: run npm install in ${process.cwd()}`)
-  const wanted = /^rust-version = "(.+)"/m.exec(readFileSync('Cargo.toml', 'utf8'))[1]
-  const found = /^cargo (\S+)/.exec(version('cargo') ?? '')?.[1]
-  const old = found?.localeCompare(wanted, 'en', { numeric: true }) < 0
-  if (found === undefined || old) {
-    fail(`Rust ${wanted} or later (https://rustup.rs): ${old ? `cargo is ${found}` : 'cargo does not run'}`)
-  }
-  if (!windows && version('cc') === undefined) fail('a C compiler: cc does not run')
-}
 
 function run(script) {
   const { status } = spawnSync('npm', ['run', script], { stdio: 'inherit', shell: windows })
@@ -44,6 +23,6 @@ if (process.env.npm_lifecycle_event !== 'prepare' || !isProject()) {
   const missing = []
   if (!readdirSync('.').some(name => name.endsWith('.node'))) missing.push('build:native')
   if (!existsSync('dist/index.js')) missing.push('build:ts')
-  if (missing.length > 0) needBuildTools()
+  if (missing.length > 0) checkPackages()
   for (const script of missing) run(script)
 }

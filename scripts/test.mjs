@@ -1,13 +1,22 @@
 /** Builds what the chosen tests need, and runs them. It goes on after a failure, so that one run shows all of them. */
+import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import { resolve } from 'node:path'
 import { InvalidArgumentError, program } from 'commander'
-import { placeTestAddon } from './test/addon.mjs'
-import { report, withoutTotals } from './test/report.mjs'
+import { beforeBuild } from './build-tools.mjs'
+import { addonOf, hostTarget } from './cross/addon.mjs'
+import { placeAddon } from './local-addon.mjs'
+import { report } from './test/report.mjs'
+import { BUILD_RUST_TESTS, programsIn, testsIn } from './test/rust.mjs'
+import { runFiles } from './test/schedule.mjs'
 import { Steps } from './test/steps.mjs'
-import { DEFAULT_SUITES, runFiles, selectFiles } from './test/suites.mjs'
+import { select } from './test/suites.mjs'
 
 /** A step that hangs fails by name instead of holding everything up. */
 const TIMEOUT_MS = 45 * 60_000
+const ADDON_DIRECTORY = resolve('build/addon')
+/** For tests that reach no other machine. With further authorities, each of their many processes would first parse all that Node.js has. */
+const OFFLINE = { NODE_EXTRA_CA_CERTS: undefined }
 
 function count(text) {
   if (/^[1-9]\d{0,2}$/.test(text)) return Number(text)
@@ -16,43 +25,58 @@ function count(text) {
 
 program
   .name('npm test --')
-  .argument('[tests...]', 'rust, interop-core, or folders and files of __test__', DEFAULT_SUITES)
+  .argument('[tests...]', 'quick, slow, rust, interop-core, or folders and files of __test__', ['quick'])
   .option('--name <text>', 'only the tests whose names match')
   .option('--late', 'delay routes and background threads in the Node.js tests, to expose races')
   // Most files wait more than they compute.
   .option('--jobs <count>', 'the most files that run at once', count, Math.min(3 * availableParallelism(), 16))
+  .option('--verbose', 'print the output of steps that pass too')
   .parse()
 const options = program.opts()
-const [names] = program.processedArgs
-let files
+let selection
 try {
-  files = selectFiles(names.filter(name => name !== 'rust'))
+  selection = select(program.processedArgs[0])
 } catch (error) {
   program.error(error.message)
 }
 
-const steps = new Steps()
+const steps = new Steps({ isVerbose: options.verbose })
 const script = name => ['npm', 'run', '--silent', name]
 const needsApache = file => /^(interop|long)\//.test(file)
+const testAddon = () => resolve(ADDON_DIRECTORY, addonOf(hostTarget()))
 
 async function testRust() {
-  const test = script('test:rust').concat('--', '--no-fail-fast')
-  const live = files.length === 0
-  if (!(await steps.run('build the Rust tests', [...test, '--no-run'], { live, nice: 10 }))) return
-  await steps.run('Rust tests', test.concat(options.name ?? []), { live, timeoutMs: TIMEOUT_MS })
+  const build = await steps.run('build the Rust tests', BUILD_RUST_TESTS, { nice: 10, hasDataOnStdout: true })
+  if (!build.passed) return
+  for (const rustProgram of programsIn(build.data)) {
+    const { name, executable, directory } = rustProgram
+    const isChosen = test => selection.hasRustTest(name, test) && test.includes(options.name ?? '')
+    const tests = testsIn(rustProgram).filter(isChosen)
+    if (tests.length === 0) continue
+    await steps.run(name, [executable, '--exact', ...tests], { cwd: directory, timeoutMs: TIMEOUT_MS, isTest: true })
+  }
+}
+
+async function buildAddon() {
+  const { passed } = await steps.run('build the addon', script('build:debug'))
+  if (passed) placeAddon(testAddon())
+  return passed
 }
 
 async function buildTypeScript() {
-  const built = [
+  const builds = [
     await steps.run('build dist', script('build:ts')),
     await steps.run('build the Node.js tests', script('build:test'))
   ]
-  if (built.includes(false)) return false
-  if (files.some(needsApache)) {
-    const prepare = [process.execPath, 'build/__test__/interop/helpers/prepare-peer.js']
-    if (!(await steps.run("fetch Apache's servers and SDKs", prepare))) files = files.filter(file => !needsApache(file))
-  }
-  return true
+  return builds.every(({ passed }) => passed)
+}
+
+/** Returns the files that can run. */
+async function fetchApache(files) {
+  if (!files.some(needsApache)) return files
+  const prepare = [process.execPath, 'build/__test__/interop/helpers/prepare-peer.js']
+  const { passed } = await steps.run("fetch Apache's servers and SDKs", prepare)
+  return passed ? files : files.filter(file => !needsApache(file))
 }
 
 /** Starts the servers that the interop tests share, and adds their ports to `env`. */
@@ -68,22 +92,30 @@ async function shareApache(env) {
   }
 }
 
-async function testNode() {
-  const env = { ROCKETMQ_TEST_ADDON: placeTestAddon(), ...(options.late && { ROCKETMQ_TEST_LATE: '1' }) }
+async function testNode(files) {
+  const env = { ROCKETMQ_TEST_ADDON: testAddon(), ...(options.late && { ROCKETMQ_TEST_LATE: '1' }) }
   const servers = files.filter(needsApache).length > 1 ? await shareApache(env) : []
   const node = [process.execPath, '--test-reporter=spec']
   if (options.name !== undefined) node.push(`--test-name-pattern=${options.name}`)
-  await runFiles(files, options.jobs, file =>
-    steps.run(file, [...node, `build/__test__/${file}.test.js`], { env, timeoutMs: TIMEOUT_MS, shorten: withoutTotals })
-  )
+  steps.expectFiles(files)
+  await runFiles(files, options.jobs, file => {
+    const settings = { env: needsApache(file) ? env : { ...env, ...OFFLINE }, timeoutMs: TIMEOUT_MS, isTest: true }
+    return steps.run(file, [...node, `build/__test__/${file}.test.js`], settings)
+  })
   for (const server of servers) await server[Symbol.asyncDispose]()
 }
 
+/** Returns the Node.js files that can run, once the addon and their code are built. */
+async function prepareFiles(files) {
+  if (files.length === 0) return []
+  const compiled = buildTypeScript().then(passed => (passed ? fetchApache(files) : []))
+  const [hasAddon, runnable] = await Promise.all([buildAddon(), compiled])
+  return hasAddon ? runnable : []
+}
+
+beforeBuild({ what: 'the tests', minutes: '4 to 7', isRebuild: existsSync(ADDON_DIRECTORY) })
+if (selection.duration !== undefined) console.log(`The tests themselves take ${selection.duration} on two cores.`)
 // The addon comes first, so that the Node.js tests run while the Rust tests compile.
-const builds =
-  files.length === 0
-    ? [false]
-    : [steps.run('build the addon', script('build:debug'), { live: true }), buildTypeScript()]
-const isBuilt = (await Promise.all(builds)).every(Boolean)
-await Promise.all([isBuilt && testNode(), names.includes('rust') && testRust()])
-process.exitCode = report(steps.results, files) ? 0 : 1
+const files = await prepareFiles(selection.files)
+await Promise.all([files.length > 0 && testNode(files), selection.hasRust && testRust()])
+process.exitCode = report(steps.results) ? 0 : 1

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import * as fc from 'fast-check'
+import { SEEDS } from './fixed-seeds.js'
 import { Scenarios } from './generator.js'
+import { PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
+import { STEPS } from './steps/index.js'
 
 it('shrinks a scenario to the steps that matter in fewer than 50 attempts', () => {
   let attempts = 0
@@ -13,3 +16,21 @@ it('shrinks a scenario to the steps that matter in fewer than 50 attempts', () =
   assert.deepEqual([steps.map(([name]) => name).sort(), groups.length], [['crash', 'send'], 1])
   assert.ok(attempts < 50, `${attempts} attempts`)
 })
+
+for (const mode of ['single', 'replicated', 'groups'] as const) {
+  const seeds = [...SEEDS[mode].first, ...SEEDS[mode].others]
+  const scenarios = () => seeds.flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
+
+  it(`covers every step with the ${mode} seeds`, () => {
+    const covered = scenarios().flatMap(({ steps }) => steps.map(([name]) => name))
+    assert.deepEqual(new Set(covered), new Set(Object.keys(STEPS[mode])))
+  })
+
+  // A run with up to nine brokers costs too much, so there the soak covers the other kinds.
+  if (mode === 'groups') continue
+  it(`covers every kind of consumer and colliding names with the ${mode} seeds`, () => {
+    const groups = scenarios().flatMap(scenario => scenario.groups)
+    const covered = groups.flatMap(({ kind, name }) => (name ? [kind, 'collision'] : kind))
+    assert.deepEqual(new Set(covered), new Set([...PUSH_KINDS, ...PULL_KINDS, 'collision']))
+  })
+}

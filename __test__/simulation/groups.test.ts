@@ -1,4 +1,3 @@
-import { describeSeeds } from './fixed-seeds.js'
+import { SEEDS, describeSeeds } from './fixed-seeds.js'
 
-// These also cover two and three groups, and each change of a topic while a group is away.
-describeSeeds('groups', [90, 432], 1)
+describeSeeds('groups', SEEDS.groups.others, 1)

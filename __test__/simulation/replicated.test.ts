@@ -1,4 +1,3 @@
-import { describeSeeds } from './fixed-seeds.js'
+import { SEEDS, describeSeeds } from './fixed-seeds.js'
 
-// A run with replicas takes longer, so these are chosen to cover every step.
-describeSeeds('replicated', [133, 305, 396, 493, 2074], 2)
+describeSeeds('replicated', SEEDS.replicated.others, 2)

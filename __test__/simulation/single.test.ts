@@ -1,4 +1,3 @@
-import { describeSeeds } from './fixed-seeds.js'
+import { SEEDS, describeSeeds } from './fixed-seeds.js'
 
-// The last two add the steps and consumers that the others lack.
-describeSeeds('single', [1, 2, 3, 4, 5, 6, 7, 8, 63, 96], 4)
+describeSeeds('single', SEEDS.single.others, 4)

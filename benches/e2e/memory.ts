@@ -3,6 +3,7 @@
  * process of its own and shows, after each million, what the client holds when its garbage is collected. Fails when
  * that grew from the second million to the last.
  */
+import '../optimized-addon.js'
 import { NativeServer } from '../../__test__/interop/helpers/native-server.js'
 import { Producer } from '../../ts/index.js'
 

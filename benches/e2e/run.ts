@@ -2,6 +2,7 @@
  * `npm run bench`: our client and Apache's on our broker and on Apache's, interleaved in one run, and Apache's client for Node.js.
  * Then real messages, which are in real/, and clusters, which are in production/.
  */
+import '../optimized-addon.js'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { join } from 'node:path'

@@ -1,4 +1,5 @@
 /** `npm run bench:features`: what brokers do besides taking and giving messages, and what consumers do, ours and Apache's in turns. */
+import '../optimized-addon.js'
 import { parseArgs } from 'node:util'
 import type { Side } from '../e2e/servers.js'
 import { warmMemory } from '../warm-memory.js'

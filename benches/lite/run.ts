@@ -4,6 +4,7 @@
  * `node build/benches/lite/run.js [--names 1000000] [--spread 100000] [--readers 5000] [--rate 2000] [--seconds 5] [--rounds 2]
  * [--apache-names 10000] [--systems ours,apache,nats]`
  */
+import '../optimized-addon.js'
 import { parseArgs } from 'node:util'
 import { reasonOf } from '../install-programs.js'
 import { figure, markdownTable } from '../markdown-table.js'

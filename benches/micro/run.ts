@@ -1,4 +1,5 @@
 /** `npm run bench:micro`: the addon against plain JavaScript, operation by operation. */
+import '../optimized-addon.js'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import Benchmark from 'benchmark'

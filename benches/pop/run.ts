@@ -1,4 +1,5 @@
 /** `npm run bench:pop`: jobs received and acknowledged per second, by three job queues, interleaved. */
+import '../optimized-addon.js'
 import { spawnSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { median } from '../e2e/statistics.js'

@@ -1,4 +1,5 @@
 /** `npm run bench:store`: our message store beside Apache's DefaultMessageStore, in process, in one run. */
+import '../optimized-addon.js'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { join } from 'node:path'

@@ -1,4 +1,5 @@
 /** `npm run bench:workloads`: fixed rates with live consumers, in the manner of the OpenMessaging Benchmark. Linux only. */
+import '../optimized-addon.js'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { join } from 'node:path'

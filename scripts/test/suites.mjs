@@ -1,78 +1,88 @@
-/** Which test files a name on the command line stands for. A file is named as in `integration/kill-9`. */
+/**
+ * Which tests a name on the command line stands for. A file is named as in `integration/kill-9`.
+ *
+ * `quick` is `npm test`, and `slow` is `npm run test:slow`. Only the slow tests are listed, so every test is in exactly one of the two.
+ */
 import { readdirSync } from 'node:fs'
-import { availableParallelism } from 'node:os'
-import { hasSpareCpu } from './load.mjs'
 
-export const DEFAULT_SUITES = ['rust', 'unit', 'integration', 'simulation']
+const integration = (...names) => names.map(name => `integration/${name}`)
+
+const SLOW_FILES = [
+  // The seeds beyond those of simulation/first-seeds.
+  ...['simulation/replicated', 'simulation/single', 'simulation/groups'],
+  // They start several node processes or several clusters.
+  ...integration('second-site', 'retention-replicas', 'cluster-identity', 'peers', 'lite-archive', 'retry-once'),
+  ...integration('further-set', 'added-groups', 'elections', 'temporary-directory', 'wrong-clock'),
+  // They go through many kills, restarts or floods.
+  ...integration('grpc-limits', 'changing-group', 'restarts', 'kill-9', 'kill-9-waiting'),
+  // They start a process for each command or program of the manual, and use features that have tests of their own.
+  ...integration('documented-commands', 'documented-programs', 'examples', 'job-queue-example', 'package'),
+  ...integration('secured-commands')
+]
+
+/** The fault matrices and further seeds among the Rust tests: for each test program, how their names begin. */
+const SLOW_RUST = {
+  'crates/broker/tests/broker': ['replication::life_cycle::', 'replication::random_faults::'],
+  'crates/controller/src': ['explorer::', 'raft::explorer::'],
+  'crates/simulation/tests/seeds': ['slow::'],
+  'crates/store/tests/store': ['call_failures::', 'damage::', 'index_power_cut::', 'power_cut::']
+}
 
 /** Apache's broker in both directions, and each SDK. */
 const INTEROP_CORE = ['native-on-apache', 'java-on-native', 'sdks'].map(name => `interop/${name}`)
 
 /** They start first, so that none of them is left running alone at the end. */
-const SLOW = [
-  'simulation/single',
-  'simulation/replicated',
-  'simulation/groups',
+const LONGEST_FILES = [
+  ...SLOW_FILES,
+  ...INTEROP_CORE,
   'interop/store-directory',
-  ...['cli', 'retention', 'admin-commands', 'package', 'retention-replicas', 'restarts', 'store-cli', 'schedules'].map(
-    name => `integration/${name}`
-  )
+  'simulation/first-seeds',
+  ...integration('cli', 'admin-commands', 'schedules', 'retention', 'drain', 'backup', 'damage', 'store-cli')
 ]
-
-/**
- * They run several clusters at once. Even an idle cluster needs a tenth of a core with assertions, and one that gets less holds
- * elections, which need more. So only one of these files runs at a time, and it takes the place of two others.
- */
-const CLUSTERS = new Set(
-  [
-    'retention-replicas',
-    'cluster-identity',
-    'deduplication',
-    'elections',
-    'lite-archive',
-    'peers',
-    'second-site',
-    'further-set'
-  ].map(name => `integration/${name}`)
-)
 
 const allFiles = readdirSync('__test__', { recursive: true })
   .flatMap(path => /^(.*)\.test\.ts$/.exec(path.replaceAll('\\', '/'))?.[1] ?? [])
   .toSorted()
 
 /** @throws if the name matches nothing */
-function filesOf(given) {
-  if (given === 'interop-core') return INTEROP_CORE
+function filesIn(given) {
   const name = given.replaceAll('\\', '/').replaceAll(/^.*__test__\/|\.test\.[jt]s$|\/$/g, '')
   const files = allFiles.filter(file => `${file}/`.startsWith(`${name}/`))
   if (files.length > 0) return files
   throw new Error(
-    `no tests match "${given}": name rust, interop-core, or a folder or file of __test__, such as integration/kill-9`
+    `no tests match "${given}": name quick, slow, rust, interop-core, or a folder or file of __test__, such as integration/kill-9`
   )
 }
 
-/** The files of these names, in the order in which to start them. */
-export function selectFiles(names) {
-  const files = new Set(names.flatMap(filesOf))
-  return [...new Set([...SLOW.filter(file => files.has(file)), ...files])]
+const isSlowRust = (program, test) => SLOW_RUST[program]?.some(start => test.startsWith(start)) ?? false
+
+/** The files and Rust tests of one name. */
+function suiteOf(name) {
+  switch (name) {
+    case 'quick': {
+      const files = ['integration', 'simulation', 'unit'].flatMap(filesIn).filter(file => !SLOW_FILES.includes(file))
+      return { files, hasRustTest: (program, test) => !isSlowRust(program, test), duration: '4 to 7 minutes' }
+    }
+    case 'slow':
+      return { files: SLOW_FILES.flatMap(filesIn), hasRustTest: isSlowRust, duration: '10 to 15 minutes' }
+    case 'rust':
+      return { files: [], hasRustTest: () => true }
+    case 'interop-core':
+      return { files: INTEROP_CORE }
+    default:
+      return { files: filesIn(name) }
+  }
 }
 
-/** Calls `run` for each file, in their order as far as that keeps `jobs` places busy. Beyond one place a core, a file waits for spare CPU time. */
-export async function runFiles(files, jobs, run) {
-  const [waiting, running] = [[...files], new Map()]
-  const places = file => Math.min(CLUSTERS.has(file) ? 2 : 1, jobs)
-  while (waiting.length > 0 || running.size > 0) {
-    const started = [...running.keys()]
-    const free = jobs - started.reduce((sum, file) => sum + places(file), 0)
-    const hasClusters = started.some(file => CLUSTERS.has(file))
-    const next = waiting.find(file => !(hasClusters && CLUSTERS.has(file)))
-    if (next === undefined || places(next) > free) await Promise.race(running.values())
-    else if (jobs - free < availableParallelism() || (await hasSpareCpu())) {
-      waiting.splice(waiting.indexOf(next), 1)
-      running.set(
-        next,
-        run(next).finally(() => running.delete(next))
-      )
-    }
+/** The tests of these names. The files are in the order in which to start them. */
+export function select(names) {
+  const suites = names.map(suiteOf)
+  const files = new Set(suites.flatMap(suite => suite.files))
+  const withRust = suites.filter(suite => suite.hasRustTest !== undefined)
+  return {
+    files: [...new Set([...LONGEST_FILES.filter(file => files.has(file)), ...files])],
+    hasRust: withRust.length > 0,
+    hasRustTest: (program, test) => withRust.some(suite => suite.hasRustTest(program, test)),
+    duration: suites.length === 1 ? suites[0].duration : undefined
   }
 }

@@ -1,0 +1,6 @@
+/** Runs before `npm run build:native`. */
+import { readdirSync } from 'node:fs'
+import { beforeBuild } from './build-tools.mjs'
+
+const isRebuild = readdirSync('.').some(name => name.endsWith('.node'))
+beforeBuild({ what: 'the addon with full optimization', minutes: '7 to 11', isRebuild })
