@@ -20,6 +20,13 @@ pub trait Clock: Send + Sync + Debug {
     /// Monotonic time since this clock was created.
     fn uptime(&self) -> Duration;
 
+    /// [`uptime`](Clock::uptime) without the [pauses](crate::Pauses) of this process. It is for how long a peer has
+    /// been silent or slow, because its messages may be waiting unread. Never use it for a lease, or for when to send:
+    /// the peers were not paused.
+    fn running_time(&self) -> Duration {
+        self.uptime()
+    }
+
     /// The operating system's time at which [`uptime`](Clock::uptime) will be `at`; `None` if this clock is virtual. A
     /// thread can wait for it without a timer.
     fn instant_at(&self, _at: Duration) -> Option<Instant> {

@@ -26,6 +26,7 @@ mod os_windows;
 mod overlay_fs;
 pub mod panics;
 mod parker;
+mod pauses;
 mod prefetch;
 mod priority;
 mod sharing_violation;
@@ -48,6 +49,7 @@ pub use open_files::{explain_open, open_file_limit, open_files_of_pool, reserved
 pub use os_fs::OsFs;
 pub use overlay_fs::OverlayFs;
 pub use parker::{Parker, Unparker};
+pub use pauses::Pauses;
 pub use prefetch::{prefetch, prefetch_bytes};
 pub use priority::lower_thread_priority;
 pub use system_clock::SystemClock;

@@ -9,7 +9,7 @@ use chrono::TimeZone;
 use parking_lot::{Condvar, Mutex};
 
 use crate::timers::Timers;
-use crate::{Clock, TimerId};
+use crate::{Clock, Pauses, TimerId};
 
 /// Real time.
 #[derive(Debug)]
@@ -27,8 +27,16 @@ struct Shared {
 #[derive(Debug, Default)]
 struct State {
     timers: Timers,
+    pauses: Pauses,
     thread_running: bool,
     stopped: bool,
+}
+
+impl State {
+    /// Returns the length of all pauses. It has to be called before each change of the timers.
+    fn observe_pauses(&mut self, now: Duration) -> Duration {
+        self.pauses.observe(now, self.timers.next_due())
+    }
 }
 
 impl SystemClock {
@@ -61,12 +69,18 @@ impl Clock for SystemClock {
         self.shared.started.elapsed()
     }
 
+    fn running_time(&self) -> Duration {
+        let (mut state, now) = (self.shared.state.lock(), self.uptime());
+        now - state.observe_pauses(now)
+    }
+
     fn instant_at(&self, at: Duration) -> Option<Instant> {
         self.shared.started.checked_add(at)
     }
 
     fn wake_at(&self, at: Duration, waker: Waker) -> TimerId {
         let mut state = self.shared.state.lock();
+        state.observe_pauses(self.uptime());
         let is_earliest = state.timers.next_due().is_none_or(|due| at < due);
         let id = state.timers.insert(at, waker);
         if !state.thread_running {
@@ -80,7 +94,9 @@ impl Clock for SystemClock {
     }
 
     fn cancel(&self, timer: TimerId) {
-        self.shared.state.lock().timers.remove(timer);
+        let mut state = self.shared.state.lock();
+        state.observe_pauses(self.uptime());
+        state.timers.remove(timer);
     }
 }
 
@@ -95,7 +111,9 @@ impl Shared {
     fn run(&self) {
         let mut state = self.state.lock();
         while !state.stopped {
-            if let Some(waker) = state.timers.pop_due(self.started.elapsed()) {
+            let now = self.started.elapsed();
+            state.observe_pauses(now);
+            if let Some(waker) = state.timers.pop_due(now) {
                 parking_lot::MutexGuard::unlocked(&mut state, || waker.wake());
                 continue;
             }
@@ -119,6 +137,23 @@ mod tests {
         let before = clock.uptime();
         assert!(!parker.park_for(Duration::from_millis(20)));
         assert!(clock.uptime() - before >= Duration::from_millis(20));
+    }
+
+    #[test]
+    fn the_running_time_leaves_out_how_long_the_timers_could_not_fire() {
+        const PAUSE: Duration = Duration::from_millis(100);
+        let clock = SystemClock::new();
+        // Without its thread no timer fires, as in a pause of the process.
+        clock.shared.state.lock().thread_running = true;
+        let timer = clock.wake_at(clock.uptime(), Waker::noop().clone());
+        let before = clock.running_time();
+        thread::sleep(PAUSE);
+        assert!(clock.running_time() - before < PAUSE / 2);
+
+        clock.cancel(timer);
+        let before = clock.running_time();
+        thread::sleep(PAUSE);
+        assert!(clock.running_time() - before >= PAUSE);
     }
 
     #[test]

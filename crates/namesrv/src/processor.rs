@@ -118,7 +118,7 @@ impl NameServerService {
 
     /// Removes brokers that did not register in time and closes their connections (`#scanNotActiveBroker`).
     pub(crate) fn scan_not_active_broker(&self) {
-        for connection in self.tables.write().expire(self.clock.uptime()) {
+        for connection in self.tables.write().expire(self.clock.running_time()) {
             connection.close("no registration for too long");
         }
     }
@@ -266,7 +266,7 @@ impl NameServerService {
         let header: QueryDataVersionRequestHeader<'_> = header(request)?;
         let requested: Option<DataVersion> = optional_body(request)?;
         let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
-        let known = self.tables.write().touch_broker(&address, self.clock.uptime());
+        let known = self.tables.write().touch_broker(&address, self.clock.running_time());
         let changed = known.is_none() || known != requested;
         succeed(request, out, |frame| {
             frame.header(&QueryDataVersionResponseHeader { changed });
@@ -282,7 +282,7 @@ impl NameServerService {
             controller.heartbeat(from, request, &header);
         }
         let address = BrokerAddrInfo::new(&header.cluster_name, &header.broker_addr);
-        self.tables.write().touch_broker(&address, self.clock.uptime());
+        self.tables.write().touch_broker(&address, self.clock.running_time());
         succeed_empty(request, out)
     }
 

@@ -111,7 +111,7 @@ impl NameServerService {
                 return Err(Refusal::system_error("the connection is closed"));
             }
             tables.check_capacity(&registration, from)?;
-            let registered = tables.register_broker(registration, from, self.clock.uptime());
+            let registered = tables.register_broker(registration, from, self.clock.running_time());
             (registered, tables.awaited.take_appeared())
         };
         tell(appeared);

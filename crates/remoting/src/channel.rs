@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use crate::burst::Burst;
 use crate::channel_handler::{ChannelHandler, Failure, FailureKind};
 use crate::channels::Shared;
-use crate::connection::{Connection, PEER_CLOSED_UNHEARD, Service, uptime_ms};
+use crate::connection::{Connection, PEER_CLOSED_UNHEARD, Service};
 use crate::identity::{Accepted, NameCheck};
 use crate::pending::{Entry, PendingTable};
 use crate::resolver::Dialed;
@@ -162,7 +162,7 @@ impl<H: ChannelHandler> Channel<H> {
             channel: self,
             collected: std::mem::take(&mut *self.collected.lock()),
             refused: Vec::new(),
-            now_ms: uptime_ms(&shared.clock),
+            now_ms: shared.now_ms(),
             room_bytes: if closed { 0 } else { shared.options.max_pending_bytes.saturating_sub(waiting) },
             earliest_ms: u64::MAX,
         };

@@ -17,6 +17,10 @@ pub trait ChannelHandler: Send + Sync + 'static {
     /// The caller's state for a request in flight.
     type Pending: Send + 'static;
 
+    /// Whether timeouts count only the time in which this process has run. An application's timeouts are promises in
+    /// real time.
+    const SKIPS_PAUSES: bool = false;
+
     /// The response to a request.
     fn completed(&self, pending: Self::Pending, response: &Command<'_>);
     /// A partial response ([`Command::is_partial`]). The channel is locked during the call, so the request cannot

@@ -13,7 +13,6 @@ use tokio::sync::Notify;
 
 use crate::channel::Channel;
 use crate::channel_handler::{ChannelHandler, ChannelOptions, FailureKind};
-use crate::connection::uptime_ms;
 use crate::event_loops::EventLoops;
 
 /// The channels of one client.
@@ -112,6 +111,12 @@ impl<H: ChannelHandler> Shared<H> {
         }
     }
 
+    /// The time that the deadlines of requests refer to.
+    pub(crate) fn now_ms(&self) -> u64 {
+        let now = if H::SKIPS_PAUSES { self.clock.running_time() } else { self.clock.uptime() };
+        now.as_millis() as u64
+    }
+
     /// Ensures that the sweeper runs by `deadline_ms`.
     pub(crate) fn sweep_no_later_than(&self, deadline_ms: u64) {
         if self.sweep_at_ms.fetch_min(deadline_ms, Ordering::AcqRel) > deadline_ms {
@@ -123,7 +128,7 @@ impl<H: ChannelHandler> Shared<H> {
 /// Times out requests: one timer for all, set to the earliest.
 async fn sweep<H: ChannelHandler>(shared: Arc<Shared<H>>) {
     while !shared.closed.load(Ordering::Acquire) {
-        let now = uptime_ms(&shared.clock);
+        let now = shared.now_ms();
         let at = shared.sweep_at_ms.load(Ordering::Acquire);
         if at <= now {
             injection_point("timeouts");

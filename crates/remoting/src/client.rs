@@ -8,7 +8,7 @@ use rocketmq_codec::{
     Command, EncodeHeader, FLAG_ONEWAY, FrameError, FrameWriter, Head, SerializeType, Signer, response_code,
 };
 use rocketmq_env::Clock;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::channel::Channel;
 use crate::channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKind};
@@ -52,11 +52,15 @@ impl OwnedCommand {
 
 type Waiter = oneshot::Sender<Result<OwnedCommand, Failure>>;
 
-#[derive(Debug)]
-struct WakeFutures;
+#[derive(Debug, Default)]
+struct WakeFutures {
+    closings: watch::Sender<()>,
+}
 
 impl ChannelHandler for WakeFutures {
     type Pending = Waiter;
+
+    const SKIPS_PAUSES: bool = true;
 
     fn completed(&self, waiter: Waiter, response: &Command<'_>) {
         // The future may have been dropped; the response is then discarded.
@@ -72,7 +76,9 @@ impl ChannelHandler for WakeFutures {
         Responder::of(connection, request).refuse(&Refusal::new(response_code::REQUEST_CODE_NOT_SUPPORTED, remark));
     }
 
-    fn closed(&self, _: &str, _: &str) {}
+    fn closed(&self, _: &str, _: &str) {
+        self.closings.send_replace(());
+    }
 }
 
 /// Calls other servers.
@@ -84,7 +90,7 @@ pub struct Client {
 impl Client {
     /// A client without connections; they are opened on first use.
     pub fn new(loops: Arc<EventLoops>, clock: Arc<dyn Clock>, options: ChannelOptions) -> Self {
-        Self { channels: Channels::new(Arc::new(WakeFutures), loops, clock, options), signer: None }
+        Self { channels: Channels::new(Arc::default(), loops, clock, options), signer: None }
     }
 
     /// Signs all requests with these credentials, if there are any.
@@ -137,6 +143,11 @@ impl Client {
         frame.header(header);
         frame.begin_body().extend_from_slice(body);
         frame.finish()
+    }
+
+    /// Changes whenever one of its connections closes.
+    pub fn closings(&self) -> watch::Receiver<()> {
+        self.channels.handler().closings.subscribe()
     }
 
     /// Fails pending requests and closes every connection.

@@ -100,7 +100,7 @@ pub fn ha_status(core: &Core) -> HaRuntimeInfo {
         slow: link.broker_id.is_some_and(|id| left_behind.contains(&id)),
         slave_ack_offset: link.acked,
         transfer_from_where: link.sent,
-        transferred_byte_in_second: link.bytes_per_second(core.connection_clock().uptime()),
+        transferred_byte_in_second: link.bytes_per_second(core.connection_clock().running_time()),
     };
     HaRuntimeInfo {
         ha_client_runtime_info: (!master).then_some(HaClientInfo {

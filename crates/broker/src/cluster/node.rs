@@ -57,6 +57,8 @@ impl Node {
     /// taken out again by its own registration, and could leave the group without a complete replica.
     pub(super) async fn until_registered(&self) -> Attempt {
         if let Some(runs) = &self.core.runs {
+            // The next round registers the run, and need not wait for its time.
+            self.core.writer.replicas.review.notify_one();
             self.registered_run.subscribe().wait_for(|run| *run == runs.ids().pop()).await?;
         }
         Ok(())
@@ -106,7 +108,8 @@ impl<'n> Retry<'n> {
 
     /// As [`failed`](Self::failed), with another event for each new cause.
     pub(super) async fn failed_as(&mut self, failure: Failure, event: impl FnOnce(String) -> BrokerEvent) {
-        let (cause, service, now) = (with_causes(&*failure), self.service, self.node.core.connection_clock.uptime());
+        let (cause, service, now) =
+            (with_causes(&*failure), self.service, self.node.core.connection_clock.running_time());
         tracing::debug!(service, cause, "an attempt failed");
         let failing_for = now - *self.failing_since.get_or_insert(now);
         if failing_for >= REPORT_AFTER {

@@ -34,6 +34,8 @@ const ROUND_PATIENCE: Duration = Duration::from_secs(2);
 const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a broker in controller mode checks that each name server still knows it.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// A name server that forgets this broker also closes its connection, unless its machine has lost power.
+const CONNECTED_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A request to register with all name servers. One that is busy skips to the latest.
 #[derive(Clone, Copy, Default)]
@@ -168,11 +170,18 @@ impl Registrar {
     /// Resolves when a name server responds but does not know this broker. Without this, a rolling restart that is faster than
     /// `registerNameServerPeriod` would leave no name server with routes.
     async fn forgotten_by(&self, address: &str) {
+        let mut closings = self.client.closings();
         loop {
             sleep(&self.clock, PROBE_INTERVAL).await;
+            closings.mark_unchanged();
             let response = self.query_version(address, &DataVersion::default()).await;
-            if response.is_ok_and(|response| response.code == response_code::SUCCESS && response.body.is_empty()) {
+            let Some(response) = response.ok().filter(|it| it.code == response_code::SUCCESS) else { continue };
+            if response.body.is_empty() {
                 return;
+            }
+            tokio::select! {
+                Ok(()) = closings.changed() => {}
+                () = sleep(&self.clock, CONNECTED_PROBE_INTERVAL - PROBE_INTERVAL) => {}
             }
         }
     }

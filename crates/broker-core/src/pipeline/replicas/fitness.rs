@@ -18,8 +18,6 @@ const PASSED_OVER: Duration = Duration::from_secs(60);
 const QUEUE_PATIENCE: Duration = Duration::from_secs(1);
 /// A disk hangs if syncs are waiting and none ends for this long.
 const SYNC_PATIENCE: Duration = Duration::from_secs(5);
-/// More time between two looks at the syncs was a pause of this process, which says nothing about the disk.
-const MAX_LOOK_GAP: Duration = Duration::from_secs(1);
 
 /// What this replica has noticed about its disk.
 pub struct Fitness {
@@ -72,7 +70,7 @@ impl Fitness {
     /// Looks whether the disk hangs. Without `SYNC_FLUSH` no send shows that, but timers and changes of the tables wait for it. Call
     /// this regularly, from a thread that never syncs.
     pub fn watch_syncs(&self, fs: &dyn Fs) {
-        let waited = self.sync_wait.lock().observe(fs.awaited_sync(), self.clock.uptime());
+        let waited = self.sync_wait.lock().observe(fs.awaited_sync(), self.clock.running_time());
         if waited >= SYNC_PATIENCE {
             self.step_back(format!("has waited {} s for its disk to finish a sync", waited.as_secs()));
         }
@@ -108,17 +106,16 @@ impl Fitness {
 #[derive(Default)]
 struct SyncWait {
     awaited: Option<u64>,
-    waited: Duration,
-    looked_at: Duration,
+    since: Duration,
 }
 
 impl SyncWait {
     /// Returns for how long syncs have been in progress without any ending.
     fn observe(&mut self, awaited: Option<u64>, now: Duration) -> Duration {
-        let is_same = awaited.is_some() && awaited == self.awaited;
-        let waited = if is_same { self.waited + (now - self.looked_at).min(MAX_LOOK_GAP) } else { Duration::ZERO };
-        *self = Self { awaited, waited, looked_at: now };
-        waited
+        if awaited.is_none() || awaited != self.awaited {
+            *self = Self { awaited, since: now };
+        }
+        now - self.since
     }
 }
 
@@ -127,9 +124,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_hangs_only_while_no_sync_ends_and_the_process_runs() {
+    fn a_disk_hangs_only_while_no_sync_ends() {
         let mut wait = SyncWait::default();
-        let looks = [(None, 1), (None, 2), (Some(7), 3), (Some(7), 4), (Some(7), 60), (Some(8), 61), (None, 62)];
+        let looks = [(None, 1), (None, 2), (Some(7), 3), (Some(7), 4), (Some(7), 5), (Some(8), 6), (None, 7)];
         let waited = looks.map(|(awaited, second)| wait.observe(awaited, Duration::from_secs(second)).as_secs());
         assert_eq!(waited, [0, 0, 0, 1, 2, 0, 0]);
     }

@@ -18,7 +18,7 @@ pub(super) struct InSyncSet {
     pub(super) proposed: Option<BTreeSet<i64>>,
     /// Slaves that have nearly caught up. Sends wait for them, which lets them catch up entirely.
     pub(super) joining: BTreeSet<i64>,
-    /// Members that have not connected yet, and the uptime since which they are expected.
+    /// Members that have not connected yet, and the time since which they are expected.
     pub(super) expected: (BTreeSet<i64>, Duration),
 }
 

@@ -20,7 +20,7 @@ pub(super) const REPLACED: &str =
 pub struct Moment {
     /// End of the commit log.
     pub end: i64,
-    /// The uptime.
+    /// The running time, so that a pause of the master makes no slave late.
     pub now: Duration,
 }
 

@@ -27,13 +27,13 @@ pub struct Link {
     pub(super) is_learner: bool,
     /// Where the transfer began.
     pub(super) start: i64,
-    /// A position that the slave lacks, and the uptime at which that was noticed.
+    /// A position that the slave lacks, and the time at which that was noticed.
     pub(super) behind: Option<(i64, Duration)>,
     /// From the master's append until it sends the bytes, which with `SYNC_FLUSH` includes its sync.
     pub(super) sending: Pace,
     /// From then until the slave's report.
     pub(super) confirming: Pace,
-    /// A second of the uptime, and the bytes sent in it and in the one before.
+    /// A second of the running time, and the bytes sent in it and in the one before.
     rate: (u64, [i64; 2]),
 }
 
@@ -75,7 +75,7 @@ impl Link {
         self.sent = sent;
     }
 
-    /// The bytes sent in the last whole second before the uptime `now`.
+    /// The bytes sent in the last whole second before the running time `now`.
     pub fn bytes_per_second(&self, now: Duration) -> i64 {
         match now.as_secs().saturating_sub(self.rate.0) {
             0 => self.rate.1[1],

@@ -65,7 +65,8 @@ pub struct Upstream {
 pub struct Replicas {
     /// Wakes the links: there is more to send, or the role has changed.
     pub changed: Notify,
-    /// Notified when the in-sync set may have to change, see [`propose`](Self::propose).
+    /// Notified when there may be news for the controller: a new run, or a change of the in-sync set (see
+    /// [`propose`](Self::propose)).
     pub review: Notify,
     /// For a slave.
     pub upstream: Mutex<Upstream>,
@@ -219,7 +220,7 @@ impl Replicas {
 
     /// Reports the replicas that have become slow, this one included.
     fn review_pace(&self) {
-        let (mut state, now) = (self.state.lock(), self.clock.uptime());
+        let (mut state, now) = (self.state.lock(), self.clock.running_time());
         let Some(leadership) = &state.leadership else { return };
         let (slow, own): (Vec<_>, _) = (leadership.left_behind(now).collect(), leadership.own_slowness(now));
         let known = mem::replace(&mut state.left_behind, slow.iter().map(|(id, _)| *id).collect());
@@ -238,7 +239,7 @@ impl Replicas {
     }
 
     fn moment(&self) -> Moment {
-        Moment { end: self.store.max_physical_offset(), now: self.clock.uptime() }
+        Moment { end: self.store.max_physical_offset(), now: self.clock.running_time() }
     }
 
     pub(super) fn wake_links(&self) {

@@ -56,7 +56,7 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// That of a broker which starts at the uptime `now`.
+    /// That of a broker which starts at `now`. All times are [running times](rocketmq_env::Clock::running_time).
     pub fn new(config: &ReplicationConfig, now: Duration) -> Self {
         Self {
             min_in_sync: config.min_in_sync_replicas,

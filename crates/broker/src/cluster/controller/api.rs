@@ -60,7 +60,7 @@ impl ControllerApi {
             config.security.name_server_credentials.as_ref().or(config.security.acl.inner_credentials.as_ref()),
         ));
         let timeout = (node.config.heartbeat_timeout / 2).clamp(Duration::from_millis(500), Duration::from_secs(3));
-        let standing = Mutex::new(Standing::new(&node.config, node.core.connection_clock.uptime()));
+        let standing = Mutex::new(Standing::new(&node.config, node.core.connection_clock.running_time()));
         let topics = &node.core.meta.topics;
         let had_topics = topics.all().iter().any(|topic| !topics.is_system_topic(topic.name()));
         Ok(Self {
@@ -254,7 +254,7 @@ impl ControllerApi {
             election_priority: Some(config.election_priority),
             min_in_sync_replicas: standing.min_in_sync(),
             idle_epoch: Some(standing.idle_epoch()),
-            impairment: standing.impairment(can_write, core.connection_clock.uptime()),
+            impairment: standing.impairment(can_write, core.connection_clock.running_time()),
             is_preferred: self.config.placement.is_preferred.then_some(true),
             is_draining: core.writer.replicas.drain.is_on().then_some(true),
             is_standby: config.is_learner.then_some(true),

@@ -84,7 +84,7 @@ pub(super) async fn take_roles(api: Arc<ControllerApi>, hint: Arc<Notify>) {
 impl Member<'_> {
     async fn run(mut self, hint: &Notify) {
         let node = &*self.api.node;
-        let (Node { core, config, .. }, mut retry) = (node, Retry::new(node, "controller", MAX_RETRY_PAUSE));
+        let (Node { core, .. }, mut retry) = (node, Retry::new(node, "controller", MAX_RETRY_PAUSE));
         // Any peer can send a hint, so hints never interrupt two rounds in a row.
         let mut may_interrupt = true;
         loop {
@@ -108,7 +108,7 @@ impl Member<'_> {
                 Some(Err(cause)) if !is_hinted => retry.failed(cause).await,
                 Some(Ok(())) if !is_hinted => {
                     retry.succeeded();
-                    let pause = self.clock.pause(config.lag_check_interval.min(config.role_poll_interval));
+                    let pause = self.pause();
                     tokio::select! {
                         () = hint.notified() => {}
                         () = core.writer.replicas.review.notified() => continue,
@@ -120,6 +120,13 @@ impl Member<'_> {
             self.api.forget_leader();
             self.poll_due = Duration::ZERO;
         }
+    }
+
+    /// Until the next round. Only a master has something to do between its polls.
+    fn pause(&self) -> Duration {
+        let Node { core, config, .. } = &*self.api.node;
+        let until_poll = self.poll_due.saturating_sub(core.connection_clock.uptime());
+        self.clock.pause(if core.meta.is_master() { until_poll.min(config.lag_check_interval) } else { until_poll })
     }
 
     async fn round(&mut self) -> Attempt {
@@ -158,8 +165,8 @@ impl Member<'_> {
             self.upstream.send_replace(None);
             runtime.demote(id, none.epoch)?;
             self.api.node.master.role_changed();
-            standing.lock().adopt(id, &none, core.connection_clock.uptime());
-            standing.lock().registered(None, core.connection_clock.uptime());
+            standing.lock().adopt(id, &none, core.connection_clock.running_time());
+            standing.lock().registered(None, core.connection_clock.running_time());
         }
         Ok(())
     }
@@ -182,7 +189,7 @@ impl Member<'_> {
         if master_in(&response).is_none() && !self.api.node.config.is_learner {
             self.elect(broker_id).await?;
         }
-        self.api.standing.lock().registered(runs.last().copied(), core.connection_clock.uptime());
+        self.api.standing.lock().registered(runs.last().copied(), core.connection_clock.running_time());
         self.api.node.registered_run.send_replace(runs.last().copied());
         self.poll_due = Duration::ZERO;
         Ok(broker_id)
@@ -214,7 +221,7 @@ impl Member<'_> {
         let poll = self.clock.poll(self.api.group(), id);
         let response = self.api.call(CONTROLLER_GET_REPLICA_INFO, &poll, &[]).await?;
         if response.code == response_code::CONTROLLER_BROKER_METADATA_NOT_EXIST {
-            self.api.standing.lock().registered(None, self.api.node.core.connection_clock.uptime());
+            self.api.standing.lock().registered(None, self.api.node.core.connection_clock.running_time());
         }
         let response = successful(CONTROLLER_GET_REPLICA_INFO, response)?;
         self.clock.adopt(&poll, &response);
@@ -231,13 +238,13 @@ impl Member<'_> {
             RoleChange::Lead if self.clock.is_awaited() => return Ok(true),
             RoleChange::Lead if core.store.is_archive_incomplete() => {
                 self.upstream.send_if_modified(|source| source.replace(Source::Peers) != Some(Source::Peers));
-                standing.lock().failed_to_lead(core.connection_clock.uptime());
+                standing.lock().failed_to_lead(core.connection_clock.running_time());
                 return Ok(true);
             }
             RoleChange::Lead => {
                 self.upstream.send_replace(None);
                 let promoted = runtime.promote(id, epoch, assigned.set.clone());
-                promoted.inspect_err(|_| standing.lock().failed_to_lead(core.connection_clock.uptime()))?;
+                promoted.inspect_err(|_| standing.lock().failed_to_lead(core.connection_clock.running_time()))?;
                 self.api.node.master.role_changed();
                 if core.writer.replicas.acks_alone() {
                     self.api.node.warn(ACKS_ALONE.to_owned());
@@ -250,7 +257,7 @@ impl Member<'_> {
                 self.upstream.send_replace(address.map(|address| Source::Master(id, address)));
             }
         }
-        standing.lock().adopt(id, &assigned, core.connection_clock.uptime());
+        standing.lock().adopt(id, &assigned, core.connection_clock.running_time());
         if assigned.master.is_none() {
             // The election may be waiting for the final position of this log.
             self.api.heartbeat();
@@ -278,7 +285,11 @@ impl Member<'_> {
             self.api.node.core.writer.replicas.proposal_refused();
         }
         let agreed = json::from_slice(&successful(CONTROLLER_ALTER_SYNC_STATE_SET, response)?.body)?;
-        self.api.standing.lock().observe_set(master_broker_id, &agreed, self.api.node.core.connection_clock.uptime());
+        self.api.standing.lock().observe_set(
+            master_broker_id,
+            &agreed,
+            self.api.node.core.connection_clock.running_time(),
+        );
         if self.update_set(&agreed, true) {
             Ok(())
         } else {

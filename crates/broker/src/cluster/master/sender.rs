@@ -86,13 +86,16 @@ impl<'n> Sender<'n> {
     /// Runs until the link fails.
     pub(super) async fn run(mut self) -> Attempt {
         let Node { core, config, .. } = self.node;
-        let (mut tick, mut heard, mut is_heartbeat_due) =
-            (sleep(&core.connection_clock, config.link_heartbeat_interval), core.connection_clock.uptime(), false);
+        let (mut tick, mut heard, mut is_heartbeat_due) = (
+            sleep(&core.connection_clock, config.link_heartbeat_interval),
+            core.connection_clock.running_time(),
+            false,
+        );
         loop {
             let changed = core.writer.replicas.changed.notified();
             while let Some(report) = take_report(&mut self.stream.input, config.controller_mode)? {
                 self.link.acked(report)?;
-                heard = core.connection_clock.uptime();
+                heard = core.connection_clock.running_time();
             }
             if !self.stream.is_sending() {
                 self.write_frame(std::mem::take(&mut is_heartbeat_due))?;
@@ -102,7 +105,7 @@ impl<'n> Sender<'n> {
                 biased;
                 exchanged = self.stream.exchange() => exchanged?,
                 () = &mut tick => {
-                    if core.connection_clock.uptime() - heard > config.link_timeout {
+                    if core.connection_clock.running_time() - heard > config.link_timeout {
                         return Err(SILENT.into());
                     }
                     (tick, is_heartbeat_due) = (sleep(&core.connection_clock, config.link_heartbeat_interval), true);

@@ -81,12 +81,12 @@ impl<'a> ArchiveCopy<'a> {
         let core = &self.node.core;
         sleep(&core.connection_clock, INTERVAL).await;
         loop {
-            let is_needed = {
+            let (is_copying, is_needed) = {
                 let upstream = core.writer.replicas.upstream.lock();
                 let is_copying = !upstream.is_archive_compared || core.store.is_archive_incomplete();
-                is_copying && upstream.is_master_short && !upstream.joins_without_archive
+                (is_copying, upstream.is_master_short && !upstream.joins_without_archive)
             };
-            if is_needed {
+            if is_copying && is_needed {
                 if let Err(error) = core.store.set_archive_incomplete(true) {
                     return error.into();
                 }
@@ -94,7 +94,7 @@ impl<'a> ArchiveCopy<'a> {
                 self.node.inform("this slave joins before it has copied the archive, because sends need it".to_owned());
                 self.is_completed.notify_one();
             }
-            sleep(&core.connection_clock, NEED_CHECK_INTERVAL).await;
+            sleep(&core.connection_clock, if is_copying { NEED_CHECK_INTERVAL } else { INTERVAL }).await;
         }
     }
 }

@@ -61,7 +61,7 @@ impl<'n> Receiver<'n> {
             confirm_offset: None,
             first_end: core.store.max_physical_offset(),
             heartbeats: 0,
-            heard: core.connection_clock.uptime(),
+            heard: core.connection_clock.running_time(),
             tick: sleep(&core.connection_clock, Duration::ZERO),
         })
     }
@@ -96,7 +96,7 @@ impl<'n> Receiver<'n> {
             tokio::select! {
                 biased;
                 () = &mut self.tick => {
-                    if core.connection_clock.uptime() - self.heard > config.link_timeout {
+                    if core.connection_clock.running_time() - self.heard > config.link_timeout {
                         return Err(SILENT.into());
                     }
                     self.tick = sleep(&core.connection_clock, config.link_heartbeat_interval);
@@ -105,7 +105,7 @@ impl<'n> Receiver<'n> {
                 exchanged = self.stream.exchange() => exchanged?,
             }
         }
-        self.heard = core.connection_clock.uptime();
+        self.heard = core.connection_clock.running_time();
         let mut upstream = core.writer.replicas.upstream.lock();
         (upstream.last_read_ms, upstream.log_end) =
             (core.connection_clock.now_ms(), upstream.log_end.max(self.position));

@@ -152,12 +152,22 @@ impl<'a> TableCopy<'a> {
             (&self.node.core.connection_clock, Retry::new(self.node, "table replication", APACHE_INTERVAL));
         let (mut progress_due, mut offsets) = Default::default();
         loop {
-            sleep(clock, if self.api.is_ok_and(|api| !api.is_native) { APACHE_INTERVAL } else { NATIVE_INTERVAL })
-                .await;
+            sleep(clock, self.pause(progress_due)).await;
             match self.round(&mut progress_due, &mut offsets).await {
                 Ok(()) => retry.succeeded(),
                 Err(cause) => retry.failed(cause).await,
             }
+        }
+    }
+
+    /// With a change log the tables arrive by themselves, and only the progress is polled.
+    fn pause(&self, progress_due: Duration) -> Duration {
+        match self.api {
+            Ok(api) if api.has_change_log => {
+                progress_due.saturating_sub(self.node.core.connection_clock.uptime()).max(NATIVE_INTERVAL)
+            }
+            Ok(api) if !api.is_native => APACHE_INTERVAL,
+            _ => NATIVE_INTERVAL,
         }
     }
 

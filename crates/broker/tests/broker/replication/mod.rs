@@ -8,6 +8,7 @@ mod life_cycle;
 mod pop;
 mod random_faults;
 mod scripted_controller;
+mod time;
 mod unconfirmed;
 mod verdicts;
 
@@ -43,13 +44,19 @@ struct Replica {
 impl Replica {
     /// `settings` are separated by blanks.
     fn start(fs: Arc<FaultFs>, settings: &str) -> Self {
-        Self::start_on(None, fs, settings)
+        Self::start_on(None, None, fs, settings)
     }
 
-    /// With another clock for messages than the real one.
-    fn start_on(clock: Option<Arc<dyn Clock>>, fs: Arc<FaultFs>, settings: &str) -> Self {
-        let connections: Arc<dyn Clock> = Arc::new(SystemClock::new());
-        let clocks = Clocks { messages: clock.unwrap_or_else(|| connections.clone()), connections };
+    /// With other clocks for messages and for connections than the real one.
+    fn start_on(
+        clock: Option<Arc<dyn Clock>>,
+        connections: Option<Arc<dyn Clock>>,
+        fs: Arc<FaultFs>,
+        settings: &str,
+    ) -> Self {
+        let real: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        let clocks =
+            Clocks { messages: clock.unwrap_or_else(|| real.clone()), connections: connections.unwrap_or(real) };
         let (directory, mut events) = (Arc::new(tempfile::TempDir::new().unwrap()), Arc::default());
         let server = TestBroker::start_on(directory, fs.process(), clocks, |config| {
             *config = BrokerConfigFile::parse(&format!("{COMMON} {settings}").replace(' ', "\n")).unwrap().config;

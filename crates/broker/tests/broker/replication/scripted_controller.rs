@@ -15,6 +15,8 @@ pub(super) struct State {
     pub(super) epoch: i64,
     /// The time of messages on the replicas that it starts.
     pub(super) clock: Option<Arc<dyn Clock>>,
+    pub(super) connection_clock: Option<Arc<dyn Clock>>,
+    pub(super) polls: usize,
     pub(super) set: SyncStateSet,
     addresses: BTreeMap<i64, String>,
     pub(super) cut_off: BTreeSet<i64>,
@@ -43,8 +45,10 @@ impl Controller {
             }
         });
         let clock = self.0.lock().clock.clone();
+        let connection_clock = self.0.lock().connection_clock.clone();
         Replica::start_on(
             clock,
+            connection_clock,
             fs,
             &format!("enableControllerMode=true controllerAddr={address} syncBrokerMetadataPeriod=30 {settings}"),
         )
@@ -75,6 +79,7 @@ impl State {
     fn respond(&mut self, id: i64, request: &Received, peer: &mut Peer) {
         match request.code {
             _ if self.cut_off.contains(&id) => {}
+            CONTROLLER_GET_REPLICA_INFO => self.polls += 1,
             CONTROLLER_REGISTER_BROKER => {
                 self.registrations += 1;
                 if self.max_registrations.is_some_and(|max| self.registrations > max) {
