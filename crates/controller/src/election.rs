@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use rocketmq_codec::header::Impairment;
 use rocketmq_codec::response_code::CONTROLLER_BROKER_NOT_ALIVE;
@@ -184,6 +185,13 @@ impl Election<'_> {
         self.winner().ok().filter(|id| self.group.master != Some(*id) && self.group.epochs.master > 0)
     }
 
+    /// For how long no [`successor`](Self::successor) can become due, unless a connection closes or the group changes.
+    /// A fit master has half of its timeout left, and an impairment has to last as long before it counts.
+    pub(crate) fn quiet_for(&self) -> Duration {
+        let master = self.group.master.and_then(|master| self.report(master));
+        master.filter(Report::is_fit).map_or(Duration::ZERO, |report| report.timeout / 2)
+    }
+
     pub(crate) fn is_preferred(&self, id: i64) -> bool {
         self.report(id).is_some_and(|report| report.is_preferred)
     }
@@ -307,8 +315,6 @@ fn none_of(ids: impl Iterator<Item = i64>, cause: fn(Vec<i64>) -> NoMaster) -> R
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use rocketmq_codec::header::BrokerHeartbeatRequestHeader;
 
     use super::*;
@@ -520,11 +526,42 @@ mod tests {
 
     #[test]
     fn a_controller_that_started_or_was_paused_listens_for_a_timeout_first() {
-        for (mut liveness, start) in [(Liveness::default(), 0), (all_alive(), 100)] {
+        let mut paused = all_alive();
+        paused.advance(Duration::from_secs(10));
+        paused.discount(Duration::from_secs(8));
+        for (mut liveness, start) in [(Liveness::default(), 0), (paused, 100)] {
             beat(&mut liveness, &[2], start..start + 10);
             assert_eq!(winner(&liveness), Some(1));
             beat(&mut liveness, &[2], start + 10..start + 12);
             assert_eq!(winner(&liveness), Some(2));
         }
+    }
+
+    #[test]
+    fn no_successor_becomes_due_while_a_group_is_said_to_be_quiet() {
+        let (mut liveness, group) = (all_alive(), group());
+        let mut quiet_until = Duration::ZERO;
+        for tenth in 20..40 {
+            beat(&mut liveness, &[2], tenth..tenth + 1);
+            let election = Election { broker_name: "b", group: &group, liveness: &liveness };
+            let now = Duration::from_millis(100 * tenth);
+            assert!(election.successor().is_none() || now > quiet_until, "at {now:?}");
+            quiet_until = quiet_until.max(now + election.quiet_for());
+            assert_eq!(election.quiet_for().is_zero(), tenth > 24);
+        }
+    }
+
+    #[test]
+    fn a_controller_that_is_paused_again_and_again_still_notices_a_silent_master() {
+        let mut liveness = all_alive();
+        // It runs for 0.2 s of each second.
+        let winners = [1, 2, 3, 4, 5, 6].map(|round| {
+            let start = 18 + 10 * round;
+            liveness.advance(Duration::from_millis(100 * start));
+            liveness.discount(Duration::from_millis(800 * round));
+            beat(&mut liveness, &[2], start..start + 2);
+            winner(&liveness).unwrap()
+        });
+        assert_eq!(winners, [1, 1, 1, 1, 1, 2]);
     }
 }

@@ -20,6 +20,7 @@ mod refusals;
 mod requests;
 mod state;
 mod superseded;
+mod time;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -43,8 +44,10 @@ use node::Node;
 use raft::Consensus;
 use raft::format::Store;
 pub use raft::network::RAFT_REQUEST;
+use raft::runtime::use_time;
 use raft::storage::Storage;
 use superseded::Superseded;
+use time::Time;
 
 const MAX_REQUESTS_IN_FLIGHT: usize = 1024;
 
@@ -90,7 +93,7 @@ impl Event {
 /// Receives each election and failure. It must not block.
 pub type OnEvent = Arc<dyn Fn(Event) + Send + Sync>;
 
-/// A running controller. It has a thread of its own and, as openraft does, always uses real time.
+/// A running controller. It has a thread of its own and never uses a virtual clock.
 pub struct Controller {
     node: Arc<Node>,
     processes: Mutex<Processes>,
@@ -127,12 +130,16 @@ impl Controller {
         let superseded = Superseded::check(&fs, &config.directory)?;
         let storage = Storage::open(fs, &config.directory, (&config).into(), &on_event)?;
         let runtime = Builder::new_current_thread().enable_time().on_thread_start(FaultDomain::inherit()).build()?;
-        let brokers = config.brokers;
-        let node = runtime.block_on(Node::start(config, storage, superseded, client, on_event))?;
+        let (brokers, time) = (config.brokers, Arc::new(Time::default()));
+        use_time(&time);
+        let consensus =
+            runtime.block_on(Consensus::start(&config, storage, client, Arc::clone(&time), Arc::clone(&on_event)))?;
+        let node = Node::start(consensus, superseded, on_event, runtime.handle());
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
         let join_domain = FaultDomain::inherit();
         let thread = std::thread::Builder::new().name("rocketmq-controller".to_owned()).spawn(move || {
             join_domain();
+            use_time(&time);
             let _ = runtime.block_on(stopped);
             // Dropping the runtime waits for a write in progress, which the lock has to outlive.
             drop(runtime);

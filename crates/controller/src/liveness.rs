@@ -11,8 +11,6 @@ use crate::state::{MAX_GROUPS, MAX_NAME_BYTES, MAX_REPLICAS};
 
 /// Apache's `controllerHeartBeatTimeoutMills`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A longer step of time means that this process was paused.
-const PAUSE: Duration = Duration::from_millis(500);
 
 /// In heartbeat timeouts: how long a replica has to be healthy before the master role moves back to it.
 const PROBATION: u32 = 10;
@@ -89,16 +87,23 @@ pub(crate) struct Liveness {
     /// By broker name and id.
     heartbeats: HashMap<String, BTreeMap<i64, Heartbeat>>,
     now: Duration,
-    listening_since: Duration,
+    /// The length of all pauses of this process.
+    paused: Duration,
 }
 
 impl Liveness {
-    /// Sets the time since the start. It has to be called more often than [`PAUSE`].
+    /// Sets the time since the start.
     pub(crate) fn advance(&mut self, now: Duration) {
-        if now > self.now + PAUSE {
-            self.listening_since = now;
-        }
         self.now = now;
+    }
+
+    /// Sets for how long this process has been paused since the start. No heartbeat ages in a pause, because the next
+    /// one may be waiting unread.
+    pub(crate) fn discount(&mut self, paused: Duration) {
+        let pause = paused - std::mem::replace(&mut self.paused, paused);
+        if !pause.is_zero() {
+            self.heartbeats.values_mut().flat_map(BTreeMap::values_mut).for_each(|last| last.at += pause);
+        }
     }
 
     pub(crate) fn record(&mut self, connection: u64, header: &BrokerHeartbeatRequestHeader<'_>) {
@@ -187,7 +192,7 @@ impl Liveness {
                 .and_then(|group| group.values().map(|other| other.report.timeout).max())
                 .unwrap_or(DEFAULT_TIMEOUT),
         };
-        if self.now - self.listening_since <= timeout { Status::Unknown } else { Status::Dead }
+        if self.now - self.paused <= timeout { Status::Unknown } else { Status::Dead }
     }
 
     /// The confirm offset in a broker's last heartbeat, however old.

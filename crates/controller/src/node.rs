@@ -1,26 +1,28 @@
 //! One controller: it watches the masters and, while it leads, replaces those that fail.
 
-use std::io;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::{Refusal, request_code};
-use rocketmq_remoting::Client;
-use rocketmq_remoting::task::spawn;
+use rocketmq_remoting::task::{boxed, spawn};
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 use crate::election::{Chooser, Election};
 use crate::liveness::Liveness;
 use crate::raft::Consensus;
-use crate::raft::storage::Storage;
 use crate::requests::{in_sync_body, master_header};
 use crate::state::{Change, Group};
 use crate::superseded::Superseded;
-use crate::{ControllerConfig, Event, OnEvent};
+use crate::{Event, OnEvent};
 
-const SCAN_INTERVAL: Duration = Duration::from_millis(50);
+/// While a master is missing, late or impaired, and while all are fit.
+const MIN_SCAN_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_SCAN_INTERVAL: Duration = Duration::from_millis(500);
 const BALANCE_INTERVAL: Duration = Duration::from_millis(200);
+/// A follower only looks whether it has become the leader.
+const FOLLOWER_BALANCE_INTERVAL: Duration = Duration::from_secs(1);
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Node {
@@ -28,35 +30,27 @@ pub(crate) struct Node {
     pub(crate) on_event: OnEvent,
     pub(crate) superseded: Superseded,
     liveness: Mutex<Liveness>,
-    started: Instant,
     broker_lost: Notify,
 }
 
 impl Node {
-    pub(crate) async fn start(
-        config: ControllerConfig,
-        storage: Storage,
+    pub(crate) fn start(
+        consensus: Arc<Consensus>,
         superseded: Superseded,
-        client: Client,
         on_event: OnEvent,
-    ) -> io::Result<Arc<Self>> {
-        let consensus = Consensus::start(&config, storage, client, Arc::clone(&on_event)).await?;
-        let node = Arc::new(Self {
-            consensus,
-            on_event,
-            superseded,
-            liveness: Mutex::default(),
-            started: Instant::now(),
-            broker_lost: Notify::new(),
-        });
-        spawn(Arc::clone(&node).watch_masters());
-        spawn(Arc::clone(&node).move_masters());
-        Ok(node)
+        runtime: &Handle,
+    ) -> Arc<Self> {
+        let node =
+            Arc::new(Self { consensus, on_event, superseded, liveness: Mutex::default(), broker_lost: Notify::new() });
+        runtime.spawn(boxed(Arc::clone(&node).watch_masters()));
+        runtime.spawn(boxed(Arc::clone(&node).move_masters()));
+        node
     }
 
     pub(crate) fn liveness(&self) -> MutexGuard<'_, Liveness> {
-        let mut liveness = self.liveness.lock();
-        liveness.advance(self.started.elapsed());
+        let (mut liveness, now) = (self.liveness.lock(), self.consensus.time.read());
+        liveness.advance(now.real);
+        liveness.discount(now.paused);
         liveness
     }
 
@@ -120,11 +114,17 @@ impl Node {
         self.decide(broker_name, group, |election| election.successor())
     }
 
+    /// A follower judges the masters too, so that it fails over at once when it becomes the leader.
+    fn scan_interval(&self) -> Duration {
+        let quiet_for = self.consensus.storage.read(|state| {
+            state.groups.iter().map(|(name, group)| self.decide(name, group, |election| election.quiet_for())).min()
+        });
+        quiet_for.unwrap_or(MAX_SCAN_INTERVAL).clamp(MIN_SCAN_INTERVAL, MAX_SCAN_INTERVAL)
+    }
+
     async fn watch_masters(self: Arc<Self>) {
         loop {
-            let _ = tokio::time::timeout(SCAN_INTERVAL, self.broker_lost.notified()).await;
-            // Advances its time, also while no heartbeats arrive.
-            drop(self.liveness());
+            let _ = tokio::time::timeout(self.scan_interval(), self.broker_lost.notified()).await;
             if !self.consensus.believes_it_leads() {
                 continue;
             }
@@ -149,7 +149,8 @@ impl Node {
     /// may wait for a planned move.
     async fn move_masters(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(BALANCE_INTERVAL).await;
+            let pause = if self.consensus.follows_a_leader() { FOLLOWER_BALANCE_INTERVAL } else { BALANCE_INTERVAL };
+            tokio::time::sleep(pause).await;
             if !self.consensus.believes_it_leads() {
                 continue;
             }

@@ -90,7 +90,11 @@ impl World {
 
     fn restart_controllers(&mut self) {
         self.liveness = Default::default();
-        self.liveness.iter_mut().for_each(|liveness| liveness.advance(self.now));
+        for liveness in &mut self.liveness {
+            // The world's time goes on, but they have not been listening so far.
+            liveness.advance(self.now);
+            liveness.discount(self.now);
+        }
     }
 
     fn replace_disk(&mut self, index: usize, disk: Disk, what: &str) {

@@ -7,9 +7,10 @@ use openraft::type_config::alias::{EntryOf, LeaderIdOf, LogIdOf, SnapshotOf, Sto
 use openraft::{EntryPayload, SnapshotMeta, raft};
 
 use super::format::*;
+use super::runtime::Runtime;
 use crate::state::{Outcome, Proposal};
 
-openraft::declare_raft_types!(pub(crate) Types: D = Command, R = Option<Outcome>, Node = Member);
+openraft::declare_raft_types!(pub(crate) Types: D = Command, R = Option<Outcome>, Node = Member, AsyncRuntime = Runtime);
 
 /// What a leader can propose.
 #[derive(Debug, Clone)]

@@ -9,7 +9,7 @@ use openraft::{ChangeMembers, Raft};
 use rocketmq_codec::Refusal;
 use rocketmq_codec::response_code::CONTROLLER_INVALID_REQUEST;
 use serde::Serialize;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::changing::{MAX_PEERS, MIN_PEERS, Objection, PeerChange, Planner};
 use super::convert::{Command, Convert, Types};
@@ -17,6 +17,7 @@ use super::format::{Cluster, Member};
 use super::joining::{Reform, reform};
 use super::network::{Responses, TIMEOUT, greetings};
 use super::roster::Moves;
+use super::runtime::timeout;
 use super::start::{POLL_INTERVAL, new_cluster_id};
 use super::storage::Storage;
 use super::{Consensus, WRITE_TIMEOUT, not_leader};
@@ -24,6 +25,8 @@ use crate::Event;
 use crate::state::MAX_NAME_BYTES;
 
 const SEARCH_INTERVAL: Duration = Duration::from_millis(500);
+/// For what wakes nobody: a member that was found elsewhere, or a membership that is stored but not committed.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The body of the response to `CONTROLLER_CHANGE_PEERS`.
 #[derive(Serialize)]
@@ -37,6 +40,7 @@ impl Consensus {
     /// While this node leads, records the upgrade, replaces the voters whose directories have been replaced, and lets learners vote.
     pub(super) async fn tend_members(self: Arc<Self>, raft: Raft<Types, Storage>) {
         let mut reported = self.configured.clone();
+        let (mut roles, mut applied) = (raft.server_metrics(), raft.watch_apply_progress());
         loop {
             let book = self.address_book();
             let (membership, peers) = (&book.membership, book.peers());
@@ -47,7 +51,8 @@ impl Consensus {
                 (self.on_event)(event(format!("the peers are {}{remedy}", peers.join(","))));
                 reported.clone_from(&peers);
             }
-            if self.storage.snapshot_lacks_members() {
+            let needs_snapshot = self.storage.snapshot_lacks_members();
+            if needs_snapshot {
                 // A restored copy knows only from its snapshot which removals are committed. It fails only if Raft has stopped.
                 let _ = raft.trigger().snapshot().await;
             }
@@ -56,8 +61,15 @@ impl Consensus {
                 && book.moves.is_empty()
                 && membership.configs.iter().map(|voters| voters.len()).eq([peers.len()])
                 && membership.nodes.len() == peers.len();
-            // A failure means that the leader or a peer has changed. The next round starts over.
-            if is_whole || !raft.is_leader() || self.reform_once(&raft, peers).await.is_none() {
+            if is_whole || !raft.is_leader() {
+                tokio::select! {
+                    Ok(()) = roles.changed() => {}
+                    Ok(()) = applied.changed() => {}
+                    () = self.peers.failed.notified() => {}
+                    () = sleep(if needs_snapshot { POLL_INTERVAL } else { IDLE_INTERVAL }) => {}
+                }
+            } else if self.reform_once(&raft, peers).await.is_none() {
+                // The leader or a peer has changed, or nothing can be done yet. The next round starts over.
                 sleep(POLL_INTERVAL).await;
             }
         }

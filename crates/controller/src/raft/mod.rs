@@ -12,6 +12,7 @@ pub(crate) mod network;
 mod receive;
 pub(crate) mod recovery;
 mod roster;
+pub(crate) mod runtime;
 mod start;
 mod status;
 pub(crate) mod storage;
@@ -27,25 +28,32 @@ use std::time::{Duration, Instant, SystemTime};
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
-use openraft::{Config, Instant as _, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
+use openraft::{Config, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
 use parking_lot::Mutex;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::Client;
 use rocketmq_remoting::task::spawn;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::refusals::Refusals;
 use crate::state::{Change, Group, Proposal};
+use crate::time::Time;
 use crate::{ControllerConfig, Event, OnEvent};
 use convert::{Command, Convert, Types};
 use format::{LogId, NodeId, Position, Store};
 use joining::Step;
 use network::{Network, Peers, Responses};
 use roster::{AddressBook, Moves};
+use runtime::timeout;
 use storage::Storage;
 
+/// Also the time within which openraft needs the response to a heartbeat.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
+const HEARTBEAT_LATE_AFTER: Duration = Duration::from_millis(400);
+/// How often openraft looks at its timers: every 13/64 of the heartbeat interval.
+const TICK: Duration = Duration::from_millis(51);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// Less than the 3 s for which Apache's brokers wait.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,8 +66,9 @@ const CAMPAIGN_DELAY: Duration = Duration::from_millis(10);
 
 fn raft_config() -> Config {
     Config {
-        // Also the time within which openraft needs the response to a heartbeat.
-        heartbeat_interval: 250,
+        heartbeat_interval: HEARTBEAT_INTERVAL.as_millis() as u64,
+        // `keep_time` sends them.
+        enable_heartbeat: false,
         // A frozen leader is replaced at about the time when a master on the same machine times out.
         election_timeout_min: 500,
         election_timeout_max: 700,
@@ -121,6 +130,7 @@ pub(crate) struct Consensus {
     /// When a leader with a majority last sent some.
     leader_heard: Mutex<Option<Instant>>,
     leader_lost: Notify,
+    pub(crate) time: Arc<Time>,
     on_event: OnEvent,
 }
 
@@ -129,6 +139,7 @@ impl Consensus {
         config: &ControllerConfig,
         storage: Storage,
         client: Client,
+        time: Arc<Time>,
         on_event: OnEvent,
     ) -> io::Result<Arc<Self>> {
         let this = Arc::new(Self {
@@ -151,6 +162,7 @@ impl Consensus {
             leader_connection: Mutex::default(),
             leader_heard: Mutex::default(),
             leader_lost: Notify::new(),
+            time,
             on_event,
         });
         spawn(Arc::clone(&this).find_moved_members());
@@ -171,6 +183,8 @@ impl Consensus {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(self).tend_members(raft.clone()));
         tasks.spawn(Arc::clone(self).replace_lost_leaders(raft.clone()));
+        tasks.spawn(Arc::clone(self).back_off(raft.clone()));
+        tasks.spawn(Arc::clone(self).keep_time(raft.clone()));
         tasks.spawn(Arc::clone(self).report_changes(raft.clone()));
         let former = self.running.lock().replace((raft.clone(), tasks));
         debug_assert!(former.is_none());
@@ -219,15 +233,23 @@ impl Consensus {
     }
 
     /// `None` unless this node leads and a majority has responded to it once.
+    fn majority_responded_at(&self) -> Option<Instant> {
+        Some(self.raft()?.metrics().borrow_watched().last_quorum_acked?.into_inner().real)
+    }
+
     fn majority_responds(&self) -> Option<bool> {
-        let acknowledged = self.raft()?.metrics().borrow_watched().last_quorum_acked?;
-        Some(acknowledged.into_inner().elapsed() < QUORUM_TIMEOUT)
+        self.majority_responded_at().map(|at| at.elapsed() < QUORUM_TIMEOUT)
+    }
+
+    /// Whether it has recently heard from a leader that has a majority.
+    pub(crate) fn follows_a_leader(&self) -> bool {
+        self.leader_heard.lock().is_some_and(|at| at.elapsed() < QUORUM_TIMEOUT)
     }
 
     /// Whether this node was recently part of a majority, or followed one.
     pub(crate) fn has_quorum(&self) -> bool {
         self.majority_responds() == Some(true)
-            || self.leader_heard.lock().is_some_and(|at| at.elapsed() < QUORUM_TIMEOUT)
+            || self.follows_a_leader()
             // A single controller sends no heartbeats, so its last acknowledgement ages while it is idle.
             || self.believes_it_leads() && self.storage.members().0.configs.iter().all(|voters| voters.len() == 1)
     }
@@ -303,6 +325,45 @@ impl Consensus {
         }
     }
 
+    /// Slows Raft down while its terms pass without a leader that commits anything. An election needs syncs and round
+    /// trips, and on a busy machine the next one would otherwise interrupt it, again and again.
+    async fn back_off(self: Arc<Self>, raft: Raft<Types, Storage>) {
+        let first_term = self.greeting().voted_for.term;
+        let (mut votes, mut metrics) = (raft.server_metrics(), raft.metrics());
+        loop {
+            let failed_elections = {
+                let metrics = metrics.borrow_watched();
+                let working_term = metrics.last_applied.map_or(0, |entry| entry.leader_id.term).max(first_term);
+                // The election of the current term may still succeed.
+                metrics.current_term.saturating_sub(working_term + 1)
+            };
+            self.time.back_off(failed_elections);
+            let changed = if failed_elections == 0 { votes.changed().await } else { metrics.changed().await };
+            if changed.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Sends a leader's heartbeats. They go by real time, because the followers have gone on counting if this node was
+    /// paused.
+    ///
+    /// That leaves openraft's ticks only the election timeout to look at, and they would be a third of an idle node's
+    /// work. So they are off while heartbeats are on time, and on again long before that timeout.
+    async fn keep_time(self: Arc<Self>, raft: Raft<Types, Storage>) {
+        loop {
+            let last_contact = self.majority_responded_at().max(*self.leader_heard.lock());
+            let needs_ticks = last_contact.is_none_or(|at| at.elapsed() > HEARTBEAT_LATE_AFTER);
+            raft.runtime_config().tick(needs_ticks);
+            self.time.expect_readings(if needs_ticks { TICK } else { HEARTBEAT_INTERVAL });
+            if raft.is_leader() {
+                // It fails only if Raft has stopped.
+                let _ = raft.trigger().heartbeat().await;
+            }
+            sleep(HEARTBEAT_INTERVAL).await;
+        }
+    }
+
     async fn report_changes(self: Arc<Self>, raft: Raft<Types, Storage>) {
         let (mut metrics, mut known) = (raft.server_metrics(), None);
         while metrics.changed().await.is_ok() {
@@ -330,6 +391,6 @@ fn not_leader() -> Refusal {
     )
 }
 
-async fn as_leader<T, E>(limit: Duration, operation: impl Future<Output = Result<T, E>>) -> Result<T, Refusal> {
+async fn as_leader<T, E>(limit: Duration, operation: impl Future<Output = Result<T, E>> + Send) -> Result<T, Refusal> {
     timeout(limit, operation).await.ok().and_then(Result::ok).ok_or_else(not_leader)
 }

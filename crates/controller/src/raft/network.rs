@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
 use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
 
 use super::Consensus;
 use super::convert::{Convert, Types};
@@ -49,12 +50,14 @@ pub(crate) struct Peers {
     pub(crate) client: Client,
     /// The nodes that fail Raft's messages. Each failure is reported once.
     pub(super) failing: Mutex<BTreeMap<NodeId, Fault>>,
+    /// Notified when a node begins to fail.
+    pub(super) failed: Notify,
     on_event: OnEvent,
 }
 
 impl Peers {
     pub(super) fn new(client: Client, on_event: OnEvent) -> Self {
-        Self { client, failing: Mutex::default(), on_event }
+        Self { client, failing: Mutex::default(), failed: Notify::new(), on_event }
     }
 
     /// Asks the node at an address what it has. With a `position`, that node checks that it is its own. With `from`, it also checks
@@ -115,6 +118,7 @@ impl Peers {
                 (self.on_event)(Event::Change(format!("the controller at {address} is available")))
             }
             Some(fault) if failing.insert(id, fault.clone()).is_none_or(|last| last.code != fault.code) => {
+                self.failed.notify_one();
                 (self.on_event)(Event::Problem(format!("the controller at {address} is unavailable: {}", fault.cause)));
             }
             _ => {}
@@ -143,7 +147,7 @@ impl Peer {
         message: Message,
         timeout: Duration,
     ) -> Result<T::Raft, Unreachable<Types>> {
-        let Consensus { peers, storage, position, .. } = &*self.own;
+        let Consensus { peers, storage, position, time, .. } = &*self.own;
         let unreachable = |cause: String| Unreachable::new(&io::Error::other(cause));
         if let Message::Vote(request) | Message::PreVote(request) = &message
             && !may_support(storage.log.get().floor, request.last_log_id)
@@ -164,7 +168,7 @@ impl Peer {
             cluster: storage.cluster_id().or_else(|| Some(storage.latest().cluster?.id)),
             is_cut_off: self.own.majority_responds() == Some(false),
         };
-        let response = peers.exchange::<T>(&address, &envelope, timeout).await;
+        let response = peers.exchange::<T>(&address, &envelope, time.stretched(timeout)).await;
         peers.report(self.id, &address, response.as_ref().err());
         response.map(T::into_raft).map_err(|fault| unreachable(fault.cause))
     }
