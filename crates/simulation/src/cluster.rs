@@ -57,12 +57,21 @@ impl Cluster {
         if self.plan.is_cluster() { host_at(&self.group()?["masterAddress"]).ok_or("no master".into()) } else { Ok(1) }
     }
 
+    /// Of the master, and of the in-sync set.
+    pub(crate) fn epochs(&self) -> Attempt<(i64, i64)> {
+        let group = self.group()?;
+        group["masterEpoch"].as_i64().zip(group["syncStateSetEpoch"].as_i64()).ok_or("no epochs".into())
+    }
+
     /// Whether both slaves could take the master role.
     pub(crate) fn has_fit_slaves(&self) -> bool {
         let group = self.group().unwrap_or_default();
-        let is_fit =
-            |it: &&Value| it["brokerId"] != group["masterBrokerId"] && it["alive"] == true && it["impaired"] != true;
-        group["inSyncReplicas"].as_array().into_iter().flatten().filter(is_fit).count() == 2
+        fit_replicas(&group).filter(|it| it["brokerId"] != group["masterBrokerId"]).count() == 2
+    }
+
+    /// Whether the master, too, has no reason to give it up.
+    pub(crate) fn are_all_fit(&self) -> bool {
+        fit_replicas(&self.group().unwrap_or_default()).count() == self.nodes.len()
     }
 
     pub(crate) fn hand_over(&self, to: Host) -> Attempt {
@@ -107,6 +116,10 @@ impl Cluster {
         }
         Err(causes.join("; "))
     }
+}
+
+fn fit_replicas(group: &Value) -> impl Iterator<Item = &Value> {
+    group["inSyncReplicas"].as_array().into_iter().flatten().filter(|it| it["alive"] == true && it["impaired"] != true)
 }
 
 fn host_at(address: &Value) -> Option<Host> {

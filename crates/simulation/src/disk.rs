@@ -1,5 +1,6 @@
 //! A node's disk: it outlives processes, takes time, and can kill a process in a chosen call.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +24,8 @@ pub(crate) struct Disk {
 
 #[derive(Default)]
 pub(crate) struct Behavior {
-    /// Syncs of paths with this text take up to so many milliseconds.
-    pub(crate) slow: Option<(&'static str, u64)>,
+    /// Syncs of paths with this text take so many milliseconds.
+    pub(crate) slow: Option<(&'static str, Range<u64>)>,
     /// No sync ends.
     pub(crate) hangs: bool,
     /// A sync has met that.
@@ -56,7 +57,10 @@ impl Disk {
                 let Behavior { slow, crash, .. } = &mut *behavior.lock();
                 let counted = crash.as_mut().filter(|(text, _)| operation != Operation::Read && has(*text));
                 counted.into_iter().for_each(|(_, left)| *left -= 1);
-                (crash.take_if(|(_, left)| *left == 0).is_some(), slow.filter(|(text, _)| has(*text)).map(|it| it.1))
+                (
+                    crash.take_if(|(_, left)| *left == 0).is_some(),
+                    slow.clone().filter(|(text, _)| has(*text)).map(|it| it.1),
+                )
             };
             if crashes {
                 trace!("dies before {operation:?} of {}", path.display());
@@ -64,7 +68,7 @@ impl Disk {
             }
             match operation {
                 Operation::Sync | Operation::SyncDir => {
-                    kernel::sleep(Duration::from_micros(100) + random::millis(0..sync_ms.unwrap_or(2)));
+                    kernel::sleep(Duration::from_micros(100) + random::millis(sync_ms.unwrap_or(0..2)));
                     while behavior.lock().hangs {
                         behavior.lock().has_hung = true;
                         kernel::sleep(Duration::from_millis(200));

@@ -1,6 +1,7 @@
 //! What goes wrong in a run. Faults overlap, but never beyond what the manual promises to survive.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rocketmq_codec::request_code::{DELETE_EXPIRED_COMMITLOG, DRAIN_NODE};
@@ -12,7 +13,7 @@ use crate::disk::{Disk, Flip};
 use crate::kernel::network::address;
 use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
-use crate::node::Node;
+use crate::node::{LEADER_CHANGES, Node};
 use crate::plan::Plan;
 
 /// Where the workloads run.
@@ -47,9 +48,9 @@ const REPLACEABLE: [&str; 9] = [
 ];
 
 /// Its name, the runs that it suits, and what it does to a node.
-type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
+pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 20] = [
+const KINDS: [Kind; 22] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -57,8 +58,10 @@ const KINDS: [Kind; 20] = [
     ("a power cut", |_| true, cut_power),
     ("a crash of all nodes", Plan::is_cluster, crash_all),
     ("a pause", |_| true, pause),
+    ("slow CPUs", Plan::is_cluster, throttle),
     ("a slow disk", |_| true, slow_down_disk),
     ("a log that stays slow", |plan| plan.is_cluster() && plan.sync_flush, slow_down_log),
+    ("a start on slow disks", Plan::is_cluster, start_on_slow_disks),
     ("a disk that hangs", Plan::is_cluster, hang_disk),
     ("a failing disk", |_| true, fail_disk),
     ("a full disk", |plan| !plan.expires, fill_disk),
@@ -72,7 +75,7 @@ const KINDS: [Kind; 20] = [
     ("flipped bits", Plan::is_cluster, flip_bits),
 ];
 
-struct Faults<'a> {
+pub(crate) struct Faults<'a> {
     cluster: &'a mut Cluster,
     /// The one node that may lose confirmed data, until all are in sync again.
     victim: Option<Host>,
@@ -84,10 +87,19 @@ struct Faults<'a> {
     wrong_clock: Option<(Host, i64)>,
 }
 
+pub(crate) fn names() -> Vec<&'static str> {
+    KINDS.map(|(name, ..)| name).into()
+}
+
+/// The faults that suit a plan. With `only`, that one at most.
+pub(crate) fn suitable(plan: Plan, only: Option<&str>) -> Vec<Kind> {
+    KINDS.into_iter().filter(|(name, suits, _)| suits(plan) && only.is_none_or(|only| only == *name)).collect()
+}
+
 /// Disturbs the cluster several times, and leaves it healed.
-pub(crate) fn disturb(cluster: &mut Cluster) {
+pub(crate) fn disturb(cluster: &mut Cluster, only: Option<&str>) {
     let plan = cluster.plan;
-    let suitable: Vec<_> = KINDS.into_iter().filter(|(_, suits, _)| suits(plan)).collect();
+    let suitable = suitable(plan, only);
     let kinds: Vec<_> = (0..number(2..7)).map(|_| pick(&suitable)).collect();
     let mut faults = Faults {
         cluster,
@@ -238,16 +250,79 @@ fn pause(faults: &mut Faults<'_>, host: Host) {
     faults.cluster.node(host).pid().into_iter().for_each(|pid| kernel::freeze(pid, millis(500..4_000)));
 }
 
+/// As under a CPU limit: one node or all run briefly and are paused, again and again. In a cluster that is well, that
+/// moves no role.
+fn throttle(faults: &mut Faults<'_>, host: Host) {
+    let plan = faults.cluster.plan;
+    let is_well = faults.wrong_clock.is_none() && one_in(2);
+    if is_well {
+        faults.heal();
+        faults.cluster.settle();
+        // A fault that has ended can still cause an election.
+        kernel::sleep(Duration::from_secs(4));
+    }
+    let roles = |cluster: &Cluster| (until(|| cluster.epochs()), LEADER_CHANGES.load(Ordering::Relaxed));
+    let before = (is_well && faults.cluster.are_all_fit()).then(|| roles(faults.cluster));
+
+    let (hosts, is_staggered) = (if one_in(3) { vec![host] } else { plan.hosts() }, one_in(2));
+    // Nodes on one machine may stop together for longer than any timeout.
+    let is_long = hosts.len() > 1 && !is_staggered && one_in(2);
+    let (paused, rounds) = if is_long { (millis(1_600..3_000), 2) } else { (millis(300..950), number(3..7) as u32) };
+    let running = millis(80..150);
+    let period = running + paused;
+    trace!(
+        "nodes {hosts:?} run for {running:?} in {period:?}, {}",
+        if is_staggered { "staggered" } else { "together" }
+    );
+    for pid in hosts.iter().filter_map(|host| faults.cluster.node(*host).pid()) {
+        let delay = if is_staggered { millis(0..period.as_millis() as u64) } else { Duration::ZERO };
+        kernel::spawn(0, "CPU limit", move || {
+            kernel::sleep(delay);
+            for _ in 0..rounds {
+                kernel::freeze(pid, paused);
+                kernel::sleep(period);
+            }
+        });
+    }
+    kernel::sleep(period * (rounds + 1));
+
+    let Some(((master_epoch, set_epoch), leader_changes)) = before else { return };
+    // An election may have begun.
+    kernel::sleep(Duration::from_secs(2));
+    let (epochs, leader_changes_now) = roles(faults.cluster);
+    assert!(epochs.0 == master_epoch, "slow CPUs have cost the master its role");
+    // Nodes that were not paused are right to go on without a slow slave, or without a leader that was silent for too
+    // long.
+    if hosts.len() == 1 {
+        return;
+    }
+    assert!(epochs.1 == set_epoch, "slow CPUs have changed the in-sync set");
+    assert!(leader_changes_now == leader_changes, "slow CPUs have cost the controllers their leader");
+}
+
 fn slow_down_disk(faults: &mut Faults<'_>, host: Host) {
     let (place, most_ms) = (pick(&PLACES), pick(&[50, 300, 1_000]));
     trace!("syncs of '{place}' take up to {most_ms} ms");
-    faults.cluster.node(host).disk.behavior.lock().slow = Some((place, most_ms));
+    faults.cluster.node(host).disk.behavior.lock().slow = Some((place, 0..most_ms));
 }
 
 /// For long enough that the node is left behind, or hands over, before the next fault strikes.
 fn slow_down_log(faults: &mut Faults<'_>, host: Host) {
-    faults.cluster.node(host).disk.behavior.lock().slow = Some(("commitlog", 1_400));
+    faults.cluster.node(host).disk.behavior.lock().slow = Some(("commitlog", 0..1_400));
     kernel::sleep(millis(5_000..8_000));
+}
+
+/// Storing a vote takes longer than a candidate usually waits for it, so the controllers find a leader only if they
+/// back off.
+fn start_on_slow_disks(faults: &mut Faults<'_>, _: Host) {
+    faults.heal();
+    faults.cluster.settle();
+    faults.cluster.nodes.iter().for_each(Node::kill);
+    for node in &mut faults.cluster.nodes {
+        node.disk.behavior.lock().slow = Some(("controller", 300..400));
+        node.start();
+    }
+    until(|| faults.cluster.epochs());
 }
 
 /// A node whose sync hangs does not remain the master while the others are well. That takes long, so a run waits for it only once.

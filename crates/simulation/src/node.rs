@@ -53,6 +53,9 @@ syncBrokerMetadataPeriod=1000
 /// Counts starts and changes of a role, after which a broker may repeat its last deliveries.
 pub(crate) static TAKEOVERS: AtomicU64 = AtomicU64::new(0);
 
+/// Counts how often a controller has reported a new leader.
+pub(crate) static LEADER_CHANGES: AtomicU64 = AtomicU64::new(0);
+
 pub(crate) struct Node {
     pub(crate) host: Host,
     pub(crate) disk: Disk,
@@ -125,7 +128,11 @@ impl Node {
             fs: self.disk.mount(),
             controller: self.plan.is_cluster().then_some(controller),
             has_replica: true,
-            on_event: EventListener::new(|event: Event| kernel::trace(&event.into_text())),
+            on_event: EventListener::new(|event: Event| {
+                let text = event.into_text();
+                LEADER_CHANGES.fetch_add(text.contains("have a new leader").into(), Ordering::Relaxed);
+                kernel::trace(&text);
+            }),
             ..NameServerConfig::default()
         }
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::{kernel, scenario};
+use crate::{faults, kernel, scenario};
 
 const USAGE: &str = "Usage: npm run simulate -- [options]
 
@@ -14,6 +14,7 @@ const USAGE: &str = "Usage: npm run simulate -- [options]
   --from N      the first of several seeds (default: random)
   --runs N      stop after so many seeds
   --minutes N   stop after this time (default: 30)
+  --fault NAME  strike only with this fault, such as 'slow CPUs'
   --jobs N      seeds that run at once (default: one for each core)";
 const PROGRESS: Duration = Duration::from_secs(30);
 /// A run that spins without a system call ends after this much CPU time. The longest runs need a few minutes on a slow machine.
@@ -31,14 +32,23 @@ struct Tally {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    let words: Vec<_> = std::env::args().skip(1).collect();
+    let mut words: Vec<_> = std::env::args().skip(1).collect();
+    let mut fault = None;
+    if let Some(at) = words.iter().position(|word| word == "--fault") {
+        fault = faults::names().into_iter().find(|name| words.get(at + 1).is_some_and(|word| word == name));
+        if fault.is_none() {
+            eprintln!("--fault needs one of: {}", faults::names().join(", "));
+            return ExitCode::from(2);
+        }
+        words.drain(at..at + 2);
+    }
     let parse = |pair: &[String]| {
         let name = ["--seed", "--from", "--runs", "--minutes", "--jobs"].into_iter().find(|name| *name == pair[0])?;
         Some((name, u64::from(pair.get(1)?.parse::<u32>().ok().filter(|number| *number > 0)?)))
     };
     let options = words.chunks(2).map(parse).collect::<Option<BTreeMap<_, _>>>();
     let Some(options) = options.filter(|options| options.len() == 1 || !options.contains_key("--seed")) else {
-        eprintln!("{USAGE}\n\nEach N is from 1 to {}, and --seed stands alone.", u32::MAX);
+        eprintln!("{USAGE}\n\nEach N is from 1 to {}, and --seed goes only with --fault.", u32::MAX);
         return ExitCode::from(if words == ["--help"] { 0 } else { 2 });
     };
     let option = |name, default| options.get(name).copied().unwrap_or(default);
@@ -52,7 +62,7 @@ pub fn main() -> ExitCode {
                 &libc::rlimit { rlim_cur: MAX_CPU_SECONDS, rlim_max: MAX_CPU_SECONDS + 1 },
             );
         }
-        kernel::boot(*seed, scenario::run);
+        kernel::boot(*seed, move || scenario::run(fault));
     }
     let first = option("--from", fastrand::u64(1..1_000_000_000));
     let seeds = Mutex::new((first..=u32::MAX.into()).take(option("--runs", u64::MAX) as usize));
@@ -61,7 +71,7 @@ pub fn main() -> ExitCode {
     println!("seeds from {first} on");
     std::thread::scope(|scope| {
         for _ in 0..option("--jobs", std::thread::available_parallelism().map_or(1, usize::from) as u64).min(1_024) {
-            scope.spawn(|| std::iter::from_fn(next).for_each(|seed| run(seed, &tally, began)));
+            scope.spawn(|| std::iter::from_fn(next).for_each(|seed| run(seed, fault, &tally, began)));
         }
     });
     let Tally { runs, failed, counts, .. } = tally.into_inner();
@@ -70,9 +80,10 @@ pub fn main() -> ExitCode {
     ExitCode::from(u8::from(!failed.is_empty()))
 }
 
-fn run(seed: u64, tally: &Mutex<Tally>, began: Instant) {
+fn run(seed: u64, fault: Option<&str>, tally: &Mutex<Tally>, began: Instant) {
     // By this path the program stays the same while it is built again.
     let mut program = Command::new("/proc/self/exe");
+    program.args(fault.iter().flat_map(|name| ["--fault", name]));
     let output = program.args(["--seed", &seed.to_string()]).env("RUST_BACKTRACE", "0").output().unwrap();
     let (trace, tally) = (String::from_utf8_lossy(&output.stdout), &mut *tally.lock());
     for line in trace.lines() {
@@ -83,7 +94,11 @@ fn run(seed: u64, tally: &Mutex<Tally>, began: Instant) {
     tally.runs += 1;
     if !output.status.success() {
         tally.failed.push(seed);
-        println!("\nseed {seed} failed ({}). For its whole trace: npm run simulate -- --seed {seed}", output.status);
+        let only = fault.map(|name| format!(" --fault '{name}'")).unwrap_or_default();
+        println!(
+            "\nseed {seed} failed ({}). For its whole trace: npm run simulate -- --seed {seed}{only}",
+            output.status
+        );
         let last = trace.lines().count().saturating_sub(LAST_LINES);
         let shown = trace.lines().enumerate().filter(|(at, line)| *at == 0 || *at >= last || line.contains("FAULT "));
         shown.for_each(|(_, line)| println!("{line}"));

@@ -7,7 +7,7 @@ use crate::backup::restored_copy;
 use crate::client::{BROKER_PORT, Client, until};
 use crate::cluster::Cluster;
 use crate::disk::Disk;
-use crate::faults::{CLIENT_HOST, disturb};
+use crate::faults::{CLIENT_HOST, disturb, suitable};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, random};
 use crate::node::Node;
@@ -16,8 +16,9 @@ use crate::workloads::{FLOOD, WORKLOADS, Workload};
 
 static IS_OVER: AtomicBool = AtomicBool::new(false);
 
-pub(crate) fn run() {
-    let plan = Plan::choose();
+/// With `fault`, no other kind strikes.
+pub(crate) fn run(fault: Option<&str>) {
+    let plan = std::iter::repeat_with(Plan::choose).find(|plan| !suitable(*plan, fault).is_empty()).unwrap();
     trace!("{plan:?}");
     let mut cluster = Cluster::new(plan);
     let client_of = |master: Host| Client::new(plan, Some(address(master, BROKER_PORT)));
@@ -31,7 +32,7 @@ pub(crate) fn run() {
         kernel::spawn(CLIENT_HOST, name, move || finished.send(work(plan, workload)).unwrap());
     }
     drop(finished);
-    disturb(&mut cluster);
+    disturb(&mut cluster, fault);
     IS_OVER.store(true, Ordering::Relaxed);
     let mut workloads: Vec<_> = results.into_iter().collect();
 

@@ -19,6 +19,18 @@ fn the_fixed_seeds_keep_every_promise() {
 }
 
 #[test]
+fn slow_cpus_cost_neither_the_controllers_their_leader_nor_the_master_its_role() {
+    let report = simulate(&["--from", "1", "--runs", "1", "--fault", "slow CPUs"]);
+    assert!(report.contains("1 seeds in"), "{report}");
+}
+
+#[test]
+fn controllers_on_slow_disks_find_a_leader() {
+    let report = simulate(&["--from", "1", "--runs", "1", "--fault", "a start on slow disks"]);
+    assert!(report.contains("1 seeds in"), "{report}");
+}
+
+#[test]
 fn a_seed_gives_the_same_trace_again_and_the_next_seed_another() {
     let traces = ["1", "2", "3", "4"].map(|seed| [(); 2].map(|()| simulate(&["--seed", seed])));
     for [first, second] in &traces {
