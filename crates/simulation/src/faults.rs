@@ -47,6 +47,11 @@ const REPLACEABLE: [&str; 9] = [
     "config/liteTopics.jsonl",
 ];
 
+const WRONG_CLOCK: &str = "a wrong clock";
+const HOUR_MS: i64 = 3_600_000;
+/// The topics keep their messages for a day.
+const BEYOND_RETENTION_MS: i64 = 48 * HOUR_MS;
+
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
@@ -71,7 +76,7 @@ const KINDS: [Kind; 22] = [
     ("a cut link", Plan::is_cluster, cut_link),
     ("a hand-over", Plan::is_cluster, hand_over),
     ("a drain", Plan::is_cluster, drain),
-    ("a wrong clock", Plan::is_cluster, step_clock),
+    (WRONG_CLOCK, Plan::is_cluster, step_clock),
     ("flipped bits", Plan::is_cluster, flip_bits),
 ];
 
@@ -110,11 +115,11 @@ pub(crate) fn disturb(cluster: &mut Cluster, only: Option<&str>) {
         wrong_clock: None,
     };
     // The founder of a cluster takes messages before its clock is first compared.
-    if plan.is_cluster() && one_in(4) {
-        kernel::sleep(millis(0..300));
+    if kinds.iter().any(|(name, ..)| *name == WRONG_CLOCK) && one_in(2) {
+        kernel::sleep(millis(0..150));
         let master = until(|| faults.cluster.master());
         trace!("FAULT a wrong clock in a new cluster: node {master}");
-        step_clock(&mut faults, master);
+        faults.set_clock_wrong(master, BEYOND_RETENTION_MS);
     }
     for _ in 0..number(2..5) {
         kernel::sleep(millis(100..2_000));
@@ -165,6 +170,12 @@ impl Faults<'_> {
                 kernel::sleep(millis(0..if hosts.is_empty() { 1 } else { gap_ms }));
             }
         }
+    }
+
+    fn set_clock_wrong(&mut self, host: Host, error_ms: i64) {
+        trace!("the clock of node {host} is {error_ms} ms ahead");
+        kernel::step_clock(host, error_ms);
+        self.wrong_clock = Some((host, error_ms));
     }
 
     fn correct_clock(&mut self) {
@@ -446,15 +457,9 @@ fn cut_link(faults: &mut Faults<'_>, host: Host) {
 
 /// It lasts through the next faults, so the node may also start with it.
 fn step_clock(faults: &mut Faults<'_>, host: Host) {
-    const HOUR_MS: i64 = 3_600_000;
-    if faults.wrong_clock.is_some() {
-        return;
+    if faults.wrong_clock.is_none() {
+        faults.set_clock_wrong(host, pick(&[20_000, 2 * HOUR_MS, BEYOND_RETENTION_MS]) * pick(&[1, 1, -1]));
     }
-    // The topics keep their messages for a day.
-    let error_ms = pick(&[20_000, 2 * HOUR_MS, 48 * HOUR_MS]) * pick(&[1, 1, -1]);
-    trace!("the clock of node {host} is {error_ms} ms ahead");
-    kernel::step_clock(host, error_ms);
-    faults.wrong_clock = Some((host, error_ms));
 }
 
 /// In a cluster that is well, the role leaves the node before it stops.

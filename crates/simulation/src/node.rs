@@ -192,6 +192,10 @@ fn serve(
     let (name_server_loop, loops) =
         (EventLoops::with_limits(1, "namesrv", limits)?, EventLoops::with_limits(2, "broker", limits)?);
     let name_server = NameServer::start(name_server, &name_server_loop, clock.clone())?;
+    // A store can be slow to open, so one broker may found the cluster before the others have registered.
+    if random::one_in(2) {
+        kernel::sleep(random::millis(0..1_000));
+    }
     let broker = Broker::start(broker, &loops, fs, Clocks::same(clock))?;
     broker.store_claim().inspect(|claim| name_server.set_store(BROKER_NAME, claim));
     signals.recv()?;

@@ -1,8 +1,9 @@
-//! The fixed seeds of `npm test`.
+//! The fixed seeds. `npm test` runs the first ones, and `npm run test:slow` the module `slow`.
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 
+use std::ops::RangeInclusive;
 use std::process::Command;
 
 fn simulate(arguments: &[&str]) -> String {
@@ -12,31 +13,48 @@ fn simulate(arguments: &[&str]) -> String {
     text
 }
 
-#[test]
-fn the_fixed_seeds_keep_every_promise() {
-    let report = simulate(&["--from", "1", "--runs", "60"]);
-    assert!(report.contains("60 seeds in"), "{report}");
+fn run_seeds(seeds: RangeInclusive<u32>, options: &[&str]) {
+    let (from, runs) = (seeds.start().to_string(), seeds.count().to_string());
+    let report = simulate(&[&["--from", &from, "--runs", &runs], options].concat());
+    assert!(report.contains(&format!("{runs} seeds in")), "{report}");
 }
 
 #[test]
-fn slow_cpus_cost_neither_the_controllers_their_leader_nor_the_master_its_role() {
-    let report = simulate(&["--from", "1", "--runs", "1", "--fault", "slow CPUs"]);
-    assert!(report.contains("1 seeds in"), "{report}");
+fn the_first_seeds_keep_every_promise() {
+    run_seeds(1..=4, &[]);
 }
 
-#[test]
-fn controllers_on_slow_disks_find_a_leader() {
-    let report = simulate(&["--from", "1", "--runs", "1", "--fault", "a start on slow disks"]);
-    assert!(report.contains("1 seeds in"), "{report}");
-}
+mod slow {
+    use super::*;
 
-#[test]
-fn a_seed_gives_the_same_trace_again_and_the_next_seed_another() {
-    let traces = ["1", "2", "3", "4"].map(|seed| [(); 2].map(|()| simulate(&["--seed", seed])));
-    for [first, second] in &traces {
-        assert_eq!(first.lines().zip(second.lines()).find(|(first, second)| first != second), None);
-        assert!(first.contains("thread switches with the digest"));
+    #[test]
+    fn the_other_seeds_keep_every_promise() {
+        run_seeds(5..=60, &[]);
     }
-    assert!(traces.iter().any(|[trace, _]| trace.contains("elected replica")));
-    assert!(traces[0] != traces[1]);
+
+    #[test]
+    fn one_wrong_clock_lets_nothing_expire_even_in_a_new_cluster() {
+        run_seeds(10..=12, &["--fault", "a wrong clock"]);
+    }
+
+    #[test]
+    fn slow_cpus_cost_neither_the_controllers_their_leader_nor_the_master_its_role() {
+        run_seeds(1..=1, &["--fault", "slow CPUs"]);
+    }
+
+    #[test]
+    fn controllers_on_slow_disks_find_a_leader() {
+        run_seeds(1..=1, &["--fault", "a start on slow disks"]);
+    }
+
+    #[test]
+    fn a_seed_gives_the_same_trace_again_and_the_next_seed_another() {
+        let traces = ["1", "2", "3", "4"].map(|seed| [(); 2].map(|()| simulate(&["--seed", seed])));
+        for [first, second] in &traces {
+            assert_eq!(first.lines().zip(second.lines()).find(|(first, second)| first != second), None);
+            assert!(first.contains("thread switches with the digest"));
+        }
+        assert!(traces.iter().any(|[trace, _]| trace.contains("elected replica")));
+        assert!(traces[0] != traces[1]);
+    }
 }
