@@ -218,6 +218,7 @@ impl<'a> Reader<'a> {
     fn open(&mut self, bracket: u8, expected: &dyn Expected) -> Result<(), Misfit> {
         match (self.token()?, bracket) {
             (Token::List, b'[') | (Token::Object, b'{') => Ok(()),
+            (Token::List, b'{') if self.tokens.reopen_as_object() => Ok(()),
             (other, _) => Err(Misfit::unexpected(&other, expected)),
         }
     }

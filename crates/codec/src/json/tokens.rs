@@ -23,6 +23,8 @@ pub(super) struct Tokens<'a> {
     depth: usize,
     /// Whether the last token was an opening bracket, which no comma may follow.
     has_just_opened: bool,
+    /// Whether the open object is written as `[]`.
+    is_empty_list: bool,
 }
 
 impl<'a> Tokens<'a> {
@@ -30,7 +32,7 @@ impl<'a> Tokens<'a> {
         // A file whose end was not written may have zeros there.
         let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let scanner = Scanner::tolerant(bytes.get(..written).unwrap_or_default())?;
-        Ok(Self { scanner, depth: 0, has_just_opened: false })
+        Ok(Self { scanner, depth: 0, has_just_opened: false, is_empty_list: false })
     }
 
     /// Where the next token begins.
@@ -68,18 +70,25 @@ impl<'a> Tokens<'a> {
         self.scanner.expect(bracket)
     }
 
+    /// Lets the list that was just opened stand for an object, if it is empty. Some languages write both as `[]`.
+    pub(super) fn reopen_as_object(&mut self) -> bool {
+        self.is_empty_list = self.scanner.peek() == Some(b']');
+        self.is_empty_list
+    }
+
     /// Whether something comes before the closing `bracket`. Commas may be missing or repeated.
     pub(super) fn has_more(&mut self, bracket: u8) -> bool {
         if !std::mem::take(&mut self.has_just_opened) {
             while self.scanner.eat(b',') {}
         }
-        self.scanner.peek() != Some(bracket)
+        !self.is_empty_list && self.scanner.peek() != Some(bracket)
     }
 
     /// Takes the closing `bracket`, after [`has_more`](Self::has_more) has found it.
     pub(super) fn close(&mut self, bracket: u8) -> Result<(), ScanError> {
         self.depth -= 1;
-        self.scanner.expect(bracket)
+        let was_empty_list = std::mem::take(&mut self.is_empty_list);
+        self.scanner.expect(if was_empty_list { b']' } else { bracket })
     }
 
     /// The name of a member, with its colon taken: quoted, bare, or the text of an object.

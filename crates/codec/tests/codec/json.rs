@@ -170,6 +170,28 @@ fn absent_members_have_the_defaults_of_java() {
 }
 
 #[test]
+fn an_empty_list_stands_for_an_empty_object() {
+    let text = br#"{"groupRetryPolicy":[],"groupName":"CG"}"#;
+    assert_eq!(json::from_slice::<SubscriptionGroupConfig>(text).unwrap().group_name, "CG");
+    json::from_slice::<SubscriptionGroupConfig>(br#"{"groupRetryPolicy":[1]}"#).unwrap_err();
+}
+
+#[test]
+fn what_serde_json_writes_is_read_back_with_its_nulls_and_variants() {
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    enum Variant {
+        Unit,
+        Newtype(u64),
+        Tuple(i8, f64),
+        Struct { text: Option<String> },
+    }
+    let variants = [Variant::Unit, Variant::Newtype(u64::MAX), Variant::Tuple(-1, 0.5), Variant::Struct { text: None }];
+    let mut table: BTreeMap<u16, Option<Variant>> = (0..).zip(variants.map(Some)).collect();
+    table.insert(9, None);
+    assert_eq!(json::from_slice::<BTreeMap<_, _>>(&serde_json::to_vec(&table).unwrap()).unwrap(), table);
+}
+
+#[test]
 fn bodies_of_another_shape_are_refused() {
     for text in [
         "",
