@@ -1,14 +1,15 @@
 /**
- * Compiles ts/ into an emptied dist/, with the modules of each folder joined into one file, because Node.js takes
- * longer to find and open a small file than to compile it.
+ * Compiles ts/ into an emptied dist/, with all modules in two files: the library, and what only the commands need.
+ * Node.js takes longer to find and open a small file than to compile it.
  *
- * Each module stays as tsc emits it, in a function of its own, and runs when it is first imported. esbuild would rename
- * classes (`class _Message`), which shows in stack traces and in `error.name`, and cannot split CommonJS into files.
+ * Each module stays as tsc emits it, in a function of its own, which V8 compiles and runs when it is first imported.
+ * The file is read at once, so a running program does not depend on its node_modules or on a free file descriptor.
+ * esbuild would rename classes (`class _Message`), which shows in stack traces and in `error.name`, and would run every
+ * module at the start.
  *
  * `--tests` writes the same bundles into build/ts, with source maps, and with a file for every module to import it by.
  */
 import { execFileSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, posix, resolve, sep } from 'node:path'
@@ -46,19 +47,12 @@ const RELATIVE_IMPORT = /\bimport\(["'](\.[^"']+)["']\)/g
 const STATIC_IMPORT = /^(?:(?:const|var) (?<name>\w+) = )?(?<call>(?:\w+\()?require\("(?<specifier>.+)"\)\)?);/gm
 const EXPORTED_NAME = /(?<=\bexports\.)\w+(?= =)|(?<=\bObject\.defineProperty\(exports, ")\w+/g
 
-/**
- * dist/load.js. It alone has state, so a bundle that is first read after `jest.resetModules()` joins the modules that
- * are loaded already, instead of loading second copies of their classes. It refuses a bundle of another build, which a
- * process finds if the package was upgraded while it ran.
- */
-const loaderOf = build => `'use strict'
+/** dist/load.js, which runs each module once, for all entry points and both bundles. */
+const LOADER = `'use strict'
 const loaded = new Map()
 
 module.exports = function load(bundle, id) {
   if (loaded.has(id)) return loaded.get(id)
-  if (bundle.build !== '${build}') {
-    throw new Error('the files of rocketmq-native were replaced while this process was running: restart it')
-  }
   const moduleExports = {}
   loaded.set(id, moduleExports)
   try {
@@ -110,37 +104,25 @@ function deferImports(id, code) {
 const modules = compile()
 for (const [id, compiled] of modules) compiled.code = deferImports(id, compiled.code)
 
-const allCode = [...modules.values()].map(({ code }) => code).join('')
-const build = createHash('sha256').update(allCode).digest('hex').slice(0, 16)
-
 function resolveImport(importer, specifier) {
   const id = posix.join(posix.dirname(importer), specifier)
   if (!modules.has(id)) throw new Error(`${importer} imports ${specifier}, which is no module of ts/`)
   return id
 }
 
-/** These modules, and all that is loaded with them. */
+/** These modules, and all that they can ever import. */
 function withImports(ids) {
   const found = new Set(ids)
   for (const id of found) {
-    const specifiers = [...modules.get(id).code.matchAll(STATIC_IMPORT)].map(({ groups }) => groups.specifier)
-    for (const specifier of specifiers.filter(each => each.startsWith('.'))) found.add(resolveImport(id, specifier))
+    const { code } = modules.get(id)
+    const imports = [...code.matchAll(RELATIVE_REQUIRE), ...code.matchAll(RELATIVE_IMPORT)]
+    for (const [, specifier] of imports) found.add(resolveImport(id, specifier))
   }
   return found
 }
 
-const exported = [...modules.get(INDEX).code.matchAll(RELATIVE_REQUIRE)].map(([, path]) => resolveImport(INDEX, path))
-const ofEntries = withImports([...ENTRIES, ...exported])
-const ofEveryCommand = withImports([COMMAND_LINE])
-
-/** The file that has a module. V8 compiles a file as a whole, so modules that are needed together share one. */
-function bundleOf(id) {
-  if (!id.includes('/')) return 'bundle.js'
-  const [folder] = id.split('/')
-  // Every command needs a few modules of many folders, and should not compile all of those.
-  if (folder !== 'cli' && ofEveryCommand.has(id)) return 'bundle.js'
-  return ofEntries.has(id) ? `${folder}/bundle.js` : `${folder}/deferred.js`
-}
+const library = withImports(ENTRIES.filter(id => id !== COMMAND_LINE))
+const bundleOf = id => (library.has(id) ? 'bundle.js' : 'cli/bundle.js')
 
 /** A `require()` with a literal path, which the bundler of an application can follow. */
 function requireFrom(file, target) {
@@ -165,8 +147,7 @@ function definitionOf(id) {
   const linked = code
     .replace(RELATIVE_REQUIRE, (_, specifier) => load(specifier))
     .replace(RELATIVE_IMPORT, (_, specifier) => `Promise.resolve().then(() => ${load(specifier)})`)
-  // The parentheses make V8 compile the function at once. Without them it would parse the function twice.
-  return `"${id}": (function (exports, __load) {\n${toAscii(linked)}\n}),\n`
+  return `"${id}": function (exports, __load) {\n${toAscii(linked)}\n},\n`
 }
 
 function write(file, text) {
@@ -179,8 +160,7 @@ const countLines = text => text.split('\n').length - 1
 
 function writeBundle(file) {
   const ids = [...modules.keys()].filter(id => bundleOf(id) === file)
-  const head = `"use strict";\nconst __bundle = module.exports = {\nbuild: "${build}",\n`
-  const parts = [head, ...ids.map(definitionOf), '};\n']
+  const parts = ['"use strict";\nconst __bundle = module.exports = {\n', ...ids.map(definitionOf), '};\n']
   if (!tests) return write(file, parts.join(''))
 
   let line = 0
@@ -213,6 +193,6 @@ const taken = ['load.js', ...bundles].find(file => modules.has(file))
 if (taken !== undefined) throw new Error(`${taken} is the name of a generated file: rename that module of ts/`)
 
 rmSync(output, { recursive: true, force: true })
-write('load.js', loaderOf(build))
+write('load.js', LOADER)
 for (const file of bundles) writeBundle(file)
 for (const id of tests ? modules.keys() : ENTRIES) writeEntry(id)

@@ -6,9 +6,10 @@
  * @packageDocumentation
  */
 
-// The build makes each export load its module on first use. These two cannot wait: a missing addon has to fail the
-// import, and the real timers have to be captured before an application's tests install fake ones.
+// The build makes each export run its module on first use. These cannot wait: no file may be read later, a missing addon
+// has to fail the import, and the real timers have to be captured before an application's tests install fake ones.
 /* oxlint-disable import/no-unassigned-import */
+import 'long'
 import './native.js'
 import './timers.js'
 

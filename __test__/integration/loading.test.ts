@@ -1,13 +1,9 @@
 /** What a program reads when it loads the built package. It is counted, not timed, so that a busy machine passes. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { statSync } from 'node:fs'
-import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { repositoryRoot } from '../interop/helpers/repository.js'
-
-const DIST = join(repositoryRoot, 'dist')
 
 /** Built-in modules that Node.js has loaded before a program starts, or that take a fraction of a millisecond. */
 const CHEAP_BUILT_INS = new Set(
@@ -24,14 +20,17 @@ Module.prototype.require = function (id) {
   if (Module.isBuiltin(id)) builtIns.add(id.replace('node:', ''))
   return original.call(this, id)
 }
-process.on('exit', () => writeSync(1, JSON.stringify({ files: Object.keys(require.cache), builtIns: [...builtIns] })))
+const modules = []
+const bundle = require('./dist/bundle.js')
+for (const [id, define] of Object.entries(bundle)) bundle[id] = (...given) => (modules.push(id), define(...given))
+process.on('exit', () => writeSync(1, JSON.stringify({ files: Object.keys(require.cache), modules, builtIns: [...builtIns] })))
 `
 
 interface Budget {
   /** All files, with the addon and the dependencies. */
   readonly files: number
-  /** The size of those in dist/. V8 compiles about 20 kB in a millisecond. */
-  readonly kilobytes: number
+  /** The modules of the library that have run. */
+  readonly modules: number
   /** Those that are not cheap. */
   readonly builtIns: readonly string[]
 }
@@ -42,34 +41,32 @@ async function run(program: string): Promise<string> {
 
 async function assertLoadsWithin(program: string, budget: Budget): Promise<string[]> {
   const lastLine = (await run(`${RECORDER};${program}`)).split('\n').at(-1)!
-  const { files, builtIns } = JSON.parse(lastLine) as { files: string[]; builtIns: string[] }
-  const bytes = files.filter(file => file.startsWith(DIST)).reduce((sum, file) => sum + statSync(file).size, 0)
-  const list = files.join('\n')
-  assert.ok(bytes > 0, 'the program loads the package')
-  assert.ok(files.length <= budget.files, `${files.length} files are loaded:\n${list}`)
-  assert.ok(bytes <= budget.kilobytes * 1_000, `${bytes} bytes of dist/ are loaded:\n${list}`)
+  const { files, modules, builtIns } = JSON.parse(lastLine) as Record<'files' | 'modules' | 'builtIns', string[]>
+  assert.ok(modules.length > 0, 'the program loads the package')
+  assert.ok(files.length <= budget.files, `${files.length} files are loaded:\n${files.join('\n')}`)
+  assert.ok(modules.length <= budget.modules, `${modules.length} modules have run: ${modules.join(' ')}`)
   assert.deepEqual(builtIns.filter(name => !CHEAP_BUILT_INS.has(name)).sort(), budget.builtIns)
   return files
 }
 
 describe('loading the package', () => {
   it('reads one bundle and the addon for `require`', async () => {
-    const budget = { files: 7, kilobytes: 240, builtIns: ['perf_hooks'] }
+    const budget = { files: 8, modules: 3, builtIns: ['perf_hooks'] }
     const files = await assertLoadsWithin(`require('rocketmq-native')`, budget)
     assert.ok(files.some(file => file.endsWith('.node')))
   })
 
-  it('reads no consumers, servers or administration for a producer', async () => {
-    const budget = { files: 14, kilobytes: 700, builtIns: ['perf_hooks', 'stream'] }
+  it('runs no consumers, servers or administration for a producer', async () => {
+    const budget = { files: 8, modules: 155, builtIns: ['perf_hooks', 'stream'] }
     await assertLoadsWithin(`require('rocketmq-native').Producer`, budget)
   })
 
   it('leaves the inner parts of consumers and of `Admin` for later with `import`', async () => {
-    const budget = { files: 19, kilobytes: 920, builtIns: ['perf_hooks', 'stream'] }
+    const budget = { files: 8, modules: 235, builtIns: ['perf_hooks', 'stream'] }
     await assertLoadsWithin(`import('rocketmq-native')`, budget)
   })
 
-  it('reads neither the clients nor the addon before a command runs', async () => {
+  it('loads neither the clients nor the addon before a command runs', async () => {
     const program = `process.argv.push('--version'); require('./dist/cli/main.js')`
     const builtIns = [
       'child_process',
@@ -79,7 +76,7 @@ describe('loading the package', () => {
       'stream/consumers',
       'stream/promises'
     ]
-    const files = await assertLoadsWithin(program, { files: 15, kilobytes: 550, builtIns })
+    const files = await assertLoadsWithin(program, { files: 15, modules: 60, builtIns })
     assert.ok(!files.some(file => file.endsWith('.node')))
   })
 
@@ -100,12 +97,16 @@ describe('loading the package', () => {
     assert.equal(await run(program), 'true\n')
   })
 
-  it('refuses to mix its files with those of an upgrade that came after the start', async () => {
+  it('reads none of its files after the import, so that they may be replaced or out of reach', async () => {
     const program = `
       const rocketmq = require('rocketmq-native')
-      require('./dist/producer/bundle.js').build = 'of the upgrade'
-      try { rocketmq.Producer } catch (error) { console.log(error.message) }`
-    assert.match(await run(program), /were replaced while this process was running: restart it/)
+      const before = new Set(Object.keys(require.cache))
+      const [bundle, load] = [require('./dist/bundle.js'), require('./dist/load.js')]
+      const ofOtherEntries = /^(telemetry|threads)\\//
+      for (const id of Object.keys(bundle)) if (!ofOtherEntries.test(id)) load(bundle, id)
+      for (const name of Object.keys(rocketmq)) rocketmq[name]
+      console.log(Object.keys(require.cache).filter(file => !before.has(file)))`
+    assert.equal(await run(program), '[]\n')
   })
 
   it('keeps real timers if fake ones are installed before the first use of an export', async () => {
