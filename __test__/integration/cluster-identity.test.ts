@@ -317,8 +317,7 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     await other.restart()
     await events.until(/node 0: .*the controller cannot write/)
     rmSync(obstacle, { recursive: true })
-    // On a busy machine the controllers may need several elections.
-    await until('all are in sync again', () => cluster.ready().then(() => true), { timeoutMs: 90_000 })
+    await cluster.ready()
     await other.stop()
     await send(cluster, 'second')
     assert.match(readFileSync(join(controllerOf(unlucky), 'log'), 'utf8'), /Register/)
