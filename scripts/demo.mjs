@@ -2,17 +2,20 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { beforeBuild } from './build-tools.mjs'
-import { QUICK_ADDON, placeAddon } from './local-addon.mjs'
+import { LIST_ARTIFACTS, QUICK_ADDON, placeAddon } from './local-addon.mjs'
 
-function run(program, words, env) {
+function run(program, words, options) {
   const shell = process.platform === 'win32' && program === 'npm'
-  const { status, error } = spawnSync(program, words, { stdio: 'inherit', shell, env: { ...process.env, ...env } })
+  const { status, error, stdout } = spawnSync(program, words, { stdio: 'inherit', shell, ...options })
   if (error) throw error
   if (status !== 0) process.exit(status ?? 1)
+  return stdout
 }
 
-beforeBuild({ what: 'the addon of the demo', minutes: '3 to 5', isRebuild: existsSync(QUICK_ADDON) })
-run('cargo', ['build', '--package', 'rocketmq-node', '--config', '.cargo/quick.toml'])
-placeAddon(QUICK_ADDON)
+beforeBuild({ what: 'the addon of the demo', minutes: '4 to 7', isRebuild: existsSync(QUICK_ADDON) })
+const build = ['build', '--package', 'rocketmq-node', '--config', '.cargo/quick.toml', LIST_ARTIFACTS]
+const output = run('cargo', build, { stdio: ['inherit', 'pipe', 'inherit'], encoding: 'utf8', maxBuffer: Infinity })
+placeAddon(output, QUICK_ADDON)
 run('npm', ['run', '--silent', 'build:ts'])
-run(process.execPath, ['dist/cli/main.js', 'demo', ...process.argv.slice(2)], { ROCKETMQ_TEST_ADDON: QUICK_ADDON })
+const env = { ...process.env, ROCKETMQ_TEST_ADDON: QUICK_ADDON }
+run(process.execPath, ['dist/cli/main.js', 'demo', ...process.argv.slice(2)], { env })

@@ -1,16 +1,19 @@
 /** Builds what the chosen tests need, and runs them. It goes on after a failure, so that one run shows all of them. */
 import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { resolve } from 'node:path'
-import { InvalidArgumentError, program } from 'commander'
-import { beforeBuild } from './build-tools.mjs'
-import { addonOf, hostTarget } from './cross/addon.mjs'
-import { placeAddon } from './local-addon.mjs'
+import { dirname, resolve } from 'node:path'
+import { beforeBuild, checkPackages } from './build-tools.mjs'
+import { LIST_ARTIFACTS, placeAddon } from './local-addon.mjs'
 import { report } from './test/report.mjs'
 import { BUILD_RUST_TESTS, programsIn, testsIn } from './test/rust.mjs'
 import { runFiles } from './test/schedule.mjs'
 import { Steps } from './test/steps.mjs'
 import { select } from './test/suites.mjs'
+
+// These need `npm install`, and a static import would fail before that is checked.
+checkPackages()
+const { InvalidArgumentError, program } = await import('commander')
+const { addonOf, hostTarget } = await import('./cross/addon.mjs')
 
 /** A step that hangs fails by name instead of holding everything up. */
 const TIMEOUT_MS = 45 * 60_000
@@ -48,18 +51,20 @@ const testAddon = () => resolve(ADDON_DIRECTORY, addonOf(hostTarget()))
 async function testRust() {
   const build = await steps.run('build the Rust tests', BUILD_RUST_TESTS, { nice: 10, hasDataOnStdout: true })
   if (!build.passed) return
-  for (const rustProgram of programsIn(build.data)) {
+  await runFiles(programsIn(build.data), options.jobs, async rustProgram => {
     const { name, executable, directory } = rustProgram
     const isChosen = test => selection.hasRustTest(name, test) && test.includes(options.name ?? '')
     const tests = testsIn(rustProgram).filter(isChosen)
-    if (tests.length === 0) continue
+    if (tests.length === 0) return
     await steps.run(name, [executable, '--exact', ...tests], { cwd: directory, timeoutMs: TIMEOUT_MS, isTest: true })
-  }
+  })
 }
 
 async function buildAddon() {
-  const { passed } = await steps.run('build the addon', script('build:debug'))
-  if (passed) placeAddon(testAddon())
+  const build = [...script('build:debug'), '--', LIST_ARTIFACTS]
+  const { passed, data } = await steps.run('build the addon', build, { hasDataOnStdout: true })
+  // The programs that tests start are beside the library.
+  if (passed) process.env.ROCKETMQ_TEST_PROGRAMS = dirname(placeAddon(data, testAddon()))
   return passed
 }
 
@@ -113,7 +118,7 @@ async function prepareFiles(files) {
   return hasAddon ? runnable : []
 }
 
-beforeBuild({ what: 'the tests', minutes: '4 to 7', isRebuild: existsSync(ADDON_DIRECTORY) })
+beforeBuild({ what: 'the tests', minutes: '3 to 7', isRebuild: existsSync(ADDON_DIRECTORY) })
 if (selection.duration !== undefined) console.log(`The tests themselves take ${selection.duration} on two cores.`)
 // The addon comes first, so that the Node.js tests run while the Rust tests compile.
 const files = await prepareFiles(selection.files)

@@ -2,12 +2,12 @@
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, delimiter, join } from 'node:path'
 import { parseTriple } from '@napi-rs/cli'
-import { LIBRARY } from '../local-addon.mjs'
 import { macosArguments } from './macos.mjs'
 import { output, run, rustFor, zigTools } from './tools.mjs'
 import { windowsEnvironment } from './windows.mjs'
 
 const { napi } = JSON.parse(readFileSync('package.json', 'utf8'))
+const LIBRARY = { linux: 'librocketmq_node.so', darwin: 'librocketmq_node.dylib', win32: 'rocketmq_node.dll' }
 
 export const ADDONS = 'npm/addons'
 export const hostTarget = () => output('rustc', ['--print', 'host-tuple'])

@@ -17,7 +17,7 @@ export function report(results) {
   if (failed.length === 0 && total('passed') === 0) failed.push({ name: 'no test ran: check the names', output: '' })
   // They are repeated here, because a long log is often cut in the middle.
   for (const { name, output } of failed) if (output !== '') console.log(`\nErrors of ${name}\n${errorsOf(output)}`)
-  console.log(`\n${total('passed')} tests passed, ${total('failed')} failed, ${total('skipped')} skipped`)
+  console.log(`\nTests: ${total('passed')} passed, ${total('failed')} failed, ${total('skipped')} skipped`)
   console.log(`${failed.length === 0 ? 'Passed' : 'FAILED'} in ${secondsSince(0)} s`)
   for (const { name, output } of failed) console.log([`  ${name}`, ...failedTests(output)].join('\n    '))
   return failed.length === 0

@@ -21,8 +21,11 @@ export function failedTests(output) {
   return new Set([...lines].map(([, node, rust]) => node ?? rust))
 }
 
-/** The output without the lines of tests that passed. */
-export const withoutPasses = output => output.replaceAll(/^(?:\S*\s*✔ .*|test .* \.\.\. ok|\S*ℹ \w+ [\d.]+\S*)\n/gm, '')
+/** The output without the lines of tests that passed, and without Node's repetition of the failures. */
+export function withoutPasses(output) {
+  const [beforeRepetition] = output.split('✖ failing tests:')
+  return beforeRepetition.replaceAll(/^(?:\S*\s*✔ .*|test .* \.\.\. ok|\S*ℹ \w+ [\d.]+\S*)\n/gm, '')
+}
 
 /** The beginning of the errors, or the end of an output that lists none. */
 export function errorsOf(output) {

@@ -1,17 +1,14 @@
 /** The Rust tests: cargo builds their programs, and each runs as a step of its own. */
 import { execFileSync } from 'node:child_process'
 import { basename, dirname } from 'node:path'
+import { LIST_ARTIFACTS, artifactsIn } from '../local-addon.mjs'
 
 /** Without `--workspace` cargo would resolve other features, and compile the dependencies again. */
-export const BUILD_RUST_TESTS = [
-  ...['cargo', 'test', '--workspace', '--tests', '--no-run'],
-  '--message-format=json-render-diagnostics'
-]
+export const BUILD_RUST_TESTS = ['cargo', 'test', '--workspace', '--tests', '--no-run', LIST_ARTIFACTS]
 
 /** The test programs that the output of that build names. */
 export function programsIn(output) {
-  const messages = output.split('\n').flatMap(line => (line.startsWith('{') ? [JSON.parse(line)] : []))
-  return messages
+  return artifactsIn(output)
     .filter(({ executable, profile }) => executable && profile.test)
     .map(({ executable, manifest_path, target }) => {
       const directory = dirname(manifest_path)

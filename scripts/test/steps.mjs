@@ -96,7 +96,9 @@ export class Steps {
   }
 
   #printProgress() {
-    console.log(`...    ${[...this.#running].map(([name, step]) => describe(name, step)).join(', ')}`)
+    const [longest, ...others] = [...this.#running].map(([name, step]) => describe(name, step))
+    if (longest === undefined) return
+    console.log(`...    ${longest}${others.length === 0 ? '' : ` and ${others.length} more`}`)
   }
 }
 

@@ -9,7 +9,9 @@ const integration = (...names) => names.map(name => `integration/${name}`)
 
 const SLOW_FILES = [
   // The seeds beyond those of simulation/first-seeds.
-  ...['simulation/replicated', 'simulation/single', 'simulation/groups'],
+  'simulation/replicated',
+  'simulation/single',
+  'simulation/groups',
   // They start several node processes or several clusters.
   ...integration('second-site', 'retention-replicas', 'cluster-identity', 'peers', 'lite-archive', 'retry-once'),
   ...integration('further-set', 'added-groups', 'elections', 'temporary-directory', 'wrong-clock'),
@@ -61,10 +63,10 @@ function suiteOf(name) {
   switch (name) {
     case 'quick': {
       const files = ['integration', 'simulation', 'unit'].flatMap(filesIn).filter(file => !SLOW_FILES.includes(file))
-      return { files, hasRustTest: (program, test) => !isSlowRust(program, test), duration: '4 to 7 minutes' }
+      return { files, hasRustTest: (program, test) => !isSlowRust(program, test), duration: '5 to 8 minutes' }
     }
     case 'slow':
-      return { files: SLOW_FILES.flatMap(filesIn), hasRustTest: isSlowRust, duration: '10 to 15 minutes' }
+      return { files: SLOW_FILES.flatMap(filesIn), hasRustTest: isSlowRust, duration: '8 to 14 minutes' }
     case 'rust':
       return { files: [], hasRustTest: () => true }
     case 'interop-core':

@@ -14,7 +14,8 @@ export const repositoryRoot = findRoot()
 /** A program of `crates/testkit`, as `npm run build:debug` has built it. */
 export function testProgram(name: string): string {
   const file = process.platform === 'win32' ? `${name}.exe` : name
-  const path = resolve(repositoryRoot, process.env['CARGO_TARGET_DIR'] ?? 'target', 'debug', file)
+  const usual = join(process.env['CARGO_TARGET_DIR'] ?? 'target', 'debug')
+  const path = resolve(repositoryRoot, process.env['ROCKETMQ_TEST_PROGRAMS'] ?? usual, file)
   if (!existsSync(path)) throw new Error(`${path} is missing: run npm run build:debug`)
   return path
 }
