@@ -139,12 +139,14 @@ function loadFrom(file, id) {
 const toAscii = code =>
   code.replace(/[\u0080-\uffff]/g, character => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 
-/** A module as a member of its bundle. Its lines stay where they are, for the source map. */
+/** A module as a member of its bundle. It keeps its own `__dirname`, and its lines stay in place for the source map. */
 function definitionOf(id) {
   const { code } = modules.get(id)
   if (/\b__(?:load|bundle)\b/.test(code)) throw new Error(`${id} uses __load or __bundle, which its bundle needs`)
   const load = specifier => loadFrom(bundleOf(id), resolveImport(id, specifier))
+  const ownDirectory = posix.relative(posix.dirname(bundleOf(id)), posix.dirname(id))
   const linked = code
+    .replace(/\b__dirname\b/g, `require("node:path").join(__dirname, "${ownDirectory}")`)
     .replace(RELATIVE_REQUIRE, (_, specifier) => load(specifier))
     .replace(RELATIVE_IMPORT, (_, specifier) => `Promise.resolve().then(() => ${load(specifier)})`)
   return `"${id}": function (exports, __load) {\n${toAscii(linked)}\n},\n`
