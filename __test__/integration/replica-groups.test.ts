@@ -1,10 +1,11 @@
 /** Several replica groups on the same nodes: where their masters are, and the topics and groups that they share. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it, test } from 'node:test'
-import { Admin, type Cluster, startCluster, startServer } from '../../ts/index.js'
+import { Admin, type Cluster, MessageQueue, startCluster, startServer } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from './helpers/clients.js'
+import { handOverWhenInSync } from './helpers/masters.js'
 import { GROUPS, brokersWith, consumeModes, deleteTopic, messageCount, onAll, send } from './helpers/replica-groups.js'
 
 const onError = (): void => undefined
@@ -100,6 +101,20 @@ describe('a cluster of three replica groups', () => {
     await admin.topics.create('Single')
     await deleteTopic(await masterAddress('broker-b'), 'Single')
     await until('it is gone', async () => (await brokersWith(admin, 'Single')).length === 0)
+  })
+
+  it('lets an admin client read while a master is handed over', async () => {
+    await admin.topics.create('Moving')
+    const queue = new MessageQueue('Moving', 'broker-c', 0)
+    let isMoving = true
+    const move = async (): Promise<void> => {
+      for (const node of [0, 1, 2])
+        await handOverWhenInSync(admin, 'broker-c', cluster.nodes[node]!.brokerAddresses[2]!)
+    }
+    const moved = move().finally(() => (isMoving = false))
+    // oxlint-disable-next-line no-unmodified-loop-condition -- the hand-overs end it
+    while (isMoving) assert.equal(Number(await admin.offsets.max(queue)), 0)
+    await moved
   })
 
   it('moves a master back after a failure, but not after a hand-over', async () => {

@@ -144,7 +144,7 @@ export class AdminRequests {
     const lookUp = async (): Promise<BrokerData[]> =>
       parseClusterInfo((await this.invokeNameServer(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body)
     const brokers = await lookUp()
-    return (await this.instance.masters.findBetterNameServer(brokers, this.limits(options))) ? lookUp() : brokers
+    return (await this.instance.masters.findMissingMasters(brokers, this.limits(options))) ? lookUp() : brokers
   }
 
   /**
@@ -240,7 +240,7 @@ export class AdminRequests {
     const { nameServerApi, masters } = this.instance
     const limits = this.limits(options)
     let route = await nameServerApi.getTopicRoute(topic, limits)
-    if (await masters.findBetterNameServer(route?.brokerDatas ?? [], limits)) {
+    if (await masters.findMissingMasters(route?.brokerDatas ?? [], limits)) {
       route = await nameServerApi.getTopicRoute(topic, limits)
     }
     if (route !== undefined) return route

@@ -1,7 +1,7 @@
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData, TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID, parseMemberGroup } from '../route/topic-route-data.js'
-import { timers } from '../timers.js'
+import { pause, timers } from '../timers.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { NameServers } from './name-servers.js'
 import type { Remoting } from './remoting.js'
@@ -17,6 +17,8 @@ const POLL_TIMEOUT_MS = 1_000
 interface View {
   readonly broker: BrokerData
   readonly epoch: number
+  /** The controller has elected a master that is not registered yet. */
+  readonly expectsMaster: boolean
 }
 
 interface Group {
@@ -82,20 +84,34 @@ export class MasterWatch {
   }
 
   /**
-   * If one of these brokers has no master, turns to a name server that knows an elected one: the current server may be cut off from
-   * the cluster. Resolves with whether it did.
+   * Looks for the masters that these brokers lack, and turns to a name server that knows one: the current server may be
+   * cut off from the cluster. Resolves with whether it found any. The caller reports those that are still missing.
    */
-  async findBetterNameServer(brokers: readonly BrokerData[], limits: WaitOptions): Promise<boolean> {
+  async findMissingMasters(brokers: readonly BrokerData[], limits: WaitOptions): Promise<boolean> {
+    const missing = brokers.filter(broker => masterOf(broker) === undefined)
+    const found = await Promise.all(missing.map(broker => this.#findMaster(broker, limits)))
+    return found.includes(true)
+  }
+
+  /** In a hand-over the old master leaves the routes before the new one enters them, so this waits for an elected one. */
+  async #findMaster(broker: BrokerData, limits: WaitOptions): Promise<boolean> {
     const { nameServers } = this.#context
-    const broker = brokers.find(each => masterOf(each) === undefined)
-    if (broker === undefined || nameServers.addresses.length < 2) return false
-    const claims = nameServers.addresses.map(async address =>
-      (await this.#fetch(address, broker, limits))?.epoch ? address : Promise.reject()
-    )
-    // The caller reports the missing master.
-    const better = await Promise.any(claims).catch(() => undefined)
-    if (better !== undefined) nameServers.prefer(better)
-    return better !== undefined
+    const deadlineMs = timers.now() + Math.min(FAILOVER_MS, limits.timeoutMs)
+    for (;;) {
+      let isExpected = false
+      const claims = nameServers.addresses.map(async address => {
+        const view = await this.#fetch(address, broker, limits)
+        if (view?.expectsMaster) isExpected = true
+        return view?.epoch ? address : Promise.reject()
+      })
+      const knowing = await Promise.any(claims).catch(() => undefined)
+      if (knowing !== undefined) {
+        nameServers.prefer(knowing)
+        return true
+      }
+      if (!isExpected || timers.now() + ELECTED.urgentMs >= deadlineMs) return false
+      await pause(ELECTED.urgentMs)
+    }
   }
 
   stop(): void {
@@ -158,7 +174,8 @@ export class MasterWatch {
       signal: limits?.signal
     })
     if (code !== ResponseCode.SUCCESS) return undefined
-    return { broker: parseMemberGroup(body), epoch: Number(extFields['masterEpoch']) || 0 }
+    const epoch = Number(extFields['masterEpoch']) || 0
+    return { broker: parseMemberGroup(body), epoch, expectsMaster: extFields['expectsMaster'] === '1' }
   }
 
   #update(group: Group, address: string, view: View): void {

@@ -33,6 +33,22 @@ describe('an admin client with a master and a slave', () => {
     await assert.rejects(max, /broker b has no master/)
   })
 
+  it('waits for the new master of a hand-over', async () => {
+    const remoting = new FakeRemoting()
+    await using admin = await started(remoting)
+    remoting.answers.set(RequestCode.GET_MAX_OFFSET, ({ address }) => ({ extFields: { offset: address.at(-1)! } }))
+    register(remoting, { 1: 'one:1', 2: 'two:2' })
+    let polls = 0
+    remoting.answers.set(RequestCode.GET_BROKER_MEMBER_GROUP, () => {
+      const hasRegistered = ++polls > 3
+      const addresses = hasRegistered ? { 0: 'two:2', 1: 'one:1' } : { 1: 'one:1', 2: 'two:2' }
+      register(remoting, addresses)
+      const extFields = { masterEpoch: hasRegistered ? '2' : '0', expectsMaster: hasRegistered ? '0' : '1' }
+      return { extFields, ...json({ brokerMemberGroup: broker(addresses) }) }
+    })
+    assert.equal(Number(await admin.offsets.max(new MessageQueue('T', 'b', 0))), 2)
+  })
+
   it('names the broker that missed a change of users, unless it copies them', async () => {
     const remoting = new FakeRemoting()
     await using admin = await started(remoting)

@@ -268,6 +268,12 @@ impl Controller {
         self.processes.lock().may_be_replaced(broker_name, &group, epoch, self.started.elapsed()).then_some(*id)
     }
 
+    /// Whether a majority of the controllers has given this group a master, which need not have taken the role yet.
+    pub fn has_elected_master(&self, broker_name: &str) -> bool {
+        let master = self.node.consensus.storage.read(|state| state.groups.get(broker_name)?.master);
+        master.is_some() && self.has_quorum()
+    }
+
     /// Starts a failover at once if this was the connection of a master or of the leading controller.
     pub fn disconnected(&self, connection: &Connection) {
         self.processes.lock().disconnected(connection.id());

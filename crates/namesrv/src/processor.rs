@@ -244,11 +244,16 @@ impl NameServerService {
         };
         self.demote_doubtful_master(broker_name, &mut broker_addrs);
         let epoch = epoch.filter(|_| broker_addrs.contains_key(&MASTER_ID));
+        let is_master_expected = !broker_addrs.contains_key(&MASTER_ID)
+            && self.controller.as_ref().is_some_and(|controller| controller.has_elected_master(broker_name));
         let group =
             BrokerMemberGroup { broker_addrs, broker_name: broker_name.to_owned(), cluster: cluster.to_owned() };
         succeed(request, out, |frame| {
             // Not Apache's. It lets a client choose between name servers that disagree about the master.
             frame.ext_i64("masterEpoch", epoch.unwrap_or(0));
+            if is_master_expected {
+                frame.ext_i64("expectsMaster", 1);
+            }
             frame
                 .begin_body()
                 .extend_from_slice(&json::to_vec(&GetBrokerMemberGroupResponseBody { broker_member_group: group }));
