@@ -143,8 +143,7 @@ export class AdminRequests {
   async allBrokers(options: AdminCallOptions): Promise<BrokerData[]> {
     const lookUp = async (): Promise<BrokerData[]> =>
       parseClusterInfo((await this.invokeNameServer(RequestCode.GET_BROKER_CLUSTER_INFO, {}, options)).body)
-    const brokers = await lookUp()
-    return (await this.instance.masters.findMissingMasters(brokers, this.limits(options))) ? lookUp() : brokers
+    return this.instance.masters.withMasters(lookUp, brokers => brokers, this.limits(options))
   }
 
   /**
@@ -239,10 +238,8 @@ export class AdminRequests {
   async route(topic: string, options: AdminCallOptions): Promise<TopicRouteData> {
     const { nameServerApi, masters } = this.instance
     const limits = this.limits(options)
-    let route = await nameServerApi.getTopicRoute(topic, limits)
-    if (await masters.findMissingMasters(route?.brokerDatas ?? [], limits)) {
-      route = await nameServerApi.getTopicRoute(topic, limits)
-    }
+    const lookUp = (): Promise<TopicRouteData | undefined> => nameServerApi.getTopicRoute(topic, limits)
+    const route = await masters.withMasters(lookUp, found => found?.brokerDatas ?? [], limits)
     if (route !== undefined) return route
     throw new RouteError(`topic ${topic} does not exist: the name servers have no route for it`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,

@@ -84,34 +84,39 @@ export class MasterWatch {
   }
 
   /**
-   * Looks for the masters that these brokers lack, and turns to a name server that knows one: the current server may be
-   * cut off from the cluster. Resolves with whether it found any. The caller reports those that are still missing.
+   * Repeats a lookup while one of its brokers lacks a master that is elected. The current name server may be cut off from
+   * the cluster, and in a hand-over the old master leaves the routes before the new one enters them. The caller reports
+   * the masters that are still missing.
    */
-  async findMissingMasters(brokers: readonly BrokerData[], limits: WaitOptions): Promise<boolean> {
-    const missing = brokers.filter(broker => masterOf(broker) === undefined)
-    const found = await Promise.all(missing.map(broker => this.#findMaster(broker, limits)))
-    return found.includes(true)
+  async withMasters<T>(
+    lookUp: () => Promise<T>,
+    brokersIn: (found: T) => readonly BrokerData[],
+    limits: WaitOptions
+  ): Promise<T> {
+    const deadlineMs = timers.now() + Math.min(FAILOVER_MS, limits.timeoutMs)
+    for (let round = 0; ; round++) {
+      const found = await lookUp()
+      if (round > 0 && timers.now() >= deadlineMs) return found
+      const missing = brokersIn(found).filter(broker => masterOf(broker) === undefined)
+      const areElected = await Promise.all(missing.map(broker => this.#hasElectedMaster(broker, limits)))
+      if (!areElected.includes(true)) return found
+      if (round > 0) await pause(ELECTED.urgentMs)
+    }
   }
 
-  /** In a hand-over the old master leaves the routes before the new one enters them, so this waits for an elected one. */
-  async #findMaster(broker: BrokerData, limits: WaitOptions): Promise<boolean> {
+  /** Turns to a name server that knows the master, if there is one. */
+  async #hasElectedMaster(broker: BrokerData, limits: WaitOptions): Promise<boolean> {
     const { nameServers } = this.#context
-    const deadlineMs = timers.now() + Math.min(FAILOVER_MS, limits.timeoutMs)
-    for (;;) {
-      let isExpected = false
-      const claims = nameServers.addresses.map(async address => {
-        const view = await this.#fetch(address, broker, limits)
-        if (view?.expectsMaster) isExpected = true
-        return view?.epoch ? address : Promise.reject()
-      })
-      const knowing = await Promise.any(claims).catch(() => undefined)
-      if (knowing !== undefined) {
-        nameServers.prefer(knowing)
-        return true
-      }
-      if (!isExpected || timers.now() + ELECTED.urgentMs >= deadlineMs) return false
-      await pause(ELECTED.urgentMs)
-    }
+    let isExpected = false
+    const claims = nameServers.addresses.map(async address => {
+      const view = await this.#fetch(address, broker, limits)
+      if (view?.expectsMaster) isExpected = true
+      return view?.epoch ? address : Promise.reject()
+    })
+    const knowing = await Promise.any(claims).catch(() => undefined)
+    if (knowing === undefined) return isExpected
+    nameServers.prefer(knowing)
+    return true
   }
 
   stop(): void {
