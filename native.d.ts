@@ -48,6 +48,9 @@ export declare class NativeChannels {
   /** Registers the constant part of send headers; returns its number. */
   sendTemplate(template: NativeSendTemplate): number
   /** Sends what the first `used` bytes of `records` describe, in one write as a rule. */
+  send(channel: number, template: number, bytes: Uint8Array, token: number, timeoutMs: number, mayShare: boolean): void
+  sendOneway(channel: number, template: number, bytes: Uint8Array, token: number): boolean
+  submitOneway(channel: number, record: Uint8Array): boolean
   submit(channel: number, records: Uint8Array, used: number): void
   /**
    * Copies completions into `into`; returns their bytes, 0 when there are none. More than `into` has: the first needs
@@ -324,19 +327,10 @@ export interface NativeRecoveryProgress {
 /** The parts of a send header that stay the same from message to message. */
 export interface NativeSendTemplate {
   producerGroup: string
-  topic: string
   defaultTopic: string
   defaultTopicQueueNums: number
-  queueId: number
   brokerName: string
   unitMode: boolean
-  batch: boolean
-  /** SEND_REPLY_MESSAGE_V2 instead of SEND_MESSAGE_V2. */
-  reply?: boolean
-  /** SEND_MESSAGE_ONCE instead of either other code. */
-  once?: boolean
-  maxReconsumeTimes?: number
-  /** Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`). */
   namespaceV2?: string
 }
 

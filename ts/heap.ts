@@ -1,4 +1,4 @@
-/** A binary heap, for merging sorted sources. An item's rank must not change while it is in here. */
+/** A binary heap. An item's rank must not change while it is in here. */
 export class Heap<T> {
   readonly #items: T[] = []
   readonly #isBefore: (a: T, b: T) => boolean
@@ -9,6 +9,11 @@ export class Heap<T> {
 
   get first(): T | undefined {
     return this.#items[0]
+  }
+
+  /** In no particular order. */
+  get items(): readonly T[] {
+    return this.#items
   }
 
   push(item: T): void {

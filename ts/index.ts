@@ -71,7 +71,7 @@ export type { MessageWritable, WritableChunk, WritableOptions } from './producer
 export type { ProducerOptions } from './producer/options.js'
 export { PartialBatchError } from './producer/batch/send-batch.js'
 export type { SendBatchOptions } from './producer/batch/send-batch.js'
-export { SendStatus } from './producer/types.js'
+export { SendStatus } from './client/send/result.js'
 export { createReplyMessage, getReplyToClient } from './producer/request/reply.js'
 export type { RequestCallback } from './producer/request/request.js'
 export { TransactionProducer } from './producer/transaction/producer.js'
@@ -84,7 +84,8 @@ export type {
   TransactionListener,
   TransactionSendResult
 } from './producer/transaction/types.js'
-export type { MessageQueueSelector, SendCallback, SendOptions, SendResult } from './producer/types.js'
+export type { MessageQueueSelector, SendCallback, SendOptions } from './producer/types.js'
+export type { SendResult } from './client/send/result.js'
 export {
   selectMessageQueueByHash,
   selectMessageQueueByMachineRoom,

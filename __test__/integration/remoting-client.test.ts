@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { AbortedError } from '../../ts/errors.js'
 import { type NativeFrame, encodeFrame } from '../../ts/native.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
-import type { SendWaiter, RemotingCommand } from '../../ts/remoting/types.js'
+import { HEADER, entriesOf, sendEntries } from './helpers/entries.js'
 import { FakeServer, reply } from './helpers/fake-server.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 
@@ -194,33 +194,71 @@ test('a send is told of its storing in numbers and of everything else as a respo
     socket.write(reply(request, code === 1 ? { code, remark: 'broken' } : { code, extFields }))
   })
   await using client = new Client()
-  const template = client.sendTemplate({
-    producerGroup: 'g',
-    topic: 't',
-    defaultTopic: 'TBW102',
-    defaultTopicQueueNums: 4,
+  const [stored, late, broken] = await sendEntries(client, server.address, false, [{}, {}, { series: 7 }])
+  const sent = {
     queueId: 3,
-    brokerName: 'b',
-    unitMode: false,
-    batch: false
-  })
-  const send = (more = {}): Promise<unknown[]> =>
-    new Promise(resolve => {
-      const pending: SendWaiter = {
-        onSent: (...told) => resolve(told),
-        onResponse: (response: RemotingCommand) => resolve([response.code, response.remark]),
-        onFailed: error => resolve([error])
-      }
-      const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 1, properties: 'a\u0001b\u0002', body: Buffer.from('x') }
-      client.send(server.address, template, { ...fields, reconsumeTimes: 0, ...more }, 20_000, pending)
-    })
-  assert.deepEqual(await send(), [0, 3, 2, 1, 'ID', false, 'R', undefined])
-  assert.deepEqual(await send(), [10, 3, 2, 1, 'ID', false, 'R', undefined])
-  assert.deepEqual(await send(), [1, 'broken'])
-  await send({ series: 7 })
-  await send({ series: 8, retryAgeMs: 1 })
-  assert.deepEqual(series, [undefined, undefined, undefined, '7', '8'])
+    queueOffsetLow: 2,
+    queueOffsetHigh: 1,
+    offsetMsgId: 'ID',
+    traceOn: false,
+    regionId: 'R',
+    recallHandle: undefined
+  }
+  assert.deepEqual(
+    [stored, late],
+    [
+      { code: 0, ...sent },
+      { code: 10, ...sent }
+    ]
+  )
+  assert.deepEqual([broken!['code'], broken!['remark']], [1, 'broken'])
+  assert.deepEqual(series, [undefined, undefined, '7'])
 })
+
+/** The compact response for these entries. */
+function storedEntries(...entries: number[]) {
+  const records = entries.map(entry => {
+    const record = Buffer.alloc(24)
+    record.writeUInt16BE(entry)
+    record.writeBigInt64BE(BigInt(0xa0 + entry), 14)
+    return record
+  })
+  return { flag: 0x41, extFields: { idPrefix: '7F00000100002A9F' }, body: Buffer.concat(records) }
+}
+
+test('sends that share a frame get their responses in any order and any number of frames', async () => {
+  await using server = await FakeServer.start((request, socket) => {
+    assert.equal(request.code, 21023)
+    socket.write(reply(request, { flag: 0x41, code: 16, remark: 'no', extFields: { entry: '1' } }))
+    socket.write(reply(request, { ...storedEntries(3), code: 14 }))
+    socket.write(reply(request, storedEntries(2, 0)))
+  })
+  await using client = new Client()
+  const outcomes = await sendEntries(client, server.address, true, [{}, {}, {}, {}])
+  assert.deepEqual(
+    outcomes.map(({ code, offsetMsgId, extFields }) => [code, offsetMsgId ?? extFields]),
+    [
+      [0, '7F00000100002A9F00000000000000A0'],
+      [16, { entry: '1' }],
+      [0, '7F00000100002A9F00000000000000A2'],
+      [14, { msgId: '7F00000100002A9F00000000000000A3' }]
+    ]
+  )
+})
+
+for (const [what, response] of Object.entries({
+  'names an entry twice': storedEntries(0, 0),
+  'names an entry that does not exist': storedEntries(0, 2),
+  'is cut short': { ...storedEntries(0, 1), body: storedEntries(0, 1).body.subarray(0, 30) }
+})) {
+  test(`a compact response that ${what} fails the sends that are still open`, async () => {
+    await using server = await FakeServer.start((request, socket) => void socket.write(reply(request, response)))
+    await using client = new Client()
+    const [first, second] = await sendEntries(client, server.address, true, [{}, {}])
+    assert.equal(first!['code'], 0)
+    assert.match(`${second!['error']}`, /invalid response to sends that share a frame/)
+  })
+}
 
 test('closing fails what waits and refuses what comes later', async () => {
   await using server = await FakeServer.start(() => undefined)
@@ -246,30 +284,12 @@ for (const serializeType of ['JSON', 'ROCKETMQ'] as const) {
       extFields: { a: 'b' },
       body: Buffer.from('x')
     })
-    const template = client.sendTemplate({
-      producerGroup: 'g',
-      topic: 'C_REPLY_TOPIC',
-      defaultTopic: 'TBW102',
-      defaultTopicQueueNums: 4,
-      queueId: 0,
-      brokerName: 'b',
-      unitMode: false,
-      batch: false,
-      reply: true
-    })
-    const fields = {
-      sysFlag: 0,
-      flag: 0,
-      bornTimestampMs: 1,
-      properties: '',
-      body: Buffer.from('y'),
-      reconsumeTimes: 0
-    }
-    client.sendOneway(server.address, template, fields)
+    const waiter = { isEnded: true, onFailed: () => assert.fail('it was dropped') }
+    client.sendOneway(server.address, client.sendTemplate(HEADER), entriesOf({ topic: 'Logs' }), waiter)
     await client.invoke(server.address, { code: 1 }, LONG)
     const [end, sent] = requests
     assert.deepEqual([end?.code, end?.flag, end?.remark, end?.extFields], [37, 2, 'no mönéy', { a: 'b' }])
     assert.equal(end?.body.toString(), 'x')
-    assert.deepEqual([sent?.code, sent?.flag, sent?.extFields['b']], [325, 2, 'C_REPLY_TOPIC'])
+    assert.deepEqual([sent?.code, sent?.flag, sent?.extFields['b']], [310, 2, 'Logs'])
   })
 }

@@ -11,7 +11,7 @@ import { type NativeFrame, decodeFrame, encodeFrame } from '../../ts/native.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import { SessionCredentials } from '../../ts/remoting/session-credentials.js'
 import { TlsSettings } from '../../ts/remoting/tls-settings.js'
-import type { SendWaiter } from '../../ts/remoting/types.js'
+import { HEADER, entriesOf, sendEntries } from './helpers/entries.js'
 import { repositoryRoot } from '../unit/helpers/repository.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 
@@ -83,37 +83,10 @@ function signatureOf(frame: NativeFrame, secretKey: string): string {
   return createHmac('sha1', secretKey).update(values.join('')).update(frame.body).digest('base64')
 }
 
-function ended(): { pending: SendWaiter; end: Promise<void> } {
-  let resolve: () => void
-  const end = new Promise<void>(done => (resolve = done))
-  const pending = { onSent: () => resolve(), onResponse: () => resolve(), onFailed: () => resolve() }
-  return { pending, end }
-}
-
-const TEMPLATE = {
-  producerGroup: 'PG',
-  topic: 'Tä',
-  defaultTopic: 'TBW102',
-  defaultTopicQueueNums: 4,
-  queueId: 1,
-  brokerName: 'broker-a',
-  unitMode: false,
-  batch: false
-}
-const FIELDS = {
-  sysFlag: 0,
-  flag: 7,
-  bornTimestampMs: 1_700_000_000_000,
-  properties: 'KEYS\u0001grüße\u0002',
-  body: Buffer.from('body'),
-  reconsumeTimes: 0
-}
-
 async function requestOfEveryKind(client: Client, server: EchoServer): Promise<NativeFrame[]> {
-  const template = client.sendTemplate(TEMPLATE)
-  const { pending, end } = ended()
-  client.send(server.address, template, FIELDS, LONG.timeoutMs, pending)
-  client.sendOneway(server.address, client.sendTemplate({ ...TEMPLATE, batch: true }), FIELDS)
+  const end = sendEntries(client, server.address, false, [{ topic: 'Tä', queueId: 1 }])
+  const oneway = entriesOf({ topic: 'Tä', queueId: 1, batch: true })
+  client.sendOneway(server.address, client.sendTemplate(HEADER), oneway, { isEnded: true, onFailed() {} })
   client.invokeOneway(server.address, {
     code: RequestCode.UPDATE_CONSUMER_OFFSET,
     extFields: { consumerGroup: 'g', topic: 't', queueId: 3 }

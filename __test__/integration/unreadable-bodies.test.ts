@@ -4,8 +4,7 @@ import { after, before, describe, it } from 'node:test'
 import type { Server } from '../../ts/index.js'
 import { Admin, LitePullConsumer, MessageQueue, PushConsumer, startServer } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
-import { RequestCode } from '../../ts/remoting/request-code.js'
-import { sendMessageV2Fields } from '../../ts/remoting/send-header.js'
+import { sendEntries } from './helpers/entries.js'
 import { until } from '../interop/helpers/until.js'
 
 const ZLIB = 0x301
@@ -29,16 +28,9 @@ describe('a body that cannot be decompressed', () => {
   async function setUp(name: string) {
     await admin.topics.create(name, { readQueueNums: 1, writeQueueNums: 1 })
     const remoting = new RemotingClient({})
-    const header = { producerGroup: 'p', topic: name, defaultTopic: 'TBW102', defaultTopicQueueNums: 1, queueId: 0 }
     for (const sysFlag of [ZLIB, 0]) {
       const body = Buffer.from(sysFlag === 0 ? 'good' : 'bad')
-      const fields = { sysFlag, flag: 0, bornTimestampMs: Date.now(), properties: '', body, reconsumeTimes: 0 }
-      const extFields = sendMessageV2Fields({ ...header, brokerName, unitMode: false, batch: false }, fields)
-      await remoting.invoke(
-        server.brokerAddress,
-        { code: RequestCode.SEND_MESSAGE_V2, extFields, body },
-        { timeoutMs: 30_000 }
-      )
+      await sendEntries(remoting, server.brokerAddress, false, [{ topic: name, sysFlag, body }])
     }
     await remoting.close()
     const reports: Error[] = []

@@ -14,7 +14,7 @@ import {
 import type { MessageExt } from '../message/message-ext.js'
 import { createUniqueId } from '../message/message-id.js'
 import type { Message } from '../message/message.js'
-import { messageFromStored } from '../message/message.js'
+import { jobFieldsOf, messageFromStored } from '../message/message.js'
 import { MessageConst, encodeProperty, userProperties } from '../message/properties.js'
 import { COMPRESSION_FLAGS } from '../message/sys-flag.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../message/topics.js'
@@ -53,11 +53,15 @@ export async function sendMessage(
   const { topic, flag, body } = message
   const msgId = createUniqueId(Date.now())
   const properties = message.encodeProperties(msgId) + extra.properties
-  const fields = { sysFlag: extra.sysFlag, flag, bornTimestampMs: Date.now(), properties, body, reconsumeTimes: 0 }
+  const fields = { sysFlag: extra.sysFlag, flag, bornTimestampMs: Date.now(), properties, body }
   if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the message', signal!)
   // Brokers do not recognize a duplicate in a retry topic by its message id, which all retries of a message share.
   const copyId = topic.startsWith(RETRY_PREFIX) ? randomUUID() : undefined
-  const sent = requests.instance.innerProducer.send(topic, { ...fields, copyId }, MAX_RECONSUME_TIMES, message)
+  const sent = requests.instance.innerProducer.send(
+    topic,
+    { ...fields, copyId, maxReconsumeTimes: MAX_RECONSUME_TIMES },
+    { checksPriority: jobFieldsOf(message)?.includes('priority') === true }
+  )
   return { msgId, offsetMsgId: await abortable('sending the message', sent, signal) }
 }
 

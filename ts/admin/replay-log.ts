@@ -7,27 +7,22 @@
  * @packageDocumentation
  */
 import Long from 'long'
-import { CLIENT_INNER_PRODUCER_GROUP } from '../client/inner-producer.js'
 import { checkTopic } from '../client/validators.js'
 import { TimeoutError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC } from '../message/topics.js'
-import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { sendMessageV2Fields } from '../remoting/send-header.js'
+import { RequestCode } from '../remoting/request-code.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { timers } from '../timers.js'
 import { readMessage } from './read-queue.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
-import { hasResponseCode } from './requests.js'
 import { ResponseBody } from './response-body.js'
 
 /** The prefix of the topics that hold replay logs. */
 export const REPLAY_LOG_PREFIX = '%REPLAY%'
 
 const POLL_MS = 20
-/** The master has stored the message despite these responses. */
-const STORED = [ResponseCode.FLUSH_DISK_TIMEOUT, ResponseCode.SLAVE_NOT_AVAILABLE, ResponseCode.FLUSH_SLAVE_TIMEOUT]
 
 /** The replay log of one dead-letter queue. Write to it only while holding the queue's replay lock. */
 export class ReplayLog {
@@ -86,26 +81,15 @@ export class ReplayLog {
     // Retention has deleted all of these dead letters.
     if (newest === undefined) return
     const body = { from: offsets[0], bitmap: encodeBitmap(offsets), commitLogOffset: newest.commitLogOffset.toString() }
-    const { topic, brokerName, queueId } = this.#queue
-    const fields = sendMessageV2Fields(
-      {
-        producerGroup: CLIENT_INNER_PRODUCER_GROUP,
-        topic,
-        defaultTopic: DEFAULT_TOPIC,
-        defaultTopicQueueNums: 1,
-        queueId,
-        brokerName,
-        unitMode: false,
-        batch: false
-      },
-      { sysFlag: 0, flag: 0, bornTimestampMs: Date.now(), properties: '', body: Buffer.alloc(0), reconsumeTimes: 0 }
-    )
-    const before = await this.#end({})
-    try {
-      await this.#requests.invoke(this.#address, RequestCode.SEND_MESSAGE_V2, { fields, body }, {})
-    } catch (error) {
-      if (!hasResponseCode(error, ...STORED)) throw error
+    const record = {
+      sysFlag: 0,
+      flag: 0,
+      bornTimestampMs: Date.now(),
+      properties: '',
+      body: Buffer.from(JSON.stringify(body))
     }
+    const before = await this.#end({})
+    await this.#requests.instance.innerProducer.send(this.#queue.topic, record, { mq: this.#queue })
     await this.#until('does not show its new record', async () => (await this.#end({})).gt(before))
   }
 

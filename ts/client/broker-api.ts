@@ -10,6 +10,7 @@ import { PermName } from '../route/topic-route-data.js'
 import { parseFastJson } from '../route/fast-json.js'
 import { pause } from '../timers.js'
 import type { SubscriptionData } from './heartbeat.js'
+import { type Features, featuresIn } from './broker-features.js'
 import type { WaitOptions } from './name-server-api.js'
 import type { Remoting } from './remoting.js'
 
@@ -31,6 +32,7 @@ export interface TopicSettings {
 
 /** A broker's response to a heartbeat. */
 export interface HeartbeatResponse {
+  readonly features: Features
   /** Whether it supports heartbeats that omit unchanged subscriptions. */
   readonly supportsV2: boolean
   /** Whether it needs a full heartbeat next time. */
@@ -87,8 +89,10 @@ export class BrokerApi {
 
   /** HEART_BEAT (34) with an encoded HeartbeatData (`impl/MQClientAPIImpl.java#sendHeartbeatV2`). */
   async heartbeat(address: string, body: Buffer, options: WaitOptions): Promise<HeartbeatResponse> {
-    const { extFields } = await this.invoke(address, RequestCode.HEART_BEAT, {}, options, body)
+    const response = await this.invoke(address, RequestCode.HEART_BEAT, {}, options, body)
+    const { extFields } = response
     return {
+      features: featuresIn(response),
       supportsV2: extFields['IS_SUPPORT_HEART_BEAT_V2'] === 'true',
       subChanged: extFields['IS_SUB_CHANGE'] === 'true'
     }

@@ -5,6 +5,7 @@ import type { MessageQueue } from '../message/message-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
 import { BrokerApi } from './broker-api.js'
+import { BrokerFeatures } from './broker-features.js'
 import type { ClientConfig } from './client-config.js'
 import { ClientRemotingProcessor } from './client-remoting-processor.js'
 import { ClientStatus } from './client-status.js'
@@ -110,6 +111,8 @@ export class ClientInstance {
   readonly nameServerApi: NameServerApi
   /** Routes and broker addresses. */
   readonly routes = new RouteTable()
+  /** What the connected brokers can do. */
+  readonly features: BrokerFeatures
   /** Follows failovers. */
   readonly masters: MasterWatch
   /** Sends the retry copies of consumers when a broker refuses a send-back. */
@@ -149,6 +152,7 @@ export class ClientInstance {
     this.config = config
     this.remoting = createRemoting()
     this.brokerApi = new BrokerApi(this.remoting)
+    this.features = new BrokerFeatures(this.remoting, clientId)
     const nameServers = new NameServers(nameServerSource, (addresses, before) => {
       this.emit({ type: 'nameServerChange', addresses, before })
       for (const address of before) if (!addresses.includes(address)) this.remoting.leave(address)
@@ -394,6 +398,7 @@ export class ClientInstance {
     this.#tasks.stop()
     this.#heartbeats.stop()
     this.masters.stop()
+    this.innerProducer.stop()
     await this.remoting.close()
   }
 
@@ -460,11 +465,12 @@ export class ClientInstance {
   }
 
   #heartbeatService(): HeartbeatService {
-    const { clientId, routes, brokerApi, report } = this
+    const { clientId, routes, brokerApi, features, report } = this
     return new HeartbeatService({
       clientId,
       routes,
       brokerApi,
+      features,
       report,
       v2: this.config.useHeartbeatV2,
       producerGroups: () => [...this.#producers.keys()],
@@ -494,6 +500,7 @@ export class ClientInstance {
   }
 
   #closed(address: string, reason: string): void {
+    this.features.forget(address)
     if (this.#state !== ServiceState.RUNNING) return
     if (this.#nameServersConnected.delete(address)) {
       this.emit({ type: 'disconnect', peer: 'nameServer', address, reason })

@@ -3,6 +3,7 @@ import { toError } from '../errors.js'
 import { javaStringHash } from '../message/java-hash.js'
 import { Backoff } from './backoff.js'
 import type { BrokerApi } from './broker-api.js'
+import type { BrokerFeatures } from './broker-features.js'
 import type { ConsumerData } from './heartbeat.js'
 import { encodeHeartbeat } from './heartbeat.js'
 import type { WaitOptions } from './name-server-api.js'
@@ -22,6 +23,7 @@ export interface HeartbeatContext {
   readonly clientId: string
   readonly routes: RouteTable
   readonly brokerApi: BrokerApi
+  readonly features: BrokerFeatures
   /** `useHeartbeatV2`: omits subscriptions that a broker already has. */
   readonly v2: boolean
   readonly report: ErrorReporter
@@ -152,6 +154,7 @@ export class HeartbeatService {
     })
     try {
       const response = await brokerApi.heartbeat(address, body, this.#context.waitOptions())
+      this.#context.features.note(address, response.features)
       if (v2 && response.subChanged) this.#known.delete(address)
       else if (v2 && response.supportsV2) this.#known.set(address, content)
       if (!this.#connected.has(address)) {

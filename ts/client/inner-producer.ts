@@ -1,170 +1,150 @@
-import { BrokerError, ClientErrorCode, RouteError, asRocketMQError } from '../errors.js'
-import type { MessageQueue } from '../message/message-queue.js'
-import { RequestCode, ResponseCode } from '../remoting/request-code.js'
-import { sendMessageV2Fields } from '../remoting/send-header.js'
-import type { SendFields } from '../remoting/types.js'
-import { TopicPublishInfo } from '../route/topic-publish-info.js'
+import { SendError } from '../errors.js'
+import { COMPRESSION_FLAGS, COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../message/sys-flag.js'
+import { compressionTypeOf, isReadable } from '../message/sys-flag.js'
+import { DEFAULT_TOPIC, holdsFailedMessages } from '../message/topics.js'
+import type { UnusualFields } from '../remoting/send-header.js'
+import type { TopicPublishInfo } from '../route/topic-publish-info.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
-import { RETRY_INTERVAL_MS, RETRY_RESPONSE_CODES, isRetryable, mayHaveArrived } from './retry-rule.js'
-import { ServiceState } from './service-state.js'
-import { DEFAULT_TOPIC, RETRY_PREFIX } from '../message/topics.js'
-import { timers } from '../timers.js'
-import { compressBodyAsync } from '../message/compression-queue.js'
-import {
-  COMPRESSION_FLAGS,
-  COMPRESSION_TYPE_FLAGS,
-  MessageSysFlag,
-  compressionTypeOf,
-  isReadable
-} from '../message/sys-flag.js'
+import { RETRY_RESPONSE_CODES } from './retry-rule.js'
+import { BackPressure } from './send/back-pressure.js'
+import { contentOfEntry } from './send/content.js'
+import { PriorityTopics } from './send/priority-topics.js'
+import { PublishTable } from './send/publish-table.js'
+import { Sender } from './send/sender.js'
+import type { SendContent, SendPlan, SendSettings } from './send/types.js'
 
 /** The inner producer's group (`common/MixAll.java#CLIENT_INNER_PRODUCER_GROUP`). */
 export const CLIENT_INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER'
 
-/** The defaults of Java's inner producer (`client/producer/DefaultMQProducer.java`). */
-const DEFAULT_TOPIC_QUEUE_NUMS = 4
-const SEND_TIMEOUT_MS = 3_000
 const ATTEMPTS = 3
+const ATTEMPT_MS = 3_000
 const COMPRESS_FROM_BYTES = 4_096
-const COMPRESS_LEVEL = 5
-const STORED: ReadonlySet<number> = new Set([
-  ResponseCode.SUCCESS,
-  ResponseCode.FLUSH_DISK_TIMEOUT,
-  ResponseCode.SLAVE_NOT_AVAILABLE,
-  ResponseCode.FLUSH_SLAVE_TIMEOUT
-])
 
-type Place = { readonly [Key in 'orderingKey' | 'liteTopic' | 'brokerName']?: string | undefined }
+/** The defaults of Java's inner producer (`client/producer/DefaultMQProducer.java`), but each attempt has the whole timeout. */
+const SETTINGS: Omit<SendSettings, 'unitMode'> = {
+  producerGroup: CLIENT_INNER_PRODUCER_GROUP,
+  namespace: undefined,
+  createTopicKey: DEFAULT_TOPIC,
+  defaultTopicQueueNums: 4,
+  sendMsgTimeout: ATTEMPTS * ATTEMPT_MS,
+  sendMsgMaxTimeoutPerRequest: ATTEMPT_MS,
+  maxWaitMs: ATTEMPT_MS,
+  retryTimesWhenSendFailed: ATTEMPTS - 1,
+  retryTimesWhenSendAsyncFailed: 0,
+  retriesFixedQueues: true,
+  retryAnotherBrokerWhenNotStoreOK: false,
+  retryResponseCodes: RETRY_RESPONSE_CODES,
+  compressType: 'ZLIB',
+  compressLevel: 5
+}
+
+/** A message whose properties are encoded already. */
+export interface InnerMessage extends UnusualFields {
+  readonly sysFlag: number
+  readonly flag: number
+  readonly bornTimestampMs: number
+  readonly properties: string
+  readonly body: Buffer
+}
+
+/** Where a message goes, if not by its key or round-robin. */
+export interface InnerPlace extends Pick<SendPlan, 'mq'> {
+  /** The broker of the first attempt, if the topic has queues there. */
+  readonly brokerName?: string | undefined
+  /** Whether its priority may be a field of the application's, which only a priority topic takes. */
+  readonly checksPriority?: boolean
+}
 
 /**
  * The internal producer of each client instance (`impl/factory/MQClientInstance.java#defaultMQProducer`): its group is
- * in every heartbeat, and consumers use it for retry copies that a broker refuses to send back, and for trace records.
+ * in every heartbeat. `Admin` sends with it, and so do consumers: their trace records, and the retry copies that a broker
+ * refuses to send back.
  */
 export class InnerProducer implements ProducerInner {
   readonly #instance: ClientInstance
-  /** The publish info of its topics, cached while sends succeed. */
-  readonly #topics = new Map<string, TopicPublishInfo>()
+  /** Created by the first send, which most clients never make. */
+  #sender: Sender | undefined
+  #priorities: PriorityTopics | undefined
 
   constructor(instance: ClientInstance) {
     this.#instance = instance
   }
 
   publishTopics(): Iterable<string> {
-    return this.#topics.keys()
+    return this.#sender?.table.publishTopics() ?? []
   }
 
   /** A member has left, and may have been the only one to need a topic. The next send looks its topic up again. */
   forgetTopics(): void {
-    this.#topics.clear()
+    this.#sender?.table.forget()
   }
 
-  isPublishTopicNeedUpdate(): boolean {
-    return false
+  isPublishTopicNeedUpdate(topic: string): boolean {
+    return this.#sender?.table.isPublishTopicNeedUpdate(topic) ?? false
   }
 
   updateTopicRoute(topic: string, route: TopicRouteData): void {
-    if (this.#topics.has(topic)) this.#topics.set(topic, new TopicPublishInfo(topic, route))
+    this.#sender?.table.updateTopicRoute(topic, route)
+  }
+
+  /** Fails the sends that wait for an unavailable broker. */
+  stop(): void {
+    void this.#sender?.drained()
   }
 
   /**
-   * Sends a message, trying up to three queues (`impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl`). Like any
-   * producer, it waits while no broker is reachable.
+   * Sends a message, in up to three attempts. Like any producer, it waits while no broker is reachable.
    *
-   * @param maxReconsumeTimes after this many deliveries the broker puts it into the dead letter queue; undefined for
-   * the group's limit
-   * @param place keeps all attempts to the queue of this lite topic or key, or begins with this broker
    * @returns the `offsetMsgId` of the stored message
    * @throws the failure of the last attempt; RouteError when the topic has no queue
    */
   async send(
     topic: string,
-    given: SendFields,
-    maxReconsumeTimes: number | undefined,
-    { orderingKey, liteTopic, brokerName }: Place = {}
+    message: InnerMessage,
+    { mq, brokerName, checksPriority }: InnerPlace = {}
   ): Promise<string> {
-    let fields = await compressed(given)
-    const deadlineMs = timers.now() + SEND_TIMEOUT_MS
-    let lastBrokerName: string | undefined
-    let stays = false
-    for (let attempts = 0; ;) {
-      try {
-        const info = await this.#find(topic)
-        // Only the broker that may have a copy recognizes its repeat.
-        const begins = lastBrokerName === undefined && info.messageQueues.some(each => each.brokerName === brokerName)
-        const home = stays ? lastBrokerName : begins ? brokerName : undefined
-        let mq: MessageQueue
-        if (liteTopic !== undefined) mq = info.queueOfLiteTopic(liteTopic)
-        else if (orderingKey !== undefined) mq = info.queueOfKey(orderingKey)
-        else mq = info.lowestOn(home === undefined ? info.selectOneMessageQueue(lastBrokerName) : info.selectOn(home))
-        lastBrokerName = mq.brokerName
-        return await this.#sendTo(mq, fields, maxReconsumeTimes)
-      } catch (thrown) {
-        const error = asRocketMQError(thrown)
-        this.#topics.delete(topic)
-        if (mayHaveArrived(error) && lastBrokerName !== undefined) {
-          // No attempt ends later than this after the first.
-          fields = { ...fields, retryAgeMs: (given.retryAgeMs ?? 0) + (ATTEMPTS + 1) * SEND_TIMEOUT_MS }
-          stays ||= this.#instance.masters.failsOver(lastBrokerName)
-        }
-        if (
-          error.outage &&
-          timers.now() + RETRY_INTERVAL_MS < deadlineMs &&
-          this.#instance.state === ServiceState.RUNNING
-        ) {
-          await new Promise<void>(resolve => timers.setTimeout(resolve, RETRY_INTERVAL_MS))
-        } else if (++attempts === ATTEMPTS || !isRetryable(error, RETRY_RESPONSE_CODES, false)) {
-          throw error
-        }
-      }
+    const sender = (this.#sender ??= this.#newSender())
+    const { reconsumeTimes, maxReconsumeTimes, retryAgeMs, copyId } = message
+    const content = contentOf(topic, message)
+    const chooseFirst = (info: TopicPublishInfo) =>
+      info.messageQueues.some(each => each.brokerName === brokerName) ? info.selectOn(brokerName!) : undefined
+    const extras = {
+      unusualFields: { reconsumeTimes, maxReconsumeTimes, retryAgeMs, copyId },
+      keepsPriority: checksPriority && content.priority !== undefined ? this.#hasPriorities(sender, topic) : undefined,
+      chooseFirst
+    }
+    try {
+      return (await sender.send(content, { mq, extras }, 'promise'))!.offsetMsgId
+    } catch (error) {
+      sender.table.forget(topic)
+      throw error instanceof SendError ? error.cause : error
     }
   }
 
-  async #find(topic: string): Promise<TopicPublishInfo> {
-    const known = this.#topics.get(topic)
-    if (known?.ok === true) return known
-    // A heartbeat creates a retry topic with one queue, and Apache's broker responds before that has a route.
-    const defaultTopicQueueNums = topic.startsWith(RETRY_PREFIX) ? 1 : DEFAULT_TOPIC_QUEUE_NUMS
-    const template = { createTopicKey: DEFAULT_TOPIC, defaultTopicQueueNums }
-    const route =
-      (await this.#instance.updateTopicRoute(topic)) ?? (await this.#instance.updateTopicRoute(topic, template))
-    const info = route === undefined ? undefined : new TopicPublishInfo(topic, route)
-    if (info?.ok === true) {
-      this.#topics.set(topic, info)
-      return info
-    }
-    throw new RouteError(`no route info of topic ${topic}: it has no writable queue`, {
-      clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION
-    })
+  #newSender(): Sender {
+    const settings = { ...SETTINGS, unitMode: this.#instance.config.unitMode }
+    return new Sender(this.#instance, settings, new PublishTable(this.#instance, settings), new BackPressure())
   }
 
-  async #sendTo(mq: MessageQueue, fields: SendFields, maxReconsumeTimes: number | undefined): Promise<string> {
-    const address = await this.#instance.masterAddress(mq)
-    const header = {
-      producerGroup: CLIENT_INNER_PRODUCER_GROUP,
-      topic: mq.topic,
-      defaultTopic: DEFAULT_TOPIC,
-      defaultTopicQueueNums: DEFAULT_TOPIC_QUEUE_NUMS,
-      queueId: mq.queueId,
-      brokerName: mq.brokerName,
-      unitMode: this.#instance.config.unitMode,
-      batch: false,
-      ...(maxReconsumeTimes === undefined ? {} : { maxReconsumeTimes })
-    }
-    const code = RequestCode.SEND_MESSAGE_V2
-    const request = { code, extFields: sendMessageV2Fields(header, fields), body: fields.body }
-    const response = await this.#instance.remoting.invoke(address, request, { timeoutMs: SEND_TIMEOUT_MS })
-    if (!STORED.has(response.code)) throw new BrokerError(response.code, response.remark, address, code)
-    return response.extFields['msgId'] ?? ''
+  async #hasPriorities(sender: Sender, topic: string): Promise<boolean> {
+    const check = (this.#priorities ??= new PriorityTopics(sender)).check(topic)
+    if (check.kind === undefined) await check.pending
+    return check.kind === undefined || check.kind === 'priority'
   }
 }
 
-/** A received body was decompressed, and may fit the broker's `maxMessageSize` only if it is compressed again. */
-async function compressed(fields: SendFields): Promise<SendFields> {
-  if (fields.body.length < COMPRESS_FROM_BYTES || !isReadable(fields)) return fields
-  const type = compressionTypeOf(fields.sysFlag)
-  const body = await compressBodyAsync(type, Buffer.from(fields.body), COMPRESS_LEVEL)
-  if (body.length >= fields.body.length) return fields
-  const sysFlag = (fields.sysFlag & ~COMPRESSION_FLAGS) | MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[type]
-  return { ...fields, body, sysFlag }
+function contentOf(topic: string, message: InnerMessage): SendContent {
+  const given = contentOfEntry(message, topic, '')
+  // A failed message keeps the properties of its original, but they decide nothing about its queue.
+  const unplaced = { timer: false, liteTopic: undefined, orderingKey: undefined, priority: undefined }
+  const content = holdsFailedMessages(topic) ? { ...given, ...unplaced } : given
+  if (content.body.length < COMPRESS_FROM_BYTES || !isReadable(content)) return content
+  // A received body was decompressed, and may fit the broker's `maxMessageSize` only if it is compressed again.
+  const type = COMPRESSION_TYPE_FLAGS[compressionTypeOf(content.sysFlag)]
+  return {
+    ...content,
+    compress: true,
+    sysFlag: (content.sysFlag & ~COMPRESSION_FLAGS) | MessageSysFlag.COMPRESSED | type
+  }
 }

@@ -5,7 +5,10 @@ export type Remoting = Pick<
   RemotingClient,
   | 'invoke'
   | 'invokeOneway'
+  | 'request'
+  | 'hasHooks'
   | 'sendTemplate'
+  | 'flushSoon'
   | 'send'
   | 'sendOneway'
   | 'pull'

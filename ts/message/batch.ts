@@ -46,25 +46,9 @@ export function checkBatch(messages: readonly Message[]): Message {
   return first
 }
 
-/**
- * Splits a list, in order, into parts whose encoded batches have at most `maxBytes` each; a larger message forms its
- * own part (as in the `ListSplitter` of Apache's batch example).
- */
-export function* splitBatch(messages: readonly Message[], maxBytes: number): Generator<readonly Message[]> {
-  let start = 0
-  let bytes = 0
-  for (let end = 0; end < messages.length; end++) {
-    const message = messages[end]!
-    const encoded = message.encodeProperties(SOME_UNIQUE_ID)
-    const messageBytes = FIXED_BYTES + message.body.length + Buffer.byteLength(encoded)
-    if (end > start && bytes + messageBytes > maxBytes) {
-      yield messages.slice(start, end)
-      start = end
-      bytes = 0
-    }
-    bytes += messageBytes
-  }
-  if (start < messages.length) yield messages.slice(start)
+/** The size of a message in a batch. */
+export function batchedBytesOf(message: Message): number {
+  return FIXED_BYTES + message.body.length + Buffer.byteLength(message.encodeProperties(SOME_UNIQUE_ID))
 }
 
 /**
@@ -147,10 +131,15 @@ export class BatchEncoder {
     if (this.#buffer.length > Math.max(KEEP_BYTES, this.#slabBytes)) this.#replace(this.#slabBytes)
   }
 
+  /** What was written, until the next `reset()`. */
+  written(): Buffer {
+    return this.#buffer.subarray(this.#start, this.#end)
+  }
+
   /** A copy of what was written. */
   copy(): Buffer {
     const copy = Buffer.allocUnsafe(this.used)
-    copy.set(this.#buffer.subarray(this.#start, this.#end))
+    copy.set(this.written())
     return copy
   }
 

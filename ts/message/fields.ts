@@ -44,6 +44,10 @@ export class Fields {
     this.#names = new Set(names)
   }
 
+  has(name: string): boolean {
+    return this.#names.has(name)
+  }
+
   /** @throws InvalidArgumentError that names the intended field */
   check(given: object): void {
     for (const name in given) {

@@ -1,15 +1,3 @@
-/**
- * The header template that this sender has cached on a queue. With many queues, this avoids touching memory outside the
- * queue object.
- */
-export let templateOf: (mq: MessageQueue, sender: number) => number | undefined
-
-/**
- * Caches a template on a queue, replacing another sender's. The sender is a number, so that a retained queue does not
- * retain it.
- */
-export let keepTemplate: (mq: MessageQueue, sender: number, template: number) => void
-
 /** One queue of a topic on one broker (`common/message/MessageQueue.java`). */
 export class MessageQueue {
   /** The topic. */
@@ -19,16 +7,6 @@ export class MessageQueue {
   /** Number of the queue on that broker, from 0. */
   readonly queueId: number
   #key: string | undefined
-  #sender = 0
-  #template = 0
-
-  static {
-    templateOf = (mq, sender) => (mq.#sender === sender ? mq.#template : undefined)
-    keepTemplate = (mq, sender, template) => {
-      mq.#sender = sender
-      mq.#template = template
-    }
-  }
 
   constructor(topic: string, brokerName: string, queueId: number) {
     this.topic = topic

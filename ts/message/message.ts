@@ -104,6 +104,11 @@ const FIELDS = new Fields('a message', [
   'deliverAt'
 ] satisfies (keyof MessageInit)[])
 
+/** Whether a message's init object has a field of this name. */
+export function isMessageField(name: string): boolean {
+  return FIELDS.has(name) || name === 'deduplicationId' || name === 'liteTopic' || name === 'priority'
+}
+
 /** The properties that delay a message; brokers check them in this order (`store/hook/HookUtils.java`). */
 const DELAYS = [
   MessageConst.DELAY,

@@ -93,8 +93,8 @@ function writeProperty(buffer: Buffer, start: number, name: string, value: strin
   return end + 1
 }
 
-/** Returns where it ends. */
-function writeText(buffer: Buffer, start: number, text: string): number {
+/** Writes text as UTF-8, and returns where it ends. */
+export function writeText(buffer: Buffer, start: number, text: string): number {
   const { length } = text
   if (length <= SHORT_TEXT) {
     let bits = 0

@@ -28,3 +28,8 @@ export function retryTopicOf(group: string): string {
 export function deadLetterTopicOf(group: string): string {
   return DEAD_LETTER_PREFIX + group
 }
+
+/** Whether it is a group's retry or dead letter topic. */
+export function holdsFailedMessages(topic: string): boolean {
+  return topic.startsWith(RETRY_PREFIX) || topic.startsWith(DEAD_LETTER_PREFIX)
+}

@@ -1,10 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
+import type { ResultListener } from '../client/send/types.js'
 import type { RocketMQError } from '../errors.js'
-
-/** Receives the outcome of an operation: an error or the result. */
-export interface ResultListener<T> {
-  notify(error: RocketMQError | undefined, result: T | undefined): void
-}
 
 /** A Node.js-style callback that receives an error or a result. */
 export type ResultCallback<T> = (error: RocketMQError | undefined, result: T | undefined) => void

@@ -9,6 +9,7 @@ import { ClientLifecycle } from '../client/client-lifecycle.js'
 import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
 import { checkQueue, maxOffset, minOffset, searchOffset } from '../client/queue-queries.js'
+import { Sender } from '../client/send/sender.js'
 import { ServiceState } from '../client/service-state.js'
 import { checkGroup } from '../client/validators.js'
 import { Message } from '../message/message.js'
@@ -16,38 +17,34 @@ import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { MessageBody } from '../message/serializer.js'
 import type { AsyncTraceDispatcher } from '../trace/async-trace-dispatcher.js'
-import { BackPressure } from './send/back-pressure.js'
+import { BackPressure } from '../client/send/back-pressure.js'
 import type { CheckForbiddenHook, SendMessageHook } from './hooks.js'
 import { ProducerHooks, hookOwner } from './hooks.js'
 import { EndTransactionTraceHook, producerTraceDispatcher, traceProducerOptions } from './message-trace.js'
 import type { ProducerConfig, ProducerOptions } from './options.js'
 import { PRODUCER_OPTIONS, checkProducerConfig } from './options.js'
-import { startFaultStrategy } from './send/fault-tolerance.js'
+import { startFaultStrategy } from '../client/send/fault-tolerance.js'
 import { wrongTopic } from './send/choose-queue.js'
-import type { ResultListener } from './callback.js'
+import type { ResultListener } from '../client/send/types.js'
 import { Callback } from './callback.js'
-import type { Sender } from './send/sender.js'
-import { PublishTable } from './publish-table.js'
+import type { ProducerContext } from './send/context.js'
+import { PublishTable } from '../client/send/publish-table.js'
 import { recallMessage } from './recall.js'
 import type { RequestCallback, SendTo } from './request/request.js'
 import { PendingRequests } from './request/request.js'
 import type { SendArguments } from './send/arguments.js'
 import { hasCallback, readLimits, readSendArguments } from './send/arguments.js'
 import type { MessageList, Sendable } from './send/content.js'
-import { LiteTurns } from './send/lite-turns.js'
 import { checkedMessages, isList, toMessage } from './send/content.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
 import { sendList } from './batch/send-list.js'
-import { KeyOrder } from './send/key-order.js'
-import { SendLines } from './send/lines.js'
 import { Sending } from './send/sending.js'
 import { createTopic, fetchPublishQueues } from './topics.js'
-import type { QueueSelector, SendCallback, SendOptions, SendResult } from './types.js'
+import type { QueueSelector, SendCallback, SendOptions } from './types.js'
+import type { SendResult } from '../client/send/result.js'
 import type { WritableOptions } from './writable.js'
 import { SendTracer } from './send/tracer.js'
-import { WaitingSends } from './send/waiting.js'
 import { MessageWritable } from './writable.js'
-import { BrokerVersions } from './send/broker-versions.js'
 
 const NO_ARGUMENTS: SendArguments = {}
 
@@ -262,12 +259,13 @@ export class Producer<Body = MessageBody> {
     }
     // The caller may change a `Message` while earlier requests are in flight.
     const copies = [...messages].map(each => (each instanceof Message ? each.clone() : each))
-    return sending.during(sendList(sending, checkedMessages(copies, this.#config), read, maxBytes))
+    return sending.context.sender.during(sendList(sending, checkedMessages(copies, this.#config), read, maxBytes))
   }
 
   /**
    * Sends a message without acknowledgement or retries, so it can be lost unnoticed. Resolves when the message has been
-   * handed to the connection.
+   * handed to the connection. It counts for back-pressure until the socket has taken it, and `onError` is told if that
+   * never happens.
    *
    * @throws the errors of {@link send} that are detected before sending
    */
@@ -370,7 +368,12 @@ export class Producer<Body = MessageBody> {
    * @throws ConfigError if an option is unknown or invalid
    */
   asWritable(options: WritableOptions = {}): MessageWritable<Body> {
-    return new MessageWritable<Body>((message, limits) => this.send(message, limits), this.#config.serializer, options)
+    return new MessageWritable<Body>(
+      (message, limits) => this.send(message, limits),
+      this.#config.serializer,
+      options,
+      this.#config
+    )
   }
 
   /**
@@ -423,10 +426,10 @@ export class Producer<Body = MessageBody> {
   }
 
   /** Called after registration with the client instance, before the first heartbeat. */
-  protected onStart(_context: Sender): void {}
+  protected onStart(_context: ProducerContext): void {}
 
   /** Called during shutdown, after all sends have finished and before the connections close. */
-  protected async onEnd(_context: Sender, _signal: AbortSignal | undefined): Promise<void> {}
+  protected async onEnd(_context: ProducerContext, _signal: AbortSignal | undefined): Promise<void> {}
 
   async #open(signal: AbortSignal | undefined): Promise<void> {
     const { producerGroup } = this.#config
@@ -434,23 +437,18 @@ export class Producer<Body = MessageBody> {
     const instance = this.#registry.getOrCreate(this.#config, true)
     const table = new PublishTable(instance, this.#config, this.#life.status)
     await this.#life.enter(instance, { producerGroup }, instance.registerProducer(producerGroup, table), signal)
-    const context: Sender = {
+    const config = this.#config
+    const sender = new Sender(instance, config, table, this.#backPressure, startFaultStrategy(config, instance, table))
+    const context = {
       instance,
-      config: this.#config,
+      config,
       table,
-      faults: startFaultStrategy(this.#config, instance, table),
-      versions: new BrokerVersions(instance, producerGroup),
-      lines: new SendLines(),
-      order: new KeyOrder(mq => table.hasReplicas(mq)),
-      turns: new LiteTurns(instance.remoting),
+      sender,
       tracer: undefined,
-      waiting: new WaitingSends(),
-      onewayAddresses: new Set(),
       hooks: this.#hooks,
-      hookOwner: hookOwner(this.#config, instance),
-      sendEnded: send => this.#sending!.ended(send)
+      hookOwner: hookOwner(config, instance)
     }
-    this.#sending = new Sending(context, this.#backPressure)
+    this.#sending = new Sending(context)
     this.onStart(context)
   }
 
@@ -522,10 +520,10 @@ export class Producer<Body = MessageBody> {
     const { context } = this.#sending!
     // Aborted or not, the rest of the shutdown is the same.
     await abortable('waiting for sends', this.#sending!.drained(), signal).catch(() => undefined)
-    context.faults?.shutdown()
+    context.sender.faults?.shutdown()
     await this.onEnd(context, signal)
     // A broker reads a connection in order, so its response shows that it has the one-way sends.
-    const { instance, onewayAddresses } = context
+    const { instance, onewayAddresses } = context.sender
     const timeouts = await instance.unregisterProducer(this.#config.producerGroup, signal)
     for (const { address, timeoutMs, outage } of timeouts) {
       if (address === undefined || outage || !onewayAddresses.delete(address)) continue

@@ -1,7 +1,7 @@
 import { BrokerError, InvalidArgumentError, NotSupportedError, RouteError, quoted } from '../errors.js'
 import { checkTopic } from '../client/validators.js'
 import { ResponseCode } from '../remoting/request-code.js'
-import type { Sender } from './send/sender.js'
+import type { ProducerContext } from './send/context.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX } from '../message/topics.js'
 
 /** The fields of a recall handle (`common/producer/RecallMessageHandle.java`). */
@@ -37,7 +37,7 @@ export function decodeRecallHandle(handle: string): RecallMessageHandle {
  * it is never delivered: the broker does not check whether the message is still pending.
  */
 export async function recallMessage(
-  { instance, config, table }: Sender,
+  { instance, config, table }: ProducerContext,
   name: string,
   recallHandle: string,
   limits: { timeoutMs: number; signal?: AbortSignal | undefined }

@@ -3,14 +3,14 @@ import type { ClientInstance } from '../client/client-instance.js'
 import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { MASTER_ID, publishQueues } from '../route/topic-route-data.js'
-import type { Sender } from './send/sender.js'
+import type { ProducerContext } from './send/context.js'
 
 /** The number of attempts to create a topic on each broker (`impl/MQAdminImpl.java#createTopic`). */
 const CREATE_TOPIC_TRIES = 5
 
 /** Fetches the writable queues of a topic. @throws RouteError when there are none */
 export async function fetchPublishQueues(
-  { instance, table }: Sender,
+  { instance, table }: ProducerContext,
   topic: string,
   signal: AbortSignal | undefined
 ): Promise<MessageQueue[]> {
@@ -32,7 +32,7 @@ export async function fetchPublishQueues(
  * `Producer#createTopic`.
  */
 export async function createTopic(
-  { instance, table }: Sender,
+  { instance, table }: ProducerContext,
   key: string,
   newTopic: string,
   queueNum: number,

@@ -1,19 +1,31 @@
 import { Writable } from 'node:stream'
-import { InvalidArgumentError, WriteError, asRocketMQError, isOverRate } from '../errors.js'
-import { Message } from '../message/message.js'
+import { warnOfMistake } from '../diagnostics.js'
+import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, isOverRate, quoted } from '../errors.js'
+import { Message, isMessageField } from '../message/message.js'
 import type { MessageInit } from '../message/message.js'
 import type { MessageBody, Serializer } from '../message/serializer.js'
-import { int, optionalStr, readOptions } from '../options.js'
+import { custom, int, optionalStr, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
+import type { ProducerConfig } from './options.js'
+import { MESSAGE_OVERHEAD_BYTES, Pace } from './pace.js'
 import { SERIES } from './send/arguments.js'
 import { toMessage } from './send/content.js'
 import { StreamPacer, orderOf } from './stream-pacer.js'
-import type { SendOptions, SendResult } from './types.js'
+import type { SendOptions } from './types.js'
+import type { SendResult } from '../client/send/result.js'
 
 /** Options of `Producer.asWritable()`. */
 export const WRITABLE_OPTIONS = {
   /** The topic for plain bodies and for messages without a topic. @default none */
   topic: optionalStr(),
+  /**
+   * What the chunks are: `'values'`, each of which is a whole body for `topic`, or `'messages'`.
+   * @default a chunk with a field `body` is a message, and any other a value
+   */
+  chunks: custom<'values' | 'messages' | undefined>(undefined, (key, given) => {
+    if (given === 'values' || given === 'messages') return given
+    throw new ConfigError(`option ${key} must be 'values' or 'messages', not ${quoted(given)}`)
+  }),
   /** Maximum number of unacknowledged messages before the stream applies back-pressure. @default 1024 */
   maxInFlightMessages: int(1_024, 1),
   /** Maximum unacknowledged body bytes before the stream applies back-pressure. @default 16777216 */
@@ -40,7 +52,8 @@ interface Write<Body> {
 /**
  * An object-mode `Writable` that sends each chunk.
  *
- * Writes complete immediately while the messages in flight are within the limits. `finish` is emitted once every
+ * Writes complete immediately while the messages in flight are within the limits, and within what the connection can
+ * carry in time. A chunk may be changed once its write has completed. `finish` is emitted once every
  * message is acknowledged. The first failure destroys the stream with a `WriteError` that contains the message; other
  * messages may still be in flight. Resume from {@link acknowledgedUpTo}. The rate of a quota only slows the stream down.
  */
@@ -49,6 +62,9 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   readonly #serializer: Serializer<unknown> | undefined
   readonly #options: OptionsOf<typeof WRITABLE_OPTIONS>
   readonly #pacer = new StreamPacer<Write<Body>>()
+  readonly #pace: Pace
+  readonly #logger: ProducerConfig['logger']
+  #hasWarned = false
   #written = 0
   /** The stream positions of messages that are in flight or have failed, ascending. */
   readonly #unacknowledged = new Set<number>()
@@ -65,7 +81,8 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   constructor(
     send: (message: Message, options?: SendOptions) => Promise<SendResult>,
     serializer: Serializer<unknown> | undefined,
-    given: WritableOptions
+    given: WritableOptions,
+    producer: Pick<ProducerConfig, 'sendMsgTimeout' | 'logger'> = { sendMsgTimeout: 3_000, logger: undefined }
   ) {
     const { signal, ...options } = given
     const checked = readOptions('asWritable', WRITABLE_OPTIONS, options) // before anything listens to the signal
@@ -73,6 +90,8 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     this.#send = send
     this.#serializer = serializer
     this.#options = checked
+    this.#pace = new Pace(producer.sendMsgTimeout)
+    this.#logger = producer.logger
   }
 
   /** The number of acknowledged messages, in any order. */
@@ -113,7 +132,9 @@ export class MessageWritable<Body = MessageBody> extends Writable {
 
   get #hasRoom(): boolean {
     const { maxInFlightMessages, maxInFlightBytes } = this.#options
-    return this.#unacknowledged.size < maxInFlightMessages && this.#bytes < maxInFlightBytes && this.#pacer.hasRoom
+    const count = this.#unacknowledged.size
+    const fitsLink = this.#bytes + count * MESSAGE_OVERHEAD_BYTES < this.#pace.bytes
+    return count < maxInFlightMessages && this.#bytes < maxInFlightBytes && fitsLink && this.#pacer.hasRoom
   }
 
   #failure(chunk: WritableChunk<Body>, topic: string, error: unknown): WriteError {
@@ -136,6 +157,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   #onAcknowledged(write: Write<Body>): void {
     this.#unacknowledged.delete(write.position)
     this.#bytes -= write.bytes
+    this.#pace.acknowledged(write.bytes + MESSAGE_OVERHEAD_BYTES)
     const overtaken = this.#pacer.acknowledged(write)
     if (overtaken !== undefined)
       this.destroy(this.#failure(overtaken.write.chunk, write.message.topic, overtaken.error))
@@ -153,15 +175,39 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     if (this.#unacknowledged.size === 0) this.#finish?.()
   }
 
-  /** A chunk with a `body` is a message; anything else is a plain body. */
+  /** The message of a chunk, with bytes of its own: it may be sent long after the write's callback. */
   #messageOf(chunk: WritableChunk<Body>): Message {
-    if (chunk instanceof Message) return chunk
-    const init = hasBody(chunk) ? chunk : { body: chunk as Body }
+    const { chunks } = this.#options
+    if (chunk instanceof Message && chunks !== 'values') return withOwnBody(chunk.clone())
+    const isMessage = chunks !== 'values' && hasBody(chunk)
+    if (chunks === 'messages' && !isMessage) {
+      throw new InvalidArgumentError("the chunk has no body, but the stream has the option chunks: 'messages'")
+    }
+    const init = isMessage ? chunk : { body: chunk as Body }
     const topic = init.topic ?? this.#options.topic
     if (topic === undefined)
       throw new InvalidArgumentError('the message has no topic: set one on the message or in asWritable({ topic })')
-    return toMessage(init.topic === topic ? (init as MessageInit<Body>) : { ...init, topic }, this.#serializer)
+    if (isMessage && chunks === undefined && init.topic === undefined) this.#warnOfDroppedFields(init, topic)
+    const message = toMessage(init.topic === topic ? (init as MessageInit<Body>) : { ...init, topic }, this.#serializer)
+    return typeof init.body === 'string' && this.#serializer === undefined ? message : withOwnBody(message)
   }
+
+  /** With a serializer, an object with a field `body` may be meant as a value. */
+  #warnOfDroppedFields(chunk: object, topic: string): void {
+    if (this.#hasWarned || this.#serializer === undefined) return
+    const dropped = Object.keys(chunk).filter(name => !isMessageField(name))
+    if (dropped.length === 0) return
+    this.#hasWarned = true
+    const warning =
+      `a chunk for topic ${topic} has a field body, so it is read as a message, and these fields are not sent: ` +
+      `${dropped.join(', ')}; give asWritable() the option chunks: 'values' to send whole chunks, or 'messages'`
+    warnOfMistake(this.#logger, { topic }, warning)
+  }
+}
+
+function withOwnBody(message: Message): Message {
+  message.body = Buffer.from(message.body)
+  return message
 }
 
 function hasBody<Body>(

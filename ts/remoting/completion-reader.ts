@@ -1,9 +1,11 @@
 import Long from 'long'
 import { OffsetIdText } from './offset-id-text.js'
-import type { PulledBatch, RemotingCommand } from './types.js'
+import type { PulledBatch, RemotingCommand, Sent } from './types.js'
 
 /** The sentinel for an absent length, index or count. */
 const NONE = 0xffffffff
+/** Kind, record bytes, token and entry. */
+const HEAD_BYTES = 16
 const EMPTY = Buffer.alloc(0)
 
 /** Why a request ended without a response; the values match `crates/node/src/completions.rs`. */
@@ -19,21 +21,12 @@ export const enum FailureKind {
 
 /** Receives one call per completion. */
 export interface CompletionSink {
-  sent(
-    token: number,
-    code: number,
-    queueId: number,
-    queueOffsetLow: number,
-    queueOffsetHigh: number,
-    offsetMsgId: string,
-    traceOn: boolean,
-    regionId: string | undefined,
-    recallHandle: string | undefined
-  ): void
-  responded(token: number, response: RemotingCommand): void
+  sent(token: number, entry: number, sent: Sent): void
+  responded(token: number, entry: number, response: RemotingCommand): void
+  written(token: number): void
   pulled(token: number, batch: PulledBatch): void
   pulledPart(token: number, batch: PulledBatch): void
-  failed(token: number, kind: FailureKind, message: string): void
+  failed(token: number, entry: number, kind: FailureKind, message: string): void
   requested(channel: number, opaque: number, oneway: boolean, request: RemotingCommand): void
   closed(address: string, reason: string): void
 }
@@ -43,6 +36,16 @@ export class CompletionReader {
   readonly #sink: CompletionSink
   readonly #takeBody: (index: number) => Buffer | null
   readonly #offsetIds = new OffsetIdText()
+  readonly #sent: Sent = {
+    code: 0,
+    queueId: 0,
+    queueOffsetLow: 0,
+    queueOffsetHigh: 0,
+    offsetMsgId: '',
+    traceOn: true,
+    regionId: undefined,
+    recallHandle: undefined
+  }
   #buffer: Buffer = EMPTY
   #view: DataView = new DataView(new ArrayBuffer(0))
 
@@ -63,57 +66,55 @@ export class CompletionReader {
     for (let start = 0; start < bytes;) {
       const next = start + view.getUint32(start + 4, true)
       const token = view.getUint32(start + 8, true)
+      const entry = view.getUint32(start + 12, true)
+      const at = start + HEAD_BYTES
       switch (view.getUint32(start, true)) {
         case 1:
-          this.#sent(token, start + 12)
+          this.#sink.sent(token, entry, this.#readSent(at))
           break
         case 2:
-          this.#sink.responded(token, this.#response(start + 12))
+          this.#sink.responded(token, entry, this.#response(at))
           break
         case 3:
-          this.#sink.pulled(token, this.#pulled(start + 12))
+          this.#sink.pulled(token, this.#pulled(at))
           break
         case 4:
-          this.#sink.failed(token, view.getUint32(start + 12, true), this.#text(start + 20, this.#u32(start + 16)))
+          this.#sink.failed(token, entry, this.#u32(at), this.#text(at + 8, this.#u32(at + 4)))
           break
         case 5:
-          this.#requested(token, start + 12)
+          this.#requested(token, at)
           break
         case 7:
-          this.#sink.pulledPart(token, this.#pulled(start + 12))
+          this.#sink.pulledPart(token, this.#pulled(at))
+          break
+        case 8:
+          this.#sink.written(token)
           break
         default: {
-          const reasonStart = start + 20 + this.#u32(start + 12)
-          this.#sink.closed(
-            this.#text(start + 20, this.#u32(start + 12)),
-            this.#text(reasonStart, this.#u32(start + 16))
-          )
+          const reasonStart = at + 8 + this.#u32(at)
+          this.#sink.closed(this.#text(at + 8, this.#u32(at)), this.#text(reasonStart, this.#u32(at + 4)))
         }
       }
       start = next
     }
   }
 
-  #sent(token: number, at: number): void {
+  #readSent(at: number): Sent {
     const view = this.#view
+    const sent = this.#sent
     const flags = view.getUint32(at + 16, true)
     const msgIdEnd = at + 28 + view.getUint32(at + 20, true)
-    const offsetMsgId = this.#offsetIds.read(this.#buffer, view, at + 28, msgIdEnd)
     const regionBytes = view.getUint32(at + 24, true)
-    const regionId = flags & 2 ? this.#text(msgIdEnd, regionBytes) : undefined
     const handleAt = msgIdEnd + regionBytes
-    const recallHandle = flags & 4 ? this.#text(handleAt + 4, this.#u32(handleAt)) : undefined
-    this.#sink.sent(
-      token,
-      view.getInt32(at, true),
-      view.getInt32(at + 4, true),
-      view.getInt32(at + 8, true),
-      view.getInt32(at + 12, true),
-      offsetMsgId,
-      (flags & 1) !== 0,
-      regionId,
-      recallHandle
-    )
+    sent.code = view.getInt32(at, true)
+    sent.queueId = view.getInt32(at + 4, true)
+    sent.queueOffsetLow = view.getInt32(at + 8, true)
+    sent.queueOffsetHigh = view.getInt32(at + 12, true)
+    sent.offsetMsgId = this.#offsetIds.read(this.#buffer, view, at + 28, msgIdEnd)
+    sent.traceOn = (flags & 1) !== 0
+    sent.regionId = flags & 2 ? this.#text(msgIdEnd, regionBytes) : undefined
+    sent.recallHandle = flags & 4 ? this.#text(handleAt + 4, this.#u32(handleAt)) : undefined
+    return sent
   }
 
   #response(at: number): RemotingCommand {

@@ -1,10 +1,11 @@
 import type { AbortListener } from '../abort-listeners.js'
 import { listenToAbort, stopListening } from '../abort-listeners.js'
-import { AbortedError, ProtocolError, type RocketMQError } from '../errors.js'
-import type { SendWaiter, RemotingCommand } from './types.js'
+import { AbortedError, type RocketMQError } from '../errors.js'
+import type { RequestWaiter, RemotingCommand } from './types.js'
 
 /** A request in flight, as the promise of its response. */
-export class PendingPromise implements SendWaiter, AbortListener {
+export class PendingPromise implements RequestWaiter, AbortListener {
+  readonly isEnded = true
   #resolve!: (response: RemotingCommand) => void
   #reject!: (error: RocketMQError) => void
   readonly promise = new Promise<RemotingCommand>((resolve, reject) => {
@@ -24,16 +25,12 @@ export class PendingPromise implements SendWaiter, AbortListener {
     if (signal !== undefined) listenToAbort(signal, this)
   }
 
-  onResponse(response: RemotingCommand): void {
+  onResponse(_entry: number, response: RemotingCommand): void {
     this.#end()
     this.#resolve(response)
   }
 
-  onSent(): void {
-    this.onFailed(new ProtocolError(`${this.#what} received an unexpected send response`))
-  }
-
-  onFailed(error: RocketMQError): void {
+  onFailed(_entry: number, error: RocketMQError): void {
     this.#end()
     this.#reject(error)
   }

@@ -3,7 +3,7 @@ import { ProtocolError, toError } from '../errors.js'
 import { timers } from '../timers.js'
 import { goneAwayTwice } from './go-away.js'
 import { PULL_RESULTS, RequestCode, ResponseCode } from './request-code.js'
-import type { PullListener, PullRequest, PulledBatch, RemotingCommand, SendWaiter } from './types.js'
+import type { PullListener, PullRequest, PulledBatch, RemotingCommand, RequestWaiter } from './types.js'
 
 const SOON = Promise.resolve()
 
@@ -13,7 +13,8 @@ const SOON = Promise.resolve()
  *
  * Its listener is called in microtasks, because user code must not run while completions are being read.
  */
-export class PendingPull implements SendWaiter {
+export class PendingPull implements RequestWaiter {
+  readonly isEnded = true
   readonly requestCode = RequestCode.PULL_MESSAGE
   readonly #request: PullRequest
   readonly #listener: PullListener
@@ -45,24 +46,24 @@ export class PendingPull implements SendWaiter {
   }
 
   /** A response without readable offsets. Guessing one would move the consumer (`PullMessageResponseHeader.java#decode`). */
-  onResponse({ code, remark }: RemotingCommand): void {
+  onResponse(_entry: number, { code, remark }: RemotingCommand): void {
     const { address, timeoutMs } = this.#request
     const leftMs = this.#startMs + timeoutMs - timers.now()
-    if (code === ResponseCode.GO_AWAY && this.#isRetry) this.onFailed(goneAwayTwice(address))
+    if (code === ResponseCode.GO_AWAY && this.#isRetry) this.#fail(goneAwayTwice(address))
     else if (code === ResponseCode.GO_AWAY && leftMs > 0) {
       this.#isRetry = true
       this.#attempt({ ...this.#request, timeoutMs: leftMs })
     } else if (PULL_RESULTS.has(code)) {
       const offsets = 'suggestWhichBrokerId, nextBeginOffset, minOffset and maxOffset'
-      this.onFailed(new ProtocolError(`${address} responded to a pull with code ${code}, but without valid ${offsets}`))
+      this.#fail(new ProtocolError(`${address} responded to a pull with code ${code}, but without valid ${offsets}`))
     } else this.onPulled(emptyBatch(code, remark))
   }
 
-  onSent(): void {
-    this.onFailed(new ProtocolError(`a pull from ${this.#request.address} received an unexpected send response`))
+  onFailed(_entry: number, failure: Error): void {
+    this.#fail(failure)
   }
 
-  onFailed(failure: Error): void {
+  #fail(failure: Error): void {
     void SOON.then(() => this.#listener.onFailed(failure))
   }
 
@@ -70,7 +71,7 @@ export class PendingPull implements SendWaiter {
     try {
       this.#send(request, this)
     } catch (error) {
-      this.onFailed(toError(error))
+      this.#fail(toError(error))
     }
   }
 }

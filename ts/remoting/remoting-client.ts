@@ -15,9 +15,9 @@ import { retryAfterGoAway } from './go-away.js'
 import { PendingPromise } from './pending-promise.js'
 import { PendingPull } from './pending-pull.js'
 import { permissionAdvice } from './permission-advice.js'
-import { RequestCode, ResponseCode, sendCodeOf } from './request-code.js'
+import { RequestCode, ResponseCode } from './request-code.js'
 import { HookedSend, RPCHooks } from './rpc-hooks.js'
-import { sendMessageV2Fields } from './send-header.js'
+import { ALL_ENTRIES } from './types.js'
 import { type SessionCredentials, credentialsVersion, revealCredentials } from './session-credentials.js'
 import { NO_TOKEN, SubmissionWriter } from './submission-writer.js'
 import type { ConnectionClosedEvent } from './remoting-events.js'
@@ -26,14 +26,14 @@ import { revealTls } from './tls-settings.js'
 import type {
   ExtField,
   InvokeOptions,
-  SendWaiter,
+  RequestWaiter,
   PullListener,
   PullRequest,
   RemotingClientOptions,
   RemotingCommand,
   RemotingRequest,
   RemotingResponse,
-  SendFields,
+  Flushable,
   SendTemplate,
   SendTemplateFields
 } from './types.js'
@@ -54,15 +54,15 @@ const SYSTEM_ERROR = 1
  * others have been dispatched, so without a limit a fast producer would starve the timers and sockets of its process.
  */
 const TURN_MS = 3
-/** The bytes of responses between two looks at the clock; 14 sends take 1 KiB. */
-const COMPLETION_BYTES = 4 * 1024
+/** The bytes of responses between two looks at the clock; 13 sends take 1 KiB. */
+const COMPLETION_BYTES = 16 * 1024
 /**
  * The first requests of a tick are submitted at this count, and the rest in chunks of this many bytes, so that sockets
  * and broker work while the remaining requests are being written. Smaller chunks cost more than they gain.
  */
 const FIRST_RECORDS = 24
 const PART_BYTES = 64 * 1024
-/** Once a turn has acknowledged this many sends, new ones are submitted together until it ends, which halves the system calls. */
+/** Once a turn has acknowledged this many sends, new ones are collected until it ends, which makes larger batches. */
 const BURST_SENDS = 32
 /** How long an unclosed, idle client may keep the process alive after its last response. */
 const KEEP_ALIVE_MS = 200
@@ -70,6 +70,8 @@ const KEEP_ALIVE_MS = 200
 /** The channel to one address. */
 class Channel {
   readonly writer = new SubmissionWriter()
+  /** The batches of sends that are open. They come after what is in the writer. */
+  collecting: Flushable[] = []
   /** The microtask that submits is queued already. */
   scheduled = false
   /** Some of this tick's requests were already submitted. */
@@ -101,7 +103,7 @@ export class RemotingClient {
   #turnMs = 0
   /** The sends that this turn has acknowledged. */
   #turnSends = 0
-  readonly #calls: (SendWaiter | undefined)[] = []
+  readonly #calls: (RequestWaiter | undefined)[] = []
   readonly #freeTokens: number[] = []
   #pendingCount = 0
   /** Fields of every request. */
@@ -112,7 +114,7 @@ export class RemotingClient {
   #closeHandler: (address: string, reason: string) => void = () => undefined
   #closed = false
   readonly #hooks: RPCHooks | undefined
-  /** Kept for retries, and for sends that hooks see. */
+  /** Kept to register them again after a panic. */
   readonly #templates: SendTemplateFields[] = []
   readonly #credentials: SessionCredentials | undefined
   #credentialsVersion = 0
@@ -142,7 +144,12 @@ export class RemotingClient {
     this.#reader.use(this.#completions)
   }
 
-  /** Registers the constant part of a send header. Register once per group, topic, queue and broker, and reuse. */
+  /** Whether hooks have to see each request. Sends then go by {@link request}, and not in batches. */
+  get hasHooks(): boolean {
+    return this.#hooks !== undefined
+  }
+
+  /** Registers the constant part of a send header. Register once per producer and broker, and reuse. */
   sendTemplate(fields: SendTemplateFields): SendTemplate {
     const namespaceV2 = this.#namespaceV2
     const template = this.#native.sendTemplate(
@@ -153,33 +160,53 @@ export class RemotingClient {
   }
 
   /**
-   * Sends a message. `pending` gets the outcome exactly once, never synchronously.
+   * Flushes sends at the end of this tick, and before any later request to that address.
    * @throws ClientStateError when closed
    */
-  send(address: string, template: SendTemplate, fields: SendFields, timeoutMs: number, pending: SendWaiter): void {
+  flushSoon(address: string, sends: Flushable): void {
     const channel = this.#channel(address)
-    const hooks = this.#hooks
-    if (hooks === undefined && fields.retryAgeMs === undefined) {
-      channel.writer.send(this.#register(pending), timeoutMs, template, fields)
-    } else {
-      const plain = this.#sendRequest(template, fields)
-      const hooked = hooks?.before(address, plain)
-      const request = hooked ?? plain
-      const token = this.#register(hooked === undefined ? pending : new HookedSend(pending, hooks!, address, hooked))
-      channel.writer.invoke(token, timeoutMs, request.code, this.#withCommon(request.extFields), request.body)
-    }
+    if (!channel.collecting.includes(sends)) channel.collecting.push(sends)
     if (this.#turnSends < BURST_SENDS) this.#submitSoon(channel)
-    else this.#submitIfFull(channel)
   }
 
-  /** Sends a one-way message. */
-  sendOneway(address: string, template: SendTemplate, fields: SendFields): void {
-    if (this.#hooks !== undefined) {
-      this.invokeOneway(address, this.#sendRequest(template, fields))
-      return
-    }
+  /**
+   * Sends a batch of entries (`send-entries.ts`) that {@link flushSoon} has announced. Their memory is free afterwards.
+   *
+   * @param mayShare whether the broker takes them in one frame
+   */
+  send(
+    address: string,
+    template: SendTemplate,
+    entries: Buffer,
+    timeoutMs: number,
+    mayShare: boolean,
+    waiter: RequestWaiter
+  ): void {
     const channel = this.#channel(address)
-    channel.writer.send(NO_TOKEN, 0, template, fields)
+    const token = this.#register(waiter)
+    this.#submitWritten(channel)
+    this.#callNative(native => native.send(channel.index, template, entries, token, timeoutMs, mayShare))
+  }
+
+  /** As {@link send}, without responses. `onWritten` may be called at once. */
+  sendOneway(address: string, template: SendTemplate, entries: Buffer, waiter: RequestWaiter): void {
+    const channel = this.#channel(address)
+    const token = this.#register(waiter)
+    this.#submitWritten(channel)
+    const isWritten = this.#callNative(native => native.sendOneway(channel.index, template, entries, token))
+    if (isWritten === true) this.#take(token)?.onWritten?.()
+  }
+
+  /**
+   * Sends the request of one send, which is repeated after GO_AWAY only if the waiter does that.
+   * @throws ClientStateError when closed, and what a hook throws
+   */
+  request(address: string, plain: RemotingRequest, timeoutMs: number, waiter: RequestWaiter): void {
+    const hooked = this.#hooks?.before(address, plain)
+    const { code, extFields, body } = hooked ?? plain
+    const channel = this.#writable(address)
+    const token = this.#register(hooked === undefined ? waiter : new HookedSend(waiter, this.#hooks!, address, hooked))
+    channel.writer.invoke(token, timeoutMs, code, this.#withCommon(extFields), body)
     this.#submitSoon(channel)
   }
 
@@ -203,19 +230,30 @@ export class RemotingClient {
     const { signal, timeoutMs } = options
     const what = `request ${code} to ${address}`
     if (signal?.aborted) throw new AbortedError(what, signal)
-    const channel = this.#channel(address)
+    const channel = this.#writable(address)
     const pending = new PendingPromise(code, what, signal)
     channel.writer.invoke(this.#register(pending), timeoutMs, code, this.#withCommon(extFields), body, remark)
     this.#submitSoon(channel)
     return pending.promise
   }
 
-  /** Sends a one-way request. */
-  invokeOneway(address: string, request: RemotingRequest): void {
-    const channel = this.#channel(address)
+  /** Sends a one-way request. A waiter learns whether the socket has taken it, possibly at once. */
+  invokeOneway(address: string, request: RemotingRequest, waiter?: RequestWaiter): void {
     const { code, extFields, body, remark } = this.#hooks?.before(address, request) ?? request
-    channel.writer.invoke(NO_TOKEN, 0, code, this.#withCommon(extFields), body, remark)
-    this.#submitSoon(channel)
+    const channel = this.#writable(address)
+    const { writer } = channel
+    if (waiter === undefined) {
+      writer.invoke(NO_TOKEN, 0, code, this.#withCommon(extFields), body, remark)
+      this.#submitSoon(channel)
+      return
+    }
+    this.#submitWritten(channel)
+    const token = this.#register(waiter)
+    writer.invoke(token, 0, code, this.#withCommon(extFields), body, remark)
+    const record = writer.bytes.subarray(0, writer.used)
+    const isWritten = this.#callNative(native => native.submitOneway(channel.index, record))
+    writer.reset()
+    if (isWritten === true) this.#take(token)?.onWritten?.()
   }
 
   /**
@@ -229,7 +267,7 @@ export class RemotingClient {
   }
 
   readonly #sendPull = ({ address, extFields, tags, timeoutMs }: PullRequest, pending: PendingPull): void => {
-    const channel = this.#channel(address)
+    const channel = this.#writable(address)
     channel.writer.pull(this.#register(pending), timeoutMs, this.#withCommon(extFields) ?? extFields, tags)
     this.#submitSoon(channel)
   }
@@ -272,11 +310,6 @@ export class RemotingClient {
     this.#channels.clear()
   }
 
-  #sendRequest(template: SendTemplate, fields: SendFields): RemotingRequest {
-    const header = this.#templates[template]!
-    return { code: sendCodeOf(header), extFields: sendMessageV2Fields(header, fields), body: fields.body }
-  }
-
   #withCommon(extFields: RemotingRequest['extFields']): RemotingRequest['extFields'] {
     return this.#commonFields === undefined ? extFields : { ...extFields, ...this.#commonFields }
   }
@@ -291,7 +324,21 @@ export class RemotingClient {
     return opened
   }
 
-  #register(pending: SendWaiter): number {
+  /** The channel, ready for a request that must not overtake the sends before it. */
+  #writable(address: string): Channel {
+    const channel = this.#channel(address)
+    this.#flushSends(channel)
+    return channel
+  }
+
+  #flushSends(channel: Channel): void {
+    const { collecting } = channel
+    if (collecting.length === 0) return
+    channel.collecting = []
+    for (const sends of collecting) sends.flush()
+  }
+
+  #register(pending: RequestWaiter): number {
     const token = this.#freeTokens.pop() ?? this.#calls.length
     this.#calls[token] = pending
     this.#pendingCount++
@@ -306,13 +353,17 @@ export class RemotingClient {
     this.#keepAlive = undefined
   }
 
-  #take(token: number): SendWaiter | undefined {
+  #take(token: number): RequestWaiter | undefined {
     const pending = this.#calls[token]
     if (pending === undefined) return undefined
     this.#calls[token] = undefined
     this.#freeTokens.push(token)
     this.#pendingCount--
     return pending
+  }
+
+  #takeIfEnded(token: number, waiter: RequestWaiter | undefined): void {
+    if (waiter?.isEnded === true) this.#take(token)
   }
 
   #submitIfFull(channel: Channel): void {
@@ -338,15 +389,25 @@ export class RemotingClient {
   }
 
   #submit(channel: Channel): void {
-    const { writer } = channel
+    this.#submitWritten(channel)
+    this.#flushSends(channel)
+  }
+
+  #submitWritten({ writer, index }: Channel): void {
     if (writer.used === 0) return
+    this.#callNative(native => native.submit(index, writer.bytes, writer.used))
+    writer.reset()
+  }
+
+  /** After a panic, the requests fail when the channels are replaced. */
+  #callNative<T>(submit: (native: NativeChannels) => T): T | undefined {
     if (this.#credentials !== undefined) this.#renewCredentials(this.#credentials)
     try {
-      if (!this.#hasPanicked) this.#native.submit(channel.index, writer.bytes, writer.used)
+      return this.#hasPanicked ? undefined : submit(this.#native)
     } catch (error) {
       this.#onPanic(error)
+      return undefined
     }
-    writer.reset()
   }
 
   /** Passes the current keys to the addon. */
@@ -358,7 +419,7 @@ export class RemotingClient {
   }
 
   /** Appends advice to the remark of a permission error. */
-  #advised(response: RemotingCommand, pending: SendWaiter): RemotingCommand {
+  #advised(response: RemotingCommand, pending: RequestWaiter): RemotingCommand {
     const code = pending.requestCode ?? RequestCode.SEND_MESSAGE_V2
     const remark = response.remark ?? ''
     const advice = permissionAdvice(remark, this.#credentials?.accessKey, code)
@@ -430,7 +491,7 @@ export class RemotingClient {
       }
       this.#byIndex.forEach(({ address }) => this.#onClosed(address, reason))
     }
-    for (const pending of lost) pending?.onFailed(new ConnectionError(reason, '', { cause: panic }))
+    for (const pending of lost) pending?.onFailed(ALL_ENTRIES, new ConnectionError(reason, '', { cause: panic }))
   }
 
   #onClosed(address: string, reason: string): void {
@@ -440,14 +501,20 @@ export class RemotingClient {
 
   #sink(): CompletionSink {
     return {
-      sent: (token, code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle) => {
+      sent: (token, entry, sent) => {
+        const waiter = this.#calls[token]
         this.#turnSends++
-        this.#take(token)?.onSent(code, queueId, low, high, offsetMsgId, traceOn, regionId, recallHandle)
+        waiter?.onSent?.(entry, sent)
+        this.#takeIfEnded(token, waiter)
       },
-      responded: (token, response) => {
-        const pending = this.#take(token)
-        pending?.onResponse(response.code === ResponseCode.NO_PERMISSION ? this.#advised(response, pending) : response)
+      responded: (token, entry, response) => {
+        const waiter = this.#calls[token]
+        if (waiter === undefined) return
+        const isRefused = response.code === ResponseCode.NO_PERMISSION
+        waiter.onResponse?.(entry, isRefused ? this.#advised(response, waiter) : response)
+        this.#takeIfEnded(token, waiter)
       },
+      written: token => this.#take(token)?.onWritten?.(),
       pulled: (token, batch) => {
         const pending = this.#take(token)
         if (pending instanceof PendingPull) pending.onPulled(batch)
@@ -456,7 +523,11 @@ export class RemotingClient {
         const pending = this.#calls[token]
         if (pending instanceof PendingPull) pending.onPart(batch)
       },
-      failed: (token, kind, message) => this.#take(token)?.onFailed(failure(kind, message)),
+      failed: (token, entry, kind, message) => {
+        const waiter = this.#calls[token]
+        waiter?.onFailed(entry, failure(kind, message))
+        this.#takeIfEnded(token, waiter)
+      },
       requested: (index, opaque, oneway, request) => void this.#respond(index, opaque, oneway, request),
       closed: (address, reason) => this.#onClosed(address, reason)
     }

@@ -136,14 +136,14 @@ export interface SendKind {
   /** True for SEND_BATCH_MESSAGE (320): the body is a sequence of encoded messages. */
   readonly batch: boolean
   /** True for SEND_REPLY_MESSAGE_V2 (325): the broker pushes it to the client that waits for it. */
-  readonly reply?: boolean
-  /** True for SEND_MESSAGE_ONCE, whether it is a batch or not. */
-  readonly once?: boolean
+  readonly reply: boolean
+  /** The ids that the broker has to check. With any it is SEND_MESSAGE_ONCE, whether it is a batch or not. */
+  readonly deduplicationIds: readonly string[] | undefined
 }
 
 /** The request code of a send. */
-export function sendCodeOf({ batch, reply = false, once = false }: SendKind): number {
-  if (once) return RequestCode.SEND_MESSAGE_ONCE
+export function sendCodeOf({ batch, reply, deduplicationIds }: SendKind): number {
+  if (deduplicationIds !== undefined) return RequestCode.SEND_MESSAGE_ONCE
   if (reply) return RequestCode.SEND_REPLY_MESSAGE_V2
   return batch ? RequestCode.SEND_BATCH_MESSAGE : RequestCode.SEND_MESSAGE_V2
 }

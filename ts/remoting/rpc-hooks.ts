@@ -1,7 +1,14 @@
-import { type RocketMQError, ProtocolError, asRocketMQError, toError } from '../errors.js'
+import { type RocketMQError, asRocketMQError, toError } from '../errors.js'
 import { RequestCode } from './request-code.js'
 import type { HookedRequest, RPCHook } from './rpc-hook.js'
-import type { PullListener, PullRequest, PulledBatch, SendWaiter, RemotingCommand, RemotingRequest } from './types.js'
+import type {
+  PullListener,
+  PullRequest,
+  PulledBatch,
+  RequestWaiter,
+  RemotingCommand,
+  RemotingRequest
+} from './types.js'
 
 const EMPTY = Buffer.alloc(0)
 
@@ -70,34 +77,31 @@ function pullResponse(batch: PulledBatch): RemotingCommand {
 }
 
 /** A send whose response goes to the hooks first. */
-export class HookedSend implements SendWaiter {
-  readonly #pending: SendWaiter
+export class HookedSend implements RequestWaiter {
+  readonly isEnded = true
+  readonly #waiter: RequestWaiter
   readonly #hooks: RPCHooks
   readonly #address: string
   readonly #request: HookedRequest
 
-  constructor(pending: SendWaiter, hooks: RPCHooks, address: string, request: HookedRequest) {
-    this.#pending = pending
+  constructor(waiter: RequestWaiter, hooks: RPCHooks, address: string, request: HookedRequest) {
+    this.#waiter = waiter
     this.#hooks = hooks
     this.#address = address
     this.#request = request
   }
 
-  onSent(): void {
-    this.onFailed(new ProtocolError(`a request to ${this.#address} received an unexpected send response`))
-  }
-
-  onResponse(response: RemotingCommand): void {
+  onResponse(entry: number, response: RemotingCommand): void {
     try {
       this.#hooks.after(this.#address, this.#request, response)
     } catch (error) {
-      this.#pending.onFailed(asRocketMQError(error))
+      this.#waiter.onFailed(entry, asRocketMQError(error))
       return
     }
-    this.#pending.onResponse(response)
+    this.#waiter.onResponse?.(entry, response)
   }
 
-  onFailed(error: RocketMQError): void {
-    this.#pending.onFailed(error)
+  onFailed(entry: number, error: RocketMQError): void {
+    this.#waiter.onFailed(entry, error)
   }
 }

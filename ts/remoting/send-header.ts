@@ -1,27 +1,51 @@
-import type { ExtField, SendFields, SendTemplateFields } from './types.js'
+import type { MessageQueue } from '../message/message-queue.js'
+import { sendCodeOf } from './request-code.js'
+import type { RemotingRequest, SendFields, SendTemplateFields } from './types.js'
+
+/** From this timeout on, a quota's longest wait fits, and the broker need not be told. */
+const AMPLE_TIMEOUT_MS = 3_000
+
+/** What an entry of a batch has no room for. */
+export interface UnusualFields {
+  /** The number of failed attempts to consume it. @default 0 */
+  readonly reconsumeTimes?: number | undefined
+  /** After this many, the broker makes it a dead letter. @default the group's limit */
+  readonly maxReconsumeTimes?: number | undefined
+  /** Set if an earlier attempt may have arrived: how long before this one arrives at most, in milliseconds. */
+  readonly retryAgeMs?: number | undefined
+  /** What all requests for one retry or dead letter have in common, so that the broker stores it once. */
+  readonly copyId?: string | undefined
+}
 
 /**
- * The header of a send as fields, for the paths that do not encode it in Rust: with hooks, for retries, and for the client's own
- * messages (`remoting/protocol/header/SendMessageRequestHeaderV2.java`).
+ * A send as a request of its own, for hooks to see or with unusual fields
+ * (`remoting/protocol/header/SendMessageRequestHeaderV2.java`).
  */
-export function sendMessageV2Fields(template: SendTemplateFields, fields: SendFields): Record<string, ExtField> {
-  return {
+export function sendRequest(
+  template: SendTemplateFields,
+  { topic, queueId }: Pick<MessageQueue, 'topic' | 'queueId'>,
+  fields: SendFields,
+  more: UnusualFields & { readonly series?: number | undefined; readonly timeoutMs?: number | undefined }
+): RemotingRequest {
+  const extFields = {
     a: template.producerGroup,
-    b: template.topic,
+    b: topic,
     c: template.defaultTopic,
     d: template.defaultTopicQueueNums,
-    e: template.queueId,
+    e: queueId,
     f: fields.sysFlag,
     g: fields.bornTimestampMs,
     h: fields.flag,
     i: String(fields.properties),
-    j: fields.reconsumeTimes,
+    j: more.reconsumeTimes ?? 0,
     k: template.unitMode,
-    l: template.maxReconsumeTimes,
-    m: template.batch,
+    l: more.maxReconsumeTimes,
+    m: fields.batch,
     n: template.brokerName,
-    retryAge: fields.retryAgeMs,
-    copyId: fields.copyId,
-    series: fields.series
+    retryAge: more.retryAgeMs,
+    copyId: more.copyId,
+    series: more.series,
+    ...((more.timeoutMs ?? Infinity) < AMPLE_TIMEOUT_MS && { timeout: more.timeoutMs })
   }
+  return { code: sendCodeOf(fields), extFields, body: fields.body }
 }

@@ -1,10 +1,9 @@
-import type { ExtField, RemotingResponse, SendFields, SendTemplate } from './types.js'
+import type { ExtField, RemotingResponse } from './types.js'
 
 /** The token of a one-way request. */
 export const NO_TOKEN = 0xffffffff
 
 const enum Kind {
-  Send = 1,
   Invoke = 2,
   Respond = 3,
   Pull = 4
@@ -49,35 +48,6 @@ export class SubmissionWriter {
     this.#used = 0
     this.#records = 0
     if (this.#buffer.length > KEEP_BYTES) this.#replace(INITIAL_BYTES)
-  }
-
-  /** A send whose constant header fields were registered as `template`. */
-  send(token: number, timeoutMs: number, template: SendTemplate, fields: SendFields): void {
-    const { properties, body } = fields
-    const bodyBytes = body.length
-    const units = typeof properties === 'string' ? properties.length : properties.unitsAtMost
-    this.#reserve(HEAD_BYTES + 36 + units * 3 + bodyBytes)
-    const view = this.#view
-    const start = this.#used
-    view.setUint32(start, Kind.Send, true)
-    view.setUint32(start + 8, token, true)
-    view.setUint32(start + 12, timeoutMs, true)
-    view.setUint32(start + 16, template, true)
-    view.setInt32(start + 20, fields.sysFlag, true)
-    view.setInt32(start + 24, fields.flag, true)
-    view.setInt32(start + 28, fields.reconsumeTimes, true)
-    view.setFloat64(start + 32, fields.bornTimestampMs, true)
-    const propertiesStart = start + HEAD_BYTES + 36
-    const propertiesBytes =
-      typeof properties === 'string'
-        ? this.#buffer.write(properties, propertiesStart, 'utf8')
-        : properties.writeTo(this.#buffer, propertiesStart)
-    view.setInt32(start + 40, fields.series ?? 0, true)
-    view.setUint32(start + 44, propertiesBytes, true)
-    view.setUint32(start + 48, bodyBytes, true)
-    this.#buffer.set(body, propertiesStart + propertiesBytes)
-    this.#used = propertiesStart + propertiesBytes + bodyBytes
-    this.#end(start)
   }
 
   /** Any request; `NO_TOKEN` makes it oneway. */

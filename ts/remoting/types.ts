@@ -66,23 +66,20 @@ export interface PullListener {
   onFailed(error: Error): void
 }
 
-/** The parts of a send request's header that stay the same from message to message (SendMessageRequestHeaderV2). */
-export interface SendTemplateFields extends SendKind {
+/** What all sends of a producer to one broker have in common. */
+export interface SendTemplateFields {
   readonly producerGroup: string
-  readonly topic: string
   readonly defaultTopic: string
   readonly defaultTopicQueueNums: number
-  readonly queueId: number
   readonly brokerName: string
   readonly unitMode: boolean
-  readonly maxReconsumeTimes?: number
 }
 
 /** A header registered with `RemotingClient.sendTemplate()`; only meaningful to the client that returned it. */
 export type SendTemplate = number & { readonly __sendTemplate: unique symbol }
 
 /** The parts of a send request that change from message to message. */
-export interface SendFields {
+export interface SendFields extends SendKind {
   /** Bits of the system flag: compression and its type, transaction type. */
   readonly sysFlag: number
   /** The user's flag. */
@@ -91,40 +88,46 @@ export interface SendFields {
   /** Encoded properties: `name 0x01 value 0x02` repeated. */
   readonly properties: string | SentProperties
   readonly body: Uint8Array
-  readonly reconsumeTimes: number
-  /** Set if an earlier attempt may have arrived: how long before this one arrives at most, in milliseconds. */
-  readonly retryAgeMs?: number | undefined
-  /** What all requests for one retry or dead letter have in common, so that the broker stores it once. */
-  readonly copyId?: string | undefined
-  /** Above 0. After a quota has refused a send, the broker refuses those on the connection that have the same number. */
-  readonly series?: number | undefined
 }
 
-/** Called exactly once, by one of its three methods, when a send has ended. Implemented by the producer, once per send. */
-export interface SendWaiter {
+/** The short form of the response to a send that was stored. It is reused for the next one. */
+export interface Sent {
+  /** 0, or 10, 11, 12 (stored, yet not flushed or replicated in time). */
+  code: number
+  queueId: number
+  /** The two signed 32-bit halves of the queue offset. */
+  queueOffsetLow: number
+  queueOffsetHigh: number
+  offsetMsgId: string
+  traceOn: boolean
+  /** Undefined for the default region. */
+  regionId: string | undefined
+  recallHandle: string | undefined
+}
+
+/** In place of the index of an entry: the whole request, or all entries of a batch that have no outcome yet. */
+export const ALL_ENTRIES = 0xffffffff
+
+/** Gets the outcome of a request, or of each entry of a batch of sends: exactly once, and never synchronously. */
+export interface RequestWaiter {
   /** The code of a request that is not a send. */
   readonly requestCode?: number
-  /**
-   * The broker stored the message: response code 0, or 10, 11, 12 (stored, yet not flushed or replicated in time).
-   * `queueOffset` comes as two signed 32-bit halves; `regionId` is undefined for the default region.
-   */
-  onSent(
-    code: number,
-    queueId: number,
-    queueOffsetLow: number,
-    queueOffsetHigh: number,
-    offsetMsgId: string,
-    traceOn: boolean,
-    regionId: string | undefined,
-    recallHandle?: string
-  ): void
-  /**
-   * Any other response: an error code, or a success with header fields beyond those of `onSent`, or with a transaction
-   * id that is not the unique id that was sent.
-   */
-  onResponse(response: RemotingCommand): void
+  /** Read after each outcome: whether that was the last. */
+  readonly isEnded: boolean
+  /** The broker stored an entry. */
+  onSent?(entry: number, sent: Sent): void
+  /** Any other response. For an entry that is an error code, or a success with more fields than {@link Sent} has. */
+  onResponse?(entry: number, response: RemotingCommand): void
+  /** The socket has taken one-way requests. */
+  onWritten?(): void
   /** No response: the connection failed or was lost, or the request timed out. */
-  onFailed(error: RocketMQError): void
+  onFailed(entry: number, error: RocketMQError): void
+}
+
+/** Sends that are being collected for one connection. */
+export interface Flushable {
+  /** Submits what has been collected. */
+  flush(): void
 }
 
 /** The response to a pull, decoded off the main thread. */

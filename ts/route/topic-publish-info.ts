@@ -19,6 +19,8 @@ export class TopicPublishInfo {
   readonly topic: string
   /** The queues, sorted by broker name and queue id. */
   readonly messageQueues: readonly MessageQueue[]
+  /** Whether the route says that it is a priority topic, which only those of this package's brokers do. */
+  readonly hasPriorities: boolean
   /** Whether the topic name was validated for sending. */
   isChecked = false
   /**
@@ -60,6 +62,7 @@ export class TopicPublishInfo {
     for (const { brokerName, lowestQueueId } of route.queueDatas) {
       if (lowestQueueId !== undefined) this.#lowest.set(brokerName, new MessageQueue(topic, brokerName, lowestQueueId))
     }
+    this.hasPriorities = this.#lowest.size > 0
     if (before === undefined) return
     // Otherwise two sends around a change of the route could go to one queue.
     this.#index = before.#index

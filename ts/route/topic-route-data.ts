@@ -154,7 +154,7 @@ function parseMapping(value: unknown): QueueMapping {
   }
 }
 
-function byBrokerName(a: { brokerName: string }, b: { brokerName: string }): number {
+export function byBrokerName(a: { brokerName: string }, b: { brokerName: string }): number {
   return compareText(a.brokerName, b.brokerName)
 }
 

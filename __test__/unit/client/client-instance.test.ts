@@ -462,7 +462,7 @@ describe('a route that loses its last user', () => {
     const { instance } = await onTwoBrokers(t)
     instance.registerConsumer('other', consumer())
     const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 0, properties: '', body: Buffer.alloc(1), reconsumeTimes: 0 }
-    await instance.innerProducer.send('Other', fields, 0)
+    await instance.innerProducer.send('Other', fields)
     assert.equal(instance.routes.isUsed('c'), true)
     await instance.unregisterConsumer('other')
     assert.equal(instance.routes.isUsed('c'), false)

@@ -16,11 +16,11 @@ it('what consumers send themselves waits for a broker that is gone, and counts o
   const answers = [refused, refused, refused, { code: 2 }, {}]
   remoting.answers.set(RequestCode.SEND_MESSAGE_V2, () => answers.shift() ?? {})
   const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 0, properties: '', body: Buffer.from('b'), reconsumeTimes: 1 }
-  await instance.innerProducer.send('%RETRY%g', fields, 16)
+  await instance.innerProducer.send('%RETRY%g', fields)
   assert.equal(answers.length, 0)
   remoting.answers.set(RequestCode.SEND_MESSAGE_V2, () => ({ code: 2 }))
   const sent = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2).length
-  await assert.rejects(instance.innerProducer.send('%RETRY%g', fields, 16), { responseCode: 2 })
+  await assert.rejects(instance.innerProducer.send('%RETRY%g', fields), { responseCode: 2 })
   assert.equal(remoting.requestsOf(RequestCode.SEND_MESSAGE_V2).length, sent + 3)
   await instance.shutdownIfUnused()
 })
@@ -32,7 +32,7 @@ it('a retry topic whose route has not arrived yet gets copies only in its first 
   const instance = registryOf(remoting).getOrCreate(config, true)
   await instance.start()
   const fields = { sysFlag: 0, flag: 0, bornTimestampMs: 0, properties: '', body: Buffer.from('b'), reconsumeTimes: 1 }
-  for (let sent = 0; sent < 4; sent++) await instance.innerProducer.send('%RETRY%g', fields, 16)
+  for (let sent = 0; sent < 4; sent++) await instance.innerProducer.send('%RETRY%g', fields)
   await instance.shutdownIfUnused()
   const queueIds = remoting.requestsOf(RequestCode.SEND_MESSAGE_V2).map(({ extFields }) => Number(extFields['e']))
   assert.deepEqual(queueIds, [0, 0, 0, 0])

@@ -5,17 +5,21 @@ import { emptyBatch } from '../../../ts/remoting/pending-pull.js'
 import type { RequestHandler } from '../../../ts/remoting/remoting-client.js'
 import type {
   ExtField,
+  Flushable,
   InvokeOptions,
-  SendWaiter,
   PullListener,
   PullRequest,
   PulledBatch,
   RemotingCommand,
   RemotingRequest,
-  SendFields,
+  RequestWaiter,
   SendTemplate,
   SendTemplateFields
 } from '../../../ts/remoting/types.js'
+import { ALL_ENTRIES } from '../../../ts/remoting/types.js'
+import { entryStarts, readEntry } from '../../../ts/remoting/send-entries.js'
+import { CLIENT_INNER_PRODUCER_GROUP } from '../../../ts/client/inner-producer.js'
+import type { RocketMQError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 
 /** What a fake peer answers; an Error is a failure of the transport. */
@@ -30,14 +34,49 @@ export interface FakeRequest {
   readonly body: Buffer
 }
 
-/** A send that was made; its end is up to the test. */
+/** The ways in which a test ends a send. */
+export interface FakeOutcome {
+  onSent(
+    code: number,
+    queueId: number,
+    queueOffsetLow: number,
+    queueOffsetHigh: number,
+    offsetMsgId: string,
+    traceOn: boolean,
+    regionId: string | undefined,
+    recallHandle?: string
+  ): void
+  onResponse(response: RemotingCommand): void
+  onFailed(error: RocketMQError): void
+}
+
+/** A send that was made, in a batch or alone; its end is up to the test. */
 export interface FakeSend {
   readonly address: string
-  readonly template: SendTemplateFields
-  /** As they were handed over. */
-  readonly fields: SendFields & { readonly properties: string }
+  readonly template: SendTemplateFields & {
+    topic: string
+    queueId: number
+    batch: boolean
+    reply: boolean
+    once: boolean
+  }
+  readonly fields: {
+    sysFlag: number
+    flag: number
+    bornTimestampMs: number
+    properties: string
+    body: Buffer
+    series?: number
+  }
   readonly timeoutMs: number
-  readonly pending: SendWaiter
+  readonly pending: FakeOutcome
+}
+
+/** A batch of sends that was submitted. */
+export interface FakeBatch {
+  readonly count: number
+  readonly mayShare: boolean
+  readonly waiter: RequestWaiter
 }
 
 /** A pull that waits for the test. */
@@ -55,8 +94,10 @@ export interface FakePull {
 export class FakeRemoting implements Remoting {
   readonly requests: FakeRequest[] = []
   readonly oneways: FakeRequest[] = []
-  readonly sends: FakeSend[] = []
-  readonly onewaySends: Omit<FakeSend, 'timeoutMs' | 'pending'>[] = []
+  readonly batches: FakeBatch[] = []
+  readonly hasHooks = false
+  /** Called for each batch of one-way sends. By default the socket takes it at once. */
+  onOneways: (waiter: RequestWaiter) => void = waiter => waiter.onWritten!()
   readonly pulls: FakePull[] = []
   /** Answers by request code; a code without one is answered with success. */
   readonly answers = new Map<number, (request: FakeRequest) => FakeAnswer | Promise<FakeAnswer>>()
@@ -72,6 +113,20 @@ export class FakeRemoting implements Remoting {
   /** Addresses whose connections were given up. */
   readonly left: string[] = []
   readonly #templates: SendTemplateFields[] = []
+  readonly #sends: FakeSend[] = []
+  readonly #onewaySends: Omit<FakeSend, 'timeoutMs' | 'pending'>[] = []
+  readonly #collecting = new Set<Flushable>()
+
+  /** Reading it ends the open batches, as the end of the tick would. */
+  get sends(): FakeSend[] {
+    this.#flush()
+    return this.#sends
+  }
+
+  get onewaySends(): Omit<FakeSend, 'timeoutMs' | 'pending'>[] {
+    this.#flush()
+    return this.#onewaySends
+  }
 
   sendTemplate(fields: SendTemplateFields): SendTemplate {
     return (this.#templates.push(fields) - 1) as SendTemplate
@@ -81,14 +136,61 @@ export class FakeRemoting implements Remoting {
     return this.#templates.length
   }
 
-  send(address: string, template: SendTemplate, fields: SendFields, timeoutMs: number, pending: SendWaiter): void {
-    const send = { address, template: this.#templates[template]!, fields: asText(fields), timeoutMs, pending }
-    this.sends.push(send)
+  flushSoon(_address: string, sends: Flushable): void {
+    this.#collecting.add(sends)
+    queueMicrotask(() => this.#flush())
+  }
+
+  send(
+    address: string,
+    template: SendTemplate,
+    entries: Buffer,
+    timeoutMs: number,
+    mayShare: boolean,
+    waiter: RequestWaiter
+  ): void {
+    const sends = this.#read(address, template, entries)
+    this.batches.push({ count: sends.length, mayShare, waiter })
+    for (const [entry, send] of sends.entries()) this.#record({ ...send, timeoutMs, pending: outcomeOf(waiter, entry) })
+  }
+
+  sendOneway(address: string, template: SendTemplate, entries: Buffer, waiter: RequestWaiter): void {
+    this.#onewaySends.push(...this.#read(address, template, entries))
+    this.onOneways(waiter)
+  }
+
+  /** Those of the inner producer are answered like other requests. */
+  request(address: string, request: RemotingRequest, timeoutMs: number, waiter: RequestWaiter): void {
+    this.#flush()
+    const pending = outcomeOf(waiter, ALL_ENTRIES)
+    if (request.extFields!['a'] !== CLIENT_INNER_PRODUCER_GROUP) {
+      return this.#record({ address, ...partsOf(request), timeoutMs, pending })
+    }
+    const stored = { msgId: 'ID', queueId: '0', queueOffset: '0' }
+    this.invoke(address, request, { timeoutMs }).then(
+      response => pending.onResponse(response.code === 0 ? { ...response, extFields: stored } : response),
+      pending.onFailed
+    )
+  }
+
+  #flush(): void {
+    for (const sends of this.#collecting) {
+      this.#collecting.delete(sends)
+      sends.flush()
+    }
+  }
+
+  #record(send: FakeSend): void {
+    this.#sends.push(send)
     queueMicrotask(() => this.onSend(send))
   }
 
-  sendOneway(address: string, template: SendTemplate, fields: SendFields): void {
-    this.onewaySends.push({ address, template: this.#templates[template]!, fields: asText(fields) })
+  #read(address: string, template: SendTemplate, entries: Buffer): Omit<FakeSend, 'timeoutMs' | 'pending'>[] {
+    return entryStarts(entries).map(start => {
+      const { topic, queueId, batch, once, series, ...fields } = readEntry(entries, start)
+      const header = { ...this.#templates[template]!, topic, queueId, batch, reply: false, once }
+      return { address, template: header, fields: { ...fields, ...(series && { series }) } }
+    })
   }
 
   async invoke(address: string, request: RemotingRequest, _options: InvokeOptions): Promise<RemotingCommand> {
@@ -99,8 +201,10 @@ export class FakeRemoting implements Remoting {
     return { code: 0, version: 513, remark: undefined, extFields: {}, body: Buffer.alloc(0), ...answer }
   }
 
-  invokeOneway(address: string, request: RemotingRequest): void {
-    this.oneways.push(toRequest(address, request))
+  invokeOneway(address: string, request: RemotingRequest, waiter?: RequestWaiter): void {
+    if (waiter === undefined) return void this.oneways.push(toRequest(address, request))
+    this.#onewaySends.push({ address, ...partsOf(request) })
+    this.onOneways(waiter)
   }
 
   pull({ address, extFields, tags }: PullRequest, listener: PullListener): void {
@@ -202,15 +306,56 @@ export async function settle(): Promise<void> {
   for (let turn = 0; turn < 5; turn++) await new Promise<void>(resolve => setImmediate(resolve))
 }
 
-function asText(fields: SendFields): FakeSend['fields'] {
-  const { sysFlag, flag, bornTimestampMs, properties, body, reconsumeTimes, series } = fields
+function outcomeOf(waiter: RequestWaiter, entry: number): FakeOutcome {
+  let isEnded = false
+  /** As a real client does, it ignores a second outcome. */
+  const once = (end: () => void): void => {
+    if (isEnded) return
+    isEnded = true
+    end()
+  }
+  const onResponse = (response: RemotingCommand): void => once(() => waiter.onResponse!(entry, response))
   return {
-    sysFlag,
-    flag,
-    bornTimestampMs,
-    properties: String(properties),
-    body,
-    reconsumeTimes,
-    ...(series && { series })
+    onSent(code, queueId, queueOffsetLow, queueOffsetHigh, offsetMsgId, traceOn, regionId, recallHandle) {
+      const sent = { code, queueId, queueOffsetLow, queueOffsetHigh, offsetMsgId, traceOn, regionId, recallHandle }
+      if (waiter.onSent !== undefined) return once(() => waiter.onSent!(entry, sent))
+      const extFields = { msgId: offsetMsgId, queueId: `${queueId}`, queueOffset: `${queueOffsetLow}` }
+      onResponse({ code, version: 0, remark: undefined, extFields, body: Buffer.alloc(0) })
+    },
+    onResponse,
+    onFailed: error => once(() => waiter.onFailed(entry, error))
+  }
+}
+
+/** A send that is a request of its own. */
+function partsOf({ code, extFields, body }: RemotingRequest): Pick<FakeSend, 'template' | 'fields'> {
+  const { a, b, c, d, e, f, g, h, i, k, m, n, series } = extFields as Record<
+    'a' | 'b' | 'c' | 'd' | 'e' | 'f' | 'g' | 'h' | 'i' | 'k' | 'm' | 'n' | 'series',
+    never
+  >
+  const kind = {
+    batch: m,
+    reply: code === RequestCode.SEND_REPLY_MESSAGE_V2,
+    once: code === RequestCode.SEND_MESSAGE_ONCE
+  }
+  return {
+    template: {
+      producerGroup: a,
+      topic: b,
+      defaultTopic: c,
+      defaultTopicQueueNums: d,
+      queueId: e,
+      brokerName: n,
+      unitMode: k,
+      ...kind
+    },
+    fields: {
+      sysFlag: f,
+      flag: h,
+      bornTimestampMs: g,
+      properties: i,
+      body: body as Buffer,
+      ...((series as unknown) !== undefined && { series })
+    }
   }
 }

@@ -191,7 +191,7 @@ describe('back-pressure', () => {
   it('fails what waits when the connections are closed under it', async () => {
     const { remoting, producer, sends } = await busy()
     for (let index = 0; index < 20_000; index++) sends.push(producer.send({ topic: 'T', body: 'waits' }))
-    remoting.send = () => {
+    remoting.flushSoon = () => {
       throw new ClientStateError('closed')
     }
     const outcomes = Promise.allSettled(sends)

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { MessageQueue, NotSupportedError, Producer, TimeoutError } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
-import { mockTimers } from '../helpers/mock-timers.js'
+import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 
 const TIMER = { topic: 'T', body: 'b', delayMs: 60_000 }
 const OLD_QUEUE = new MessageQueue('T', 'old', 0)
@@ -21,14 +20,13 @@ async function started(remoting: FakeRemoting): Promise<Producer> {
 }
 
 describe('a producer with a 4.x and a 5.x broker', () => {
-  it('sends timers to the new one only, until the old one is upgraded', async t => {
-    mockTimers(t)
+  it('sends timers to the new one only, until the old one is upgraded', async () => {
     const remoting = new FakeRemoting()
     await using producer = await started(remoting)
     for (let i = 0; i < 4; i++) assert.equal((await producer.send(TIMER)).messageQueue.brokerName, 'new')
     await assert.rejects(producer.send(TIMER, OLD_QUEUE), NotSupportedError)
     remoting.answers.delete(RequestCode.HEART_BEAT)
-    t.mock.timers.tick(31_000)
+    remoting.closeHandler('old:10911', 'it restarts')
     assert.equal((await producer.send(TIMER, OLD_QUEUE)).sendStatus, 'SEND_OK')
   })
 
@@ -36,6 +34,7 @@ describe('a producer with a 4.x and a 5.x broker', () => {
     const remoting = new FakeRemoting()
     await using producer = await started(remoting)
     remoting.answers.set(RequestCode.HEART_BEAT, () => new TimeoutError('no response', 1))
+    for (const name of ['new', 'old']) remoting.closeHandler(`${name}:10911`, 'reset')
     await assert.rejects(producer.send(TIMER), /no response/)
     assert.equal(remoting.sends.length, 0)
   })
@@ -43,6 +42,8 @@ describe('a producer with a 4.x and a 5.x broker', () => {
   it('lets no message overtake a batch that waits for the version', async () => {
     const remoting = new FakeRemoting()
     await using producer = await started(remoting)
+    await settle()
+    remoting.closeHandler('old:10911', 'reset')
     const message = { topic: 'T', body: 'b', orderingKey: 'k' }
     await Promise.all([producer.send([message, message], OLD_QUEUE), producer.send(message, OLD_QUEUE)])
     assert.deepEqual(

@@ -124,7 +124,7 @@ describe('a SendMessageHook', () => {
     await using at = await scene(() => undefined)
     const afters: SendMessageContext[] = []
     record(at.producer, [], afters)
-    at.remoting.sendOneway = () => {
+    at.remoting.flushSoon = () => {
       throw new ClientStateError('closed')
     }
     await assert.rejects(at.producer.sendOneway(MESSAGE), ClientStateError)

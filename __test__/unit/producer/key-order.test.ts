@@ -102,13 +102,15 @@ describe('sends with one ordering key', () => {
     await producer.shutdown()
   })
 
-  it('are tried together when the first has run out of time, and name the cause if they were never tried', async t => {
+  it('go on when the first has run out of time, and name the cause if they were never tried', async t => {
     const { producer, send, attempts } = await setUp(t)
     const first = assert.rejects(send('1', 50), SendError)
     refuse((await attempts('1'))[0]!)
     const sends = [assert.rejects(send('2', 20), /broker a .*too few replicas/), send('3'), send('4')]
     await attempts('', 20)
-    for (const each of await attempts('34', 30)) store(each)
+    await attempts('', 30)
+    store((await attempts('3', 50))[0]!)
+    store((await attempts('4'))[0]!)
     await Promise.all([first, ...sends])
     await producer.shutdown()
   })

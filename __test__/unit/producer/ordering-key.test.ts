@@ -9,7 +9,7 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
 import { PartialBatchError } from '../../../ts/producer/batch/send-batch.js'
-import type { SendResult } from '../../../ts/producer/types.js'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
 

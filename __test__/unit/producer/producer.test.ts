@@ -16,7 +16,8 @@ import { decodeProperties } from '../../../ts/message/properties.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash, selectMessageQueueByRandom } from '../../../ts/producer/queue-selector.js'
-import type { SendCallback, SendResult } from '../../../ts/producer/types.js'
+import type { SendCallback } from '../../../ts/producer/types.js'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
@@ -257,14 +258,14 @@ describe('the forms of send', () => {
     assert.notEqual(first.msgId, second.msgId)
   })
 
-  it('goes round the queues and registers one header template for each', async () => {
+  it('goes round the queues and registers one header template for each broker', async () => {
     const remoting = routed()
     await using producer = await started(remoting)
     for (let times = 0; times < 8; times++) await producer.send({ topic: 'T', body: 'b' })
     const keys = remoting.sends.map(({ template }) => `${template.brokerName}${template.queueId}`)
     assert.deepEqual(new Set(keys.slice(0, 4)), new Set(['a0', 'a1', 'b0', 'b1']))
     assert.deepEqual(keys.slice(0, 4), keys.slice(4))
-    assert.equal(remoting.templateCount, 4)
+    assert.equal(remoting.templateCount, 2)
   })
 
   it('to a queue the caller names', async () => {
@@ -365,7 +366,7 @@ describe('the forms of send', () => {
       await producer.send({ topic: 'T', body })
       const { fields } = remoting.sends.at(-1)!
       assert.equal(fields.sysFlag, 0)
-      assert.equal(fields.body, body)
+      assert.deepEqual(fields.body, body)
     }
   })
 

@@ -12,7 +12,7 @@ import {
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import type { SendResult } from '../../../ts/producer/types.js'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'

@@ -83,8 +83,9 @@ describe('a large message', () => {
     await producer.shutdown()
   })
 
-  it('is compressed once, however often it is tried', async () => {
+  it('is compressed once, however often it is tried', async t => {
     const { remoting, producer } = await setUp()
+    const { mock } = t.mock.method(binding, 'compressAsync')
     let attempts = 0
     const { onSend } = remoting
     remoting.onSend = send => {
@@ -95,7 +96,8 @@ describe('a large message', () => {
     await producer.send({ topic: 'T', body: LARGE })
     const [first, ...more] = remoting.sends.map(send => send.fields.body)
     assert.equal(more.length, 2)
-    for (const body of more) assert.equal(body, first)
+    for (const body of more) assert.deepEqual(body, first)
+    assert.equal(mock.callCount(), 1)
     await producer.shutdown()
   })
 

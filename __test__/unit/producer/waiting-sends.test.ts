@@ -7,7 +7,7 @@ import { AbortedError, ConnectionError, RouteError, SendError, TimeoutError } fr
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import type { SendResult } from '../../../ts/producer/types.js'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import type { FakeSend } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
@@ -144,19 +144,25 @@ describe('a send that finds no broker', () => {
     await producer.shutdown()
   })
 
-  it('tries by itself once a send before it has failed, for those that wait may have too little time left', async t => {
+  it('finds the broker again although the first in line has no time left for its response', async t => {
     const outage = new Outage('a')
+    const { remoting } = outage
     const producer = await outage.start()
     mockTimers(t, Date.now())
     const send = (timeoutMs: number) => producer.send({ topic: 'One', orderingKey: 'k', body: 'b' }, timeoutMs)
-    const [failed, waits] = [assert.rejects(send(10), SendError), send(20)]
+    const [failed, waits] = [assert.rejects(send(101), SendError), send(3_000)]
     await settle()
-    t.mock.timers.tick(10)
+    remoting.onSend = () => undefined
+    remoting.sends.length = 0
+    t.mock.timers.tick(100)
+    const [probe] = remoting.sends
+    t.mock.timers.tick(1)
     await failed
-    outage.gone.clear()
-    const fresh = send(3_000)
-    assert.equal(outage.remoting.sends.length, 3)
-    await Promise.all([waits, fresh])
+    assert.ok(probe!.timeoutMs >= 1_000)
+    assert.equal(remoting.sends.length, 1)
+    remoting.onSend = stored
+    stored(probe!)
+    await waits
     await producer.shutdown()
   })
 

@@ -185,6 +185,8 @@ pub mod request_code {
     pub const PREPARE_HAND_OVER: i32 = 21_021;
     /// Not Apache's: 310 for messages with a deduplication id, so that a broker that would ignore the id refuses them.
     pub const SEND_MESSAGE_ONCE: i32 = 21_022;
+    /// Not Apache's: sends to any topics and queues in one frame.
+    pub const SEND_MESSAGES: i32 = 21_023;
     /// Not Apache's.
     pub const GET_TOPIC_STORAGE: i32 = 21_030;
     /// Not Apache's.

@@ -10,7 +10,8 @@ use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Error, Result, Status};
 use napi_derive::napi;
 use parking_lot::Mutex;
-use rocketmq_codec::header::{PullMessageResponseHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader};
+use rocketmq_codec::header::PullMessageResponseHeader;
+use rocketmq_codec::message::sends::Entries;
 use rocketmq_codec::message::{PullLimits, PulledMessage, RecordError, TagSet, decode_pulled, decode_record};
 use rocketmq_codec::{
     Command, FLAG_ONEWAY, FLAG_RESPONSE, FrameError, FrameWriter, Head, SerializeType, Signer, language_code,
@@ -22,10 +23,11 @@ use rocketmq_remoting::{
     TlsClientOptions, Verification,
 };
 
-use crate::completions::{Completions, Pulled};
+use crate::completions::{Completions, Pulled, Target};
 use crate::failure::invalid;
 use crate::guard::guard_finalizer;
-use crate::submission::{NONE, Record, Records, SendRecord};
+use crate::sends::{Framer, NativeSendTemplate, PendingAlone, PendingShared};
+use crate::submission::{NONE, Record, Records};
 use crate::threads::SharedThreads;
 
 /// What one pull answer may grow to when its bodies are inflated.
@@ -64,41 +66,22 @@ pub struct NativeCredentials {
     pub security_token: Option<String>,
 }
 
-/// The parts of a send header that stay the same from message to message.
-#[napi(object)]
-pub struct NativeSendTemplate {
-    pub producer_group: String,
-    pub topic: String,
-    pub default_topic: String,
-    pub default_topic_queue_nums: i32,
-    pub queue_id: i32,
-    pub broker_name: String,
-    pub unit_mode: bool,
-    pub batch: bool,
-    /// SEND_REPLY_MESSAGE_V2 instead of SEND_MESSAGE_V2.
-    pub reply: Option<bool>,
-    /// SEND_MESSAGE_ONCE instead of either other code.
-    pub once: Option<bool>,
-    pub max_reconsume_times: Option<i32>,
-    /// Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`).
-    pub namespace_v2: Option<String>,
-}
-
-/// The end of a unique id, which is all of it where addresses are IPv4: no other message's is the same.
-type IdEnd = [u8; 32];
-
 /// A request that waits for its answer.
 enum Pending {
-    /// With the unique id of what is sent.
-    Send(u32, Option<IdEnd>),
+    Alone(PendingAlone),
+    Shared(PendingShared),
+    /// Any other request, or one-way requests that wait for the socket.
     Invoke(u32),
     Pull(u32, Option<TagSet>),
 }
 
 impl Pending {
-    fn token(&self) -> u32 {
+    fn target(&self) -> Target {
         match self {
-            Self::Send(token, _) | Self::Invoke(token) | Self::Pull(token, _) => *token,
+            Self::Alone(send) => send.target,
+            Self::Shared(PendingShared { token, .. }) | Self::Invoke(token) | Self::Pull(token, _) => {
+                Target::all(*token)
+            }
         }
     }
 }
@@ -122,14 +105,18 @@ impl ChannelHandler for Handler {
     fn completed(&self, pending: Pending, response: &Command<'_>) {
         injection_point("response");
         match pending {
-            Pending::Send(token, id) => self.completed_send(token, id, response),
-            Pending::Invoke(token) => self.completions.lock().response(token, response),
+            Pending::Alone(send) => send.complete(response, &mut self.completions.lock()),
+            Pending::Shared(sends) => sends.complete(response, &mut self.completions.lock()),
+            Pending::Invoke(token) => self.completions.lock().response(Target::all(token), response),
             Pending::Pull(token, tags) => self.completed_pull(token, tags.as_ref(), response),
         }
     }
 
     /// A damaged record ends the pull, because the next response would continue behind it.
     fn progressed(&self, pending: &Pending, response: &Command<'_>) -> bool {
+        if let Pending::Shared(sends) = pending {
+            return sends.progress(response, &mut self.completions.lock());
+        }
         let Pending::Pull(token, tags) = pending else { return false };
         let (mut messages, mut table) = (Vec::new(), Vec::new());
         if response.code == response_code::SUCCESS
@@ -143,8 +130,12 @@ impl ChannelHandler for Handler {
         false
     }
 
+    fn written(&self, pending: Pending) {
+        self.completions.lock().written(pending.target());
+    }
+
     fn failed(&self, pending: Pending, failure: Failure) {
-        self.completions.lock().failed(pending.token(), &failure);
+        self.completions.lock().failed(pending.target(), &failure);
     }
 
     fn requested(&self, channel: &Arc<Channel<Self>>, _: &Arc<Connection>, request: &Command<'_>) {
@@ -175,32 +166,10 @@ impl ChannelHandler for Handler {
 }
 
 impl Handler {
-    fn completed_send(&self, token: u32, id: Option<IdEnd>, response: &Command<'_>) {
-        let stored = matches!(
-            response.code,
-            response_code::SUCCESS
-                | response_code::FLUSH_DISK_TIMEOUT
-                | response_code::FLUSH_SLAVE_TIMEOUT
-                | response_code::SLAVE_NOT_AVAILABLE
-        );
-        if stored
-            && let Ok(header) = response.header::<SendMessageResponseHeader<'_>>()
-            && header.positions.is_none()
-            && header.batch_uniq_id.is_none()
-            // The short form has no room for another than that of the message.
-            && header.transaction_id.as_deref().is_none_or(|answered| id.is_some() && end_of(answered) == id)
-        {
-            let region = response.ext.get("MSG_REGION").unwrap_or_default();
-            let trace_on = response.ext.get("TRACE_ON").is_none_or(|on| on != "false");
-            return self.completions.lock().sent(token, response.code, &header, region, trace_on);
-        }
-        self.completions.lock().response(token, response);
-    }
-
     fn completed_pull(&self, token: u32, tags: Option<&TagSet>, response: &Command<'_>) {
         let Ok(mut header) = response.header::<PullMessageResponseHeader>() else {
             // Answers without offsets are errors; JavaScript reads code and remark.
-            return self.completions.lock().response(token, response);
+            return self.completions.lock().response(Target::all(token), response);
         };
         let (mut messages, mut table) = (Vec::new(), Vec::new());
         let mut unreadable = String::new();
@@ -226,7 +195,7 @@ impl Handler {
             // Where the next record begins is not known. Those before the bad one are delivered; the next pull begins at it and
             // fails loudly.
             let Some(last) = table.last() else {
-                return self.completions.lock().malformed(token, &error.to_string());
+                return self.completions.lock().malformed(Target::all(token), &error.to_string());
             };
             header.next_begin_offset = last.queue_offset + 1;
             break;
@@ -329,14 +298,68 @@ impl NativeChannels {
         u32::try_from(templates.len() - 1).unwrap_or(NONE)
     }
 
+    /// Sends the entries of a batch (`rocketmq_codec::message::sends`): in one frame if the broker takes that and they
+    /// are several, and otherwise in Apache's request for each. Each gets a completion with its index.
+    #[napi(catch_unwind)]
+    pub fn send(
+        &self,
+        channel: u32,
+        template: u32,
+        bytes: &[u8],
+        token: u32,
+        timeout_ms: u32,
+        may_share: bool,
+    ) -> Result<()> {
+        let channel = self.channel_at(channel)?;
+        let entries = Entries::new(bytes).map_err(|error| invalid(&error))?;
+        let timeout = Duration::from_millis(timeout_ms.into());
+        self.with_framer(template, Some(timeout), |framer| {
+            channel.submit(|submission| {
+                injection_point("submit");
+                if may_share && entries.len() > 1 {
+                    let pending = Pending::Shared(PendingShared::new(token, &entries));
+                    return submission.request(pending, timeout, |out, opaque| framer.shared(out, opaque, bytes));
+                }
+                for (index, entry) in (0..).zip(entries) {
+                    let pending = Pending::Alone(PendingAlone::new(Target { token, entry: index }, &entry));
+                    submission.request(pending, timeout, |out, opaque| framer.alone(out, opaque, &entry));
+                }
+            });
+        })
+    }
+
+    /// Sends the entries of a batch one-way. Returns true if the socket has taken them, and otherwise a completion follows.
+    #[napi(catch_unwind)]
+    pub fn send_oneway(&self, channel: u32, template: u32, bytes: &[u8], token: u32) -> Result<bool> {
+        let channel = self.channel_at(channel)?;
+        let mut entries = Entries::new(bytes).map_err(|error| invalid(&error))?;
+        self.with_framer(template, None, |framer| {
+            channel.submit_oneways(Pending::Invoke(token), |out, opaque| {
+                entries.try_for_each(|entry| framer.oneway(out, opaque, &entry))
+            })
+        })
+    }
+
+    /// As [`send_oneway`](Self::send_oneway), for the one request that `record` describes.
+    #[napi(catch_unwind)]
+    pub fn submit_oneway(&self, channel: u32, record: &[u8]) -> Result<bool> {
+        let channel = self.channel_at(channel)?;
+        let Some(Record::Invoke { token, code, remark, ext, body, .. }) = Records::new(record).next_record()? else {
+            return Err(Error::new(Status::InvalidArg, "the record is no request"));
+        };
+        let signer = self.signer.lock();
+        Ok(channel.submit_oneways(Pending::Invoke(token), |out, opaque| {
+            let head = Head { flag: FLAG_ONEWAY, remark, ..head(code, opaque) };
+            write_frame(out, self.serialize_type, head, signer.as_ref(), &ext, body)
+        }))
+    }
+
     /// Sends what the first `used` bytes of `records` describe, in one write as a rule.
     #[napi(catch_unwind)]
     pub fn submit(&self, channel: u32, records: &[u8], used: u32) -> Result<()> {
-        let channel = self.handler.channels.lock().get(channel as usize).cloned();
-        let channel = channel.ok_or_else(|| Error::new(Status::InvalidArg, "unknown channel"))?;
+        let channel = self.channel_at(channel)?;
         let records =
             records.get(..used as usize).ok_or_else(|| Error::new(Status::InvalidArg, "used is too large"))?;
-        let templates = self.templates.lock();
         let signer = self.signer.lock();
         let mut result = Ok(());
         channel.submit(|submission| {
@@ -344,7 +367,7 @@ impl NativeChannels {
             let mut records = Records::new(records);
             loop {
                 match records.next_record() {
-                    Ok(Some(record)) => self.add(submission, &templates, signer.as_ref(), record),
+                    Ok(Some(record)) => self.add(submission, signer.as_ref(), record),
                     Ok(None) => break,
                     Err(error) => {
                         result = Err(error);
@@ -391,16 +414,26 @@ impl NativeChannels {
         self.handler.wake.lock().take();
     }
 
-    fn add(
+    fn channel_at(&self, index: u32) -> Result<Arc<Channel<Handler>>> {
+        let channel = self.handler.channels.lock().get(index as usize).cloned();
+        channel.ok_or_else(|| Error::new(Status::InvalidArg, "unknown channel"))
+    }
+
+    fn with_framer<T>(
         &self,
-        submission: &mut Submission<'_, Handler>,
-        templates: &[NativeSendTemplate],
-        signer: Option<&Signer>,
-        record: Record<'_>,
-    ) {
+        template: u32,
+        timeout: Option<Duration>,
+        send: impl FnOnce(&Framer<'_>) -> T,
+    ) -> Result<T> {
+        let templates = self.templates.lock();
+        let template =
+            templates.get(template as usize).ok_or_else(|| Error::new(Status::InvalidArg, "unknown send template"))?;
+        Ok(send(&Framer::new(template, timeout, self.serialize_type, self.signer.lock().as_ref())))
+    }
+
+    fn add(&self, submission: &mut Submission<'_, Handler>, signer: Option<&Signer>, record: Record<'_>) {
         let serialize_type = self.serialize_type;
         match record {
-            Record::Send(send) => self.add_send(submission, templates, signer, &send),
             Record::Invoke { token, timeout, code, remark, ext, body } => {
                 let head = |opaque, flag| Head { flag, remark, ..head(code, opaque) };
                 if token == NONE {
@@ -430,75 +463,6 @@ impl NativeChannels {
             }
         }
     }
-
-    fn add_send(
-        &self,
-        submission: &mut Submission<'_, Handler>,
-        templates: &[NativeSendTemplate],
-        signer: Option<&Signer>,
-        send: &SendRecord<'_>,
-    ) {
-        let Some(template) = templates.get(send.template as usize) else {
-            let failure = "unknown send template";
-            return self.handler.completions.lock().malformed(send.token, failure);
-        };
-        let header = SendMessageRequestHeaderV2 {
-            producer_group: template.producer_group.as_str().into(),
-            topic: template.topic.as_str().into(),
-            default_topic: template.default_topic.as_str().into(),
-            default_topic_queue_nums: template.default_topic_queue_nums,
-            queue_id: template.queue_id,
-            sys_flag: send.sys_flag,
-            born_timestamp: send.born_timestamp,
-            flag: send.flag,
-            properties: Some(send.properties.into()),
-            reconsume_times: Some(send.reconsume_times),
-            unit_mode: Some(template.unit_mode),
-            max_reconsume_times: template.max_reconsume_times,
-            batch: Some(template.batch),
-            broker_name: Some(template.broker_name.as_str().into()),
-            retry_age: None,
-            copy_id: None,
-            series: send.series,
-        };
-        let code = match (template.batch, template.reply) {
-            _ if template.once == Some(true) => request_code::SEND_MESSAGE_ONCE,
-            (true, _) => request_code::SEND_BATCH_MESSAGE,
-            (false, Some(true)) => request_code::SEND_REPLY_MESSAGE_V2,
-            (false, _) => request_code::SEND_MESSAGE_V2,
-        };
-        let serialize_type = self.serialize_type;
-        let write = |out: &mut Vec<u8>, opaque: i32, flag: i32| {
-            let head = Head { flag, ..head(code, opaque) };
-            let mut frame = FrameWriter::begin(out, serialize_type, head);
-            if let Some(signer) = signer {
-                frame.sign_with(signer);
-            }
-            frame.header(&header);
-            if let Some(namespace) = &template.namespace_v2 {
-                frame.ext_str("nsd", "true");
-                frame.ext_str("ns", namespace);
-            }
-            frame.begin_body().extend_from_slice(send.body);
-            frame.finish()
-        };
-        if send.token == NONE {
-            submission.oneway(|out, opaque| write(out, opaque, FLAG_ONEWAY));
-        } else {
-            let pending = Pending::Send(send.token, unique_id(send.properties).and_then(end_of));
-            submission.request(pending, send.timeout, |out, opaque| write(out, opaque, 0));
-        }
-    }
-}
-
-fn end_of(id: &str) -> Option<IdEnd> {
-    id.as_bytes().last_chunk().copied()
-}
-
-/// The unique id in the properties of a send, which begin with it unless a hook has seen them.
-fn unique_id(properties: &str) -> Option<&str> {
-    let (id, _) = properties.strip_prefix("UNIQ_KEY\u{1}")?.split_once('\u{2}')?;
-    Some(id)
 }
 
 fn signer(credentials: &NativeCredentials) -> Signer {

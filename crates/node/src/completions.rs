@@ -2,7 +2,7 @@
 //! `ts/remoting/completion-reader.ts`.
 //!
 //! ```text
-//! every record  u32 kind | u32 record bytes | u32 token | ...
+//! every record  u32 kind | u32 record bytes | u32 token | u32 entry of a batch of sends, or NONE for all that are open | ...
 //! 1 SENT        i32 code | i32 queueId | i64 queueOffset | u32 flags (1 traceOn, 2 region given, 4 handle given) | u32 msgId len
 //!               u32 region len | msgId | region | if given: u32 recall handle len | recall handle
 //! 2 RESPONSE    i32 code | i32 version | u32 remark len or NONE | u32 ext count | u32 body index or NONE | remark | ext*
@@ -14,6 +14,7 @@
 //!               remark | ext*                                                                        token: opaque
 //! 6 CLOSED      u32 address len | u32 reason len | address | reason                                   token: 0
 //! 7 PULLED_PART as PULLED, but the request continues
+//! 8 WRITTEN     nothing: the socket has taken the one-way requests
 //! ext           u32 key len | u32 value len | key | value
 //! ```
 //! Records are padded to a multiple of four bytes. Bodies are fetched one by one, by their index.
@@ -21,7 +22,7 @@
 use std::collections::HashMap;
 
 use rocketmq_codec::Command;
-use rocketmq_codec::header::{PullMessageResponseHeader, SendMessageResponseHeader};
+use rocketmq_codec::header::PullMessageResponseHeader;
 use rocketmq_remoting::{Failure, FailureKind};
 
 use crate::submission::NONE;
@@ -37,6 +38,34 @@ pub struct Completions {
     fetched: usize,
     bodies: HashMap<u32, Vec<u8>>,
     next_body: u32,
+}
+
+/// What a completion is for.
+#[derive(Debug, Clone, Copy)]
+pub struct Target {
+    pub token: u32,
+    pub entry: u32,
+}
+
+impl Target {
+    /// A request, or all open entries of a batch.
+    pub fn all(token: u32) -> Self {
+        Self { token, entry: NONE }
+    }
+}
+
+/// The short form of the response to a send that was stored.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Sent<'a> {
+    pub code: i32,
+    pub queue_id: i32,
+    pub queue_offset: i64,
+    /// The offset message id, in two parts.
+    pub msg_id: [&'a [u8]; 2],
+    pub recall_handle: Option<&'a str>,
+    /// Empty for the default region.
+    pub region: &'a str,
+    pub trace_on: bool,
 }
 
 /// The messages of a pull's answer.
@@ -59,11 +88,12 @@ struct RecordWriter<'a> {
 }
 
 impl<'a> RecordWriter<'a> {
-    fn begin(out: &'a mut Vec<u8>, kind: u32, token: u32) -> Self {
+    fn begin(out: &'a mut Vec<u8>, kind: u32, Target { token, entry }: Target) -> Self {
         let start = out.len();
         out.extend_from_slice(&kind.to_le_bytes());
         out.extend_from_slice(&0_u32.to_le_bytes());
         out.extend_from_slice(&token.to_le_bytes());
+        out.extend_from_slice(&entry.to_le_bytes());
         Self { out, start }
     }
 
@@ -164,36 +194,48 @@ impl Completions {
     }
 
     /// A send's answer in its short form.
-    pub fn sent(
-        &mut self,
-        token: u32,
-        code: i32,
-        header: &SendMessageResponseHeader<'_>,
-        region: &str,
-        trace_on: bool,
-    ) {
-        let region = if region == "DefaultRegion" { "" } else { region };
-        let flags = u32::from(trace_on)
-            | (u32::from(!region.is_empty()) << 1)
-            | (u32::from(header.recall_handle.is_some()) << 2);
-        let mut record = RecordWriter::begin(&mut self.bytes, 1, token);
-        record.i32(code).i32(header.queue_id).i64(header.queue_offset).u32(flags);
-        record.u32(length(header.msg_id.len())).u32(length(region.len())).text(&header.msg_id).text(region);
-        if let Some(handle) = &header.recall_handle {
+    pub fn sent(&mut self, target: Target, sent: &Sent<'_>) {
+        let Sent { code, queue_id, queue_offset, msg_id: [id_start, id_end], recall_handle, region, trace_on } = *sent;
+        let flags =
+            u32::from(trace_on) | (u32::from(!region.is_empty()) << 1) | (u32::from(recall_handle.is_some()) << 2);
+        let mut record = RecordWriter::begin(&mut self.bytes, 1, target);
+        record.i32(code).i32(queue_id).i64(queue_offset).u32(flags);
+        record.u32(length(id_start.len() + id_end.len())).u32(length(region.len()));
+        record.out.extend_from_slice(id_start);
+        record.out.extend_from_slice(id_end);
+        record.text(region);
+        if let Some(handle) = recall_handle {
             record.u32(length(handle.len())).text(handle);
         }
         record.end();
     }
 
     /// An answer as it came.
-    pub fn response(&mut self, token: u32, response: &Command<'_>) {
-        let body = self.add_body(response.body.to_vec());
-        let mut record = RecordWriter::begin(&mut self.bytes, 2, token);
+    pub fn response(&mut self, target: Target, response: &Command<'_>) {
+        let fields: Vec<_> = response.ext.iter().collect();
+        self.response_with(target, response, fields.into_iter(), response.body);
+    }
+
+    /// An answer with other fields and another body.
+    pub fn response_with<'e>(
+        &mut self,
+        target: Target,
+        response: &Command<'_>,
+        fields: impl ExactSizeIterator<Item = (&'e str, &'e str)>,
+        body: &[u8],
+    ) {
+        let body = self.add_body(body.to_vec());
+        let mut record = RecordWriter::begin(&mut self.bytes, 2, target);
         let remark = response.remark.as_deref();
         record.i32(response.code).i32(response.version).len(remark);
-        record.u32(length(response.ext.iter().count())).u32(body);
-        record.text(remark.unwrap_or_default()).ext(response.ext.iter());
+        record.u32(length(fields.len())).u32(body);
+        record.text(remark.unwrap_or_default()).ext(fields);
         record.end();
+    }
+
+    /// One-way requests that the socket has taken.
+    pub fn written(&mut self, target: Target) {
+        RecordWriter::begin(&mut self.bytes, 8, target).end();
     }
 
     /// A pull's answer with its messages decoded.
@@ -208,7 +250,7 @@ impl Completions {
         let Pulled { messages, count, unreadable, is_partial } = pulled;
         let (body, inline) =
             if messages.len() <= INLINE_BODY_BYTES { (NONE, messages) } else { (self.add_body(messages), Vec::new()) };
-        let mut record = RecordWriter::begin(&mut self.bytes, if is_partial { 7 } else { 3 }, token);
+        let mut record = RecordWriter::begin(&mut self.bytes, if is_partial { 7 } else { 3 }, Target::all(token));
         let suggest = i32::try_from(header.suggest_which_broker_id).unwrap_or_default();
         record.i32(code).i32(suggest).i64(header.next_begin_offset).i64(header.min_offset).i64(header.max_offset);
         record.i64(header.offset_delta.unwrap_or_default()).u32(length(count)).u32(body);
@@ -220,7 +262,7 @@ impl Completions {
     }
 
     /// A request's end without an answer.
-    pub fn failed(&mut self, token: u32, failure: &Failure) {
+    pub fn failed(&mut self, target: Target, failure: &Failure) {
         let kind = match failure.kind {
             FailureKind::ConnectFailed => 0,
             FailureKind::ConnectionLost => 1,
@@ -229,16 +271,16 @@ impl Completions {
             FailureKind::Closed => 4,
             FailureKind::Unsendable => 6,
         };
-        self.failure(token, kind, &failure.message);
+        self.failure(target, kind, &failure.message);
     }
 
     /// An answer that cannot be understood.
-    pub fn malformed(&mut self, token: u32, message: &str) {
-        self.failure(token, 5, message);
+    pub fn malformed(&mut self, target: Target, message: &str) {
+        self.failure(target, 5, message);
     }
 
-    fn failure(&mut self, token: u32, kind: u32, message: &str) {
-        let mut record = RecordWriter::begin(&mut self.bytes, 4, token);
+    fn failure(&mut self, target: Target, kind: u32, message: &str) {
+        let mut record = RecordWriter::begin(&mut self.bytes, 4, target);
         record.u32(kind).u32(length(message.len())).text(message);
         record.end();
     }
@@ -246,7 +288,7 @@ impl Completions {
     /// A request of the broker's.
     pub fn requested(&mut self, channel: u32, request: &Command<'_>) {
         let body = self.add_body(request.body.to_vec());
-        let mut record = RecordWriter::begin(&mut self.bytes, 5, request.opaque.cast_unsigned());
+        let mut record = RecordWriter::begin(&mut self.bytes, 5, Target::all(request.opaque.cast_unsigned()));
         let remark = request.remark.as_deref();
         record.i32(request.code).i32(request.version).u32(u32::from(request.is_oneway())).u32(channel).len(remark);
         record.u32(length(request.ext.iter().count())).u32(body);
@@ -256,7 +298,7 @@ impl Completions {
 
     /// A connection's end.
     pub fn closed(&mut self, address: &str, reason: &str) {
-        let mut record = RecordWriter::begin(&mut self.bytes, 6, 0);
+        let mut record = RecordWriter::begin(&mut self.bytes, 6, Target::all(0));
         record.u32(length(address.len())).u32(length(reason.len())).text(address).text(reason);
         record.end();
     }

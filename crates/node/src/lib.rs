@@ -11,6 +11,7 @@ mod migration;
 mod offline;
 mod reader;
 mod recovery;
+mod sends;
 mod server;
 mod store;
 mod store_inspect;

@@ -3,8 +3,6 @@
 //!
 //! ```text
 //! every record   u32 kind | u32 record bytes | u32 token | u32 timeout ms | ...
-//! 1 SEND         u32 template | u32 sysFlag | i32 flag | i32 reconsumeTimes | f64 bornTimestamp | i32 series, or 0
-//!                u32 properties len | u32 body len | properties | body              token NONE: oneway
 //! 2 INVOKE       i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token NONE: oneway
 //! 3 RESPOND      i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token: opaque
 //! 4 PULL         u32 ext count | u32 tag count | ext* | tag*
@@ -24,9 +22,7 @@ pub const NONE: u32 = u32::MAX;
 /// One record.
 #[derive(Debug)]
 pub enum Record<'a> {
-    /// A send request whose header comes from a template.
-    Send(SendRecord<'a>),
-    /// Any other request.
+    /// Any request but a pull.
     Invoke {
         token: u32,
         timeout: Duration,
@@ -39,21 +35,6 @@ pub enum Record<'a> {
     Respond { opaque: i32, code: i32, remark: Option<&'a str>, ext: Vec<(&'a str, &'a str)>, body: &'a [u8] },
     /// A pull, whose answer is decoded here.
     Pull { token: u32, timeout: Duration, ext: Vec<(&'a str, &'a str)>, tags: Vec<&'a str> },
-}
-
-/// The changing parts of a send request.
-#[derive(Debug)]
-pub struct SendRecord<'a> {
-    pub token: u32,
-    pub timeout: Duration,
-    pub template: u32,
-    pub sys_flag: i32,
-    pub flag: i32,
-    pub reconsume_times: i32,
-    pub born_timestamp: i64,
-    pub series: Option<i32>,
-    pub properties: &'a str,
-    pub body: &'a [u8],
 }
 
 /// Walks the records of a submission.
@@ -78,7 +59,6 @@ impl<'a> Records<'a> {
         let mut reader = RecordReader::new(record.get(8..).ok_or_else(cut_short)?);
         let (token, timeout) = (reader.u32()?, Duration::from_millis(u64::from(reader.u32()?)));
         let record = match kind {
-            1 => reader.send(token, timeout)?,
             2 => {
                 let (code, remark, ext, body) = (reader.i32()?, reader.u32()?, reader.u32()?, reader.u32()?);
                 let remark = Some(reader.text(remark)?).filter(|remark| !remark.is_empty());
@@ -115,25 +95,5 @@ impl<'a> RecordReader<'a> {
                 Ok((self.text(key)?, self.text(value)?))
             })
             .collect()
-    }
-
-    fn send(&mut self, token: u32, timeout: Duration) -> Result<Record<'a>> {
-        let (template, sys_flag, flag, reconsume_times) = (self.u32()?, self.i32()?, self.i32()?, self.i32()?);
-        #[expect(clippy::cast_possible_truncation, reason = "milliseconds since 1970 fit for the next 285,000 years")]
-        let born_timestamp = self.f64()? as i64;
-        let series = Some(self.i32()?).filter(|series| *series != 0);
-        let (properties, body) = (self.u32()?, self.u32()?);
-        Ok(Record::Send(SendRecord {
-            token,
-            timeout,
-            template,
-            sys_flag,
-            flag,
-            reconsume_times,
-            born_timestamp,
-            series,
-            properties: self.text(properties)?,
-            body: self.bytes(body)?,
-        }))
     }
 }

@@ -24,6 +24,7 @@ use crate::identity::{Accepted, NameCheck};
 use crate::pending::{Entry, PendingTable};
 use crate::resolver::Dialed;
 use crate::tls::TlsSession;
+use crate::unwritten::Unwritten;
 
 /// The connection's event loop writes a submission of this size, so that the caller can prepare the next requests
 /// during the long system call. A smaller one goes out faster without another thread.
@@ -47,6 +48,7 @@ struct State<P> {
     /// Retired connections, with their generation, while they have requests in flight.
     left: Vec<(Arc<Connection>, u32)>,
     pending: PendingTable<P>,
+    unwritten: Unwritten<P>,
     /// Start time of the first request that timed out on a connection that has been silent since.
     unanswered_since_ms: u64,
 }
@@ -139,6 +141,7 @@ impl<H: ChannelHandler> Channel<H> {
             generation: 0,
             left: Vec::new(),
             pending: PendingTable::default(),
+            unwritten: Unwritten::default(),
             unanswered_since_ms: 0,
         };
         Self { address: address.to_owned(), shared, state: Mutex::new(state), collected: Mutex::default() }
@@ -151,6 +154,55 @@ impl<H: ChannelHandler> Channel<H> {
 
     /// Adds requests and sends them together. Connects first if there is no connection.
     pub fn submit(self: &Arc<Self>, fill: impl FnOnce(&mut Submission<'_, H>)) {
+        let mut submission = self.begin_submission();
+        fill(&mut submission);
+        let Submission { mut collected, mut refused, earliest_ms, .. } = submission;
+        let closed = self.send(&mut collected, &mut refused);
+        self.keep(collected);
+        self.shared.sweep_no_later_than(earliest_ms);
+        self.refuse(refused, closed);
+    }
+
+    /// Sends the one-way requests that `write` appends, all or none. Returns true if the socket has taken them. Otherwise
+    /// the handler gets `pending` when they are [written](ChannelHandler::written), or have failed.
+    pub fn submit_oneways(
+        self: &Arc<Self>,
+        pending: H::Pending,
+        write: impl FnOnce(&mut Vec<u8>, i32) -> Result<(), FrameError>,
+    ) -> bool {
+        let mut submission = self.begin_submission();
+        let opaque = submission.opaque();
+        let Submission { mut collected, room_bytes, .. } = submission;
+        let encoded = write(&mut collected.frames, opaque);
+        // The lock is held during the write, so that the connection cannot end before they are registered.
+        let mut state = self.state.lock();
+        let closed = self.shared.closed.load(Ordering::Acquire);
+        if closed || room_bytes == 0 || encoded.is_err() {
+            drop(state);
+            self.refuse(vec![(pending, encoded.err())], closed);
+            return false;
+        }
+        let connection = self.open_or_backlog(&mut state, &collected.frames);
+        let is_written = connection.as_ref().is_some_and(|connection| {
+            connection.send(&collected.frames);
+            connection.is_open() && connection.written_bytes() >= connection.queued_bytes()
+        });
+        if !is_written {
+            state.unwritten.push(pending, connection.as_ref());
+        }
+        drop(state);
+        self.keep(collected);
+        is_written
+    }
+
+    fn keep(&self, mut collected: Collected<H::Pending>) {
+        collected.frames.clear();
+        if collected.frames.capacity() <= 1024 * 1024 {
+            *self.collected.lock() = collected;
+        }
+    }
+
+    fn begin_submission(&self) -> Submission<'_, H> {
         let shared = &*self.shared;
         let waiting = match &self.state.lock().phase {
             Phase::Idle => 0,
@@ -158,23 +210,14 @@ impl<H: ChannelHandler> Channel<H> {
             Phase::Open(connection) => connection.outbound_bytes(),
         };
         let closed = shared.closed.load(Ordering::Acquire);
-        let mut submission = Submission {
+        Submission {
             channel: self,
             collected: std::mem::take(&mut *self.collected.lock()),
             refused: Vec::new(),
             now_ms: shared.now_ms(),
             room_bytes: if closed { 0 } else { shared.options.max_pending_bytes.saturating_sub(waiting) },
             earliest_ms: u64::MAX,
-        };
-        fill(&mut submission);
-        let Submission { mut collected, mut refused, earliest_ms, .. } = submission;
-        let closed = self.send(&mut collected, &mut refused);
-        collected.frames.clear();
-        if collected.frames.capacity() <= 1024 * 1024 {
-            *self.collected.lock() = collected;
         }
-        shared.sweep_no_later_than(earliest_ms);
-        self.refuse(refused, closed);
     }
 
     /// Registers the requests as pending and sends them. If the client is closed, rejects them and returns true.
@@ -196,25 +239,43 @@ impl<H: ChannelHandler> Channel<H> {
         for (opaque, entry) in requests.drain(..) {
             state.pending.insert(opaque, Entry { generation, ..entry });
         }
-        let open = match &mut state.phase {
-            Phase::Open(connection) => Some(Arc::clone(connection)),
-            Phase::Connecting { backlog } => {
-                backlog.extend_from_slice(frames);
-                None
-            }
-            Phase::Idle if frames.is_empty() => None,
-            Phase::Idle => {
-                state.phase = Phase::Connecting { backlog: frames.clone() };
-                let channel = Arc::clone(self);
-                self.shared.loops.next().spawn(self.shared.supervised(channel.connect()));
-                None
-            }
-        };
+        let open = self.open_or_backlog(state, frames);
         drop(guard);
         if let Some(connection) = open {
             if frames.len() < HAND_OVER_BYTES { connection.send(frames) } else { connection.hand_over(frames) }
         }
         false
+    }
+
+    /// The connection to send `frames` on. Without one, they are kept until the channel has connected.
+    fn open_or_backlog(self: &Arc<Self>, state: &mut State<H::Pending>, frames: &[u8]) -> Option<Arc<Connection>> {
+        match &mut state.phase {
+            Phase::Open(connection) => return Some(Arc::clone(connection)),
+            Phase::Connecting { backlog } => backlog.extend_from_slice(frames),
+            Phase::Idle if frames.is_empty() => {}
+            Phase::Idle => {
+                state.phase = Phase::Connecting { backlog: frames.to_vec() };
+                self.shared.loops.next().spawn(self.shared.supervised(Arc::clone(self).connect()));
+            }
+        }
+        None
+    }
+
+    /// Tells the handler which one-way requests the socket has taken.
+    fn report_written(&self) {
+        let written = self.state.lock().unwritten.take_written();
+        if written.is_empty() {
+            return;
+        }
+        written.into_iter().for_each(|pending| self.shared.handler.written(pending));
+        self.close_left();
+        self.shared.handler.batch_ended();
+    }
+
+    fn report_dropped(&self, dropped: Vec<H::Pending>, kind: FailureKind, message: &str) {
+        for pending in dropped {
+            self.shared.handler.failed(pending, Failure { kind, message: message.to_owned() });
+        }
     }
 
     fn refuse(&self, refused: Vec<(H::Pending, Option<FrameError>)>, closed: bool) {
@@ -259,7 +320,9 @@ impl<H: ChannelHandler> Channel<H> {
             state.phase = Phase::Open(Arc::clone(&connection));
             // Under the lock, so that nothing submitted later overtakes the backlog.
             connection.send(&backlog);
+            state.unwritten.connected(&connection);
         }
+        self.report_written();
         let (accept, accepted) = oneshot::channel();
         let service =
             ChannelService { channel: Arc::clone(&self), check: check.clone(), accept: Mutex::new(Some(accept)) };
@@ -308,14 +371,18 @@ impl<H: ChannelHandler> Channel<H> {
     /// other callers have notified it already.
     pub(crate) fn end(&self, kind: FailureKind, message: &str) {
         let mut closes = false;
+        let mut dropped;
         let waiting = {
             let mut state = self.state.lock();
+            dropped = state.unwritten.take_of(None);
             if let Phase::Open(connection) = std::mem::replace(&mut state.phase, Phase::Idle) {
                 connection.close(message);
+                dropped.append(&mut state.unwritten.take_of(Some(&connection)));
                 closes = kind == FailureKind::Closed;
             }
             if kind == FailureKind::Closed {
                 state.left.drain(..).for_each(|(connection, _)| connection.close(message));
+                dropped.append(&mut state.unwritten.take_all());
                 state.pending.take_all()
             } else {
                 let generation = state.generation;
@@ -325,6 +392,7 @@ impl<H: ChannelHandler> Channel<H> {
         if closes {
             self.shared.handler.closed(&self.address, message);
         }
+        self.report_dropped(dropped, kind, message);
         self.fail(waiting, kind, message);
     }
 
@@ -375,9 +443,9 @@ impl<H: ChannelHandler> Channel<H> {
     /// Closes retired connections that have no requests in flight.
     fn close_left(&self) {
         let mut state = self.state.lock();
-        let State { left, pending, .. } = &mut *state;
+        let State { left, pending, unwritten, .. } = &mut *state;
         left.retain(|(connection, generation)| {
-            let waits = pending.has_generation(*generation);
+            let waits = pending.has_generation(*generation) || unwritten.any_on(connection);
             if !waits {
                 connection.close("the connection was closed because it is no longer used");
             }
@@ -498,6 +566,10 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
         shared.handler.batch_ended();
     }
 
+    fn wrote(&self) {
+        self.channel.report_written();
+    }
+
     fn disconnected(&self, connection: &Arc<Connection>, reason: &str) {
         let ours = matches!(&self.channel.state.lock().phase, Phase::Open(open) if open.id() == connection.id());
         let message = format!("connection to {} lost: {reason}", self.channel.address);
@@ -512,6 +584,8 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
             self.channel.shared.handler.closed(&self.channel.address, reason);
             self.channel.end(FailureKind::ConnectionLost, &message);
         } else {
+            let dropped = self.channel.state.lock().unwritten.take_of(Some(connection));
+            self.channel.report_dropped(dropped, FailureKind::ConnectionLost, &message);
             let waiting = self.channel.take_left(connection);
             self.channel.fail(waiting, FailureKind::ConnectionLost, &message);
         }

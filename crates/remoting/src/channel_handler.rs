@@ -29,6 +29,8 @@ pub trait ChannelHandler: Send + Sync + 'static {
     fn progressed(&self, _pending: &Self::Pending, _response: &Command<'_>) -> bool {
         false
     }
+    /// The socket has taken the requests of [`Channel::submit_oneways`].
+    fn written(&self, _pending: Self::Pending) {}
     /// A request that ended without a response.
     fn failed(&self, pending: Self::Pending, failure: Failure);
     /// A request from the peer.

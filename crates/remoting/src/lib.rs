@@ -32,6 +32,7 @@ mod resolver;
 mod server;
 pub mod task;
 mod tls;
+mod unwritten;
 
 pub use acceptance::Acceptance;
 pub use admission::Admission;

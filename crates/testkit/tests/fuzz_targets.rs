@@ -43,6 +43,19 @@ fn frames_of_apache_and_others_are_decoded_or_refused() {
 }
 
 #[test]
+fn damaged_shared_sends_are_refused_or_written_back_the_same() {
+    run_seeds("sends", |seed| {
+        run_random(5_000, 6, |edits| {
+            let mut bytes = seed.to_vec();
+            for [at, byte] in edits.as_chunks().0 {
+                bytes[usize::from(*at) % seed.len()] = *byte;
+            }
+            fuzz::sends(&bytes);
+        });
+    });
+}
+
+#[test]
 fn damaged_receipt_handles_are_refused_or_written_back_the_same() {
     const CHARACTERS: &[u8] = b"0129 -+.e\"{=\xff";
     run_seeds("receipt_handle", |seed| {

@@ -30,8 +30,8 @@ class InnerTraceSender implements TraceSender {
       encodeProperty(MessageConst.KEYS, keys.join(' ')) +
       encodeProperty(MessageConst.UNIQ_KEY, createUniqueId(nowMs)) +
       encodeProperty(MessageConst.WAIT, 'true')
-    const fields = { sysFlag: 0, flag: 0, bornTimestampMs: nowMs, properties, body, reconsumeTimes: 0 }
-    const sent = this.#producer.send(topic, fields, 0).then(() => undefined)
+    const fields = { sysFlag: 0, flag: 0, bornTimestampMs: nowMs, properties, body, maxReconsumeTimes: 0 }
+    const sent = this.#producer.send(topic, fields).then(() => undefined)
     this.#sending.add(sent)
     void Promise.allSettled([sent]).then(() => this.#sending.delete(sent))
     return sent

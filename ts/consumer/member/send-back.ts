@@ -199,9 +199,13 @@ async function sendCopy(context: SendBackContext, message: MessageExt, retry: Re
   // A limit that the message has already exceeded makes it a dead letter.
   const limit = retry.delayLevel < 0 ? retriesUsed(message) : ownLimit(config)
   await once(message, (copyId, retryAgeMs) =>
-    instance.innerProducer.send(retryTopic, { ...fields, copyId, retryAgeMs }, limit, {
-      brokerName: message.brokerName
-    })
+    instance.innerProducer.send(
+      retryTopic,
+      { ...fields, copyId, retryAgeMs, maxReconsumeTimes: limit },
+      {
+        brokerName: message.brokerName
+      }
+    )
   )
 }
 

@@ -1,21 +1,13 @@
+import { type Waiter, fulfil, newPromise, reject, takeResolve } from '../../client/send/waiter.js'
 import type { RocketMQError } from '../../errors.js'
 import { ProtocolError } from '../../errors.js'
 import type { BatchEncoder } from '../../message/batch.js'
 import { uniqueIdTail } from '../../message/message-id.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
-import type { ResultListener } from '../callback.js'
+import type { ResultListener } from '../../client/send/types.js'
 import { partOf } from './send-batch.js'
-import type { SendTracer, TracedSend } from '../send/tracer.js'
-import type { SendResult } from '../types.js'
-
-type Resolve = (result: SendResult | Promise<never>) => void
-
-const nobody: Resolve = () => undefined
-let newResolve = nobody
-/** One executor for all promises instead of a closure each; the Promise constructor calls it synchronously. */
-const capture = (resolve: Resolve): void => {
-  newResolve = resolve
-}
+import type { TracedSend } from '../send/tracer.js'
+import type { SendResult } from '../../client/send/result.js'
 
 /**
  * The messages of a batch and their waiters: promises or callbacks, never both. Thousands may be pending, and each
@@ -24,8 +16,7 @@ const capture = (resolve: Resolve): void => {
 export class AccumulatedBatch {
   readonly #idHeads: string[] = []
   readonly #idCounts: number[] = []
-  readonly #resolves: Resolve[] = []
-  readonly #callbacks: ResultListener<SendResult>[] = []
+  readonly #waiters: Waiter[] = []
   /** By index, for the message trace. */
   readonly #traced: (TracedSend | undefined)[] = []
   #keys: Set<string> | undefined
@@ -80,14 +71,8 @@ export class AccumulatedBatch {
     if (traced !== undefined) this.#traced[this.count] = traced
     this.#idHeads.push(idHead)
     this.#idCounts.push(idCount)
-    if (callback !== undefined) {
-      this.#callbacks.push(callback)
-      return undefined
-    }
-    const promise = new Promise<SendResult>(capture)
-    this.#resolves.push(newResolve)
-    // Otherwise it would retain the last promise, and through its error the producer.
-    newResolve = nobody
+    const promise = callback === undefined ? (newPromise() as Promise<SendResult>) : undefined
+    this.#waiters.push(callback ?? takeResolve())
     return promise
   }
 
@@ -98,7 +83,7 @@ export class AccumulatedBatch {
    *
    * @param result the batch's result; it has a msgId only if the broker returned one, as it does for BatchCQ
    */
-  succeed(result: SendResult, tracer: SendTracer | undefined): void {
+  succeed(result: SendResult): void {
     const { count } = this
     const offsetMsgIds = result.msgId === '' ? result.offsetMsgId.split(',') : undefined
     if (offsetMsgIds !== undefined && offsetMsgIds.length !== count) {
@@ -110,7 +95,7 @@ export class AccumulatedBatch {
     }
     for (let index = 0; index < count; index++) {
       const offsetMsgId = offsetMsgIds?.[index] ?? result.offsetMsgId
-      this.#settle(index, partOf(result, index, this.#msgId(index), offsetMsgId), tracer)
+      this.#settle(index, partOf(result, index, this.#msgId(index), offsetMsgId))
     }
   }
 
@@ -120,24 +105,22 @@ export class AccumulatedBatch {
   }
 
   /** Resolves one message that was resent individually. */
-  succeedAlone(index: number, result: SendResult, tracer: SendTracer | undefined): void {
-    this.#settle(index, partOf(result, 0, this.#msgId(index), result.offsetMsgId), tracer)
+  succeedAlone(index: number, result: SendResult): void {
+    this.#settle(index, partOf(result, 0, this.#msgId(index), result.offsetMsgId))
   }
 
   /** Fails one message. */
   failAlone(index: number, reason: RocketMQError): void {
-    if (this.#resolves.length > 0) this.#resolves[index]!(Promise.reject(reason))
-    else this.#callbacks[index]!.notify(reason, undefined)
+    reject(this.#waiters[index]!, reason)
   }
 
   #msgId(index: number): string {
     return this.#idHeads[index]! + uniqueIdTail(this.#idCounts[index]!)
   }
 
-  #settle(index: number, result: SendResult, tracer: SendTracer | undefined): void {
-    const traced = tracer === undefined ? undefined : this.#traced[index]
-    if (traced !== undefined) tracer!.stored(traced, result, traced.bodyBytes)
-    if (this.#resolves.length > 0) this.#resolves[index]!(result)
-    else this.#callbacks[index]!.notify(undefined, result)
+  #settle(index: number, result: SendResult): void {
+    const traced = this.#traced.length === 0 ? undefined : this.#traced[index]
+    traced?.stored(result, traced.bodyBytes)
+    fulfil(this.#waiters[index]!, result)
   }
 }

@@ -10,25 +10,17 @@ import { MAX_PROPERTIES_BYTES, MessageConst } from '../../message/properties.js'
 import { SentProperties } from '../../message/sent-properties.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { AccumulatedBatch } from './accumulated-batch.js'
-import type { ResultListener } from '../callback.js'
+import type { ResultListener } from '../../client/send/types.js'
 import type { ProducerConfig } from '../options.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
-import type { OpenBatch } from '../send/lines.js'
-import type { Sender } from '../send/sender.js'
+import type { OpenBatch } from '../../client/send/line.js'
+import type { ProducerContext } from '../send/context.js'
 import type { SendArguments } from '../send/arguments.js'
-import type { SendContent } from '../send/content.js'
+import type { SendContent } from '../../client/send/types.js'
 import { checkMayHaveId, encodedBatchContent } from '../send/content.js'
-import type { SendResult } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { timers } from '../../timers.js'
-
-/** Sends a batch; round-robin if no queue is given. Returns a promise when there is no callback. */
-export type SendBatch = (
-  content: SendContent,
-  nowMs: number,
-  kind: Pick<Kind, 'mq' | 'series'>,
-  callback: ResultListener<SendResult> | undefined
-) => Promise<SendResult> | undefined
 
 /** With this many batches of a lane in flight, a partial batch waits for one of them. */
 const MAX_IN_FLIGHT = 4
@@ -87,37 +79,39 @@ function isOfOneMessage(error: RocketMQError): boolean {
  * immediately.
  */
 export class Accumulator {
-  readonly #context: Sender
+  readonly #context: ProducerContext
   readonly #config: ProducerConfig
   /** The maximum size of a batch; brokers apply their single-message limit to it. */
   readonly #maxBytes: number
   /** Bodies of at least this size are sent individually. */
   readonly #maxBodyBytes: number
-  readonly #sendBatch: SendBatch
   /** By the key of their queue, or by topic. */
   readonly #lanes = new Map<string, BatchLane[]>()
   readonly #encoders: BatchEncoder[] = []
   #scheduled: BatchLane[] = []
   #batchedBytes = 0
 
-  constructor(context: Sender, sendBatch: SendBatch) {
+  constructor(context: ProducerContext) {
     const { config } = context
     this.#context = context
     this.#config = config
     this.#maxBytes = Math.min(config.batchMaxBytes, config.maxMessageSize)
     this.#maxBodyBytes = Math.min(config.compressMsgBodyOverHowmuch, this.#maxBytes / 2)
-    this.#sendBatch = sendBatch
   }
 
   /**
    * Whether a message can be batched (`DefaultMQProducer.java#canBatch`). Also sent individually are: messages large
    * enough to be compressed (batches are not) or to fill half a batch; those with a priority and a chosen queue, which
    * brokers move only if they are single; replies, which use another request code; those of lite topics, which Apache's broker would lose; and those with their own timeout
-   * (`DefaultMQProducer.java#send(Message, long)`).
+   * (`DefaultMQProducer.java#send(Message, long)`). Hooks see each message, so there are no batches with any. Under
+   * back-pressure a batch would overtake the sends that wait.
    */
-  accepts(message: Message, { timeoutMs, mq, selector }: SendArguments): boolean {
+  accepts(message: Message, { timeoutMs, mq, selector, firstQueue }: SendArguments): boolean {
     return (
       timeoutMs === undefined &&
+      firstQueue === undefined &&
+      !this.#context.hooks.any &&
+      !this.#context.sender.backPressure.full &&
       message.body.length < this.#maxBodyBytes &&
       this.#batchedBytes < this.#config.totalBatchMaxBytes &&
       !message.delayed &&
@@ -244,7 +238,11 @@ export class Accumulator {
   }
 
   #open(lane: BatchLane, nowMs: number, orderingKey: string | undefined): AccumulatedBatch {
-    if (lane.mq !== undefined) this.#context.lines.open(lane.mq, lane)
+    if (lane.mq !== undefined) {
+      const line = this.#context.sender.lines.of(lane.mq)
+      line.openBatch?.launch()
+      line.openBatch = lane
+    }
     const encoder = this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes)
     return (lane.open = new AccumulatedBatch(nowMs, encoder, orderingKey))
   }
@@ -272,34 +270,51 @@ export class Accumulator {
     timers.clearTimeout(lane.holdTimer)
     lane.holdTimer = undefined
     lane.open = undefined
-    if (lane.mq !== undefined) this.#context.lines.closed(lane.mq)
-    const content = this.#contentOf(lane, batch)
+    if (lane.mq !== undefined) this.#context.sender.lines.of(lane.mq).openBatch = undefined
+    const { encoder } = batch
+    // A full batch is sent from its encoder. A small one would hold too much memory that way.
+    const keepsEncoder = encoder.used >= this.#maxBytes / 4
+    const content = this.#contentOf(lane, batch, keepsEncoder ? encoder.written() : encoder.copy())
+    if (!keepsEncoder) this.#recycle(encoder)
     const bytes = content.body.length
+    // More time than that has passed only if the event loop was blocked.
+    const startMs = timers.now() - Math.max(0, Math.min(Date.now() - batch.startMs, this.#config.batchMaxDelayMs))
     this.#batchedBytes += bytes
     lane.inFlight++
     const ended = (error: RocketMQError | undefined, result: SendResult | undefined): void => {
       this.#batchedBytes -= bytes
-      if (result !== undefined) this.#stored(lane, batch, result)
-      else if (batch.count > 1 && isOfOneMessage(error!)) this.#sendApart(lane, batch, content)
-      else batch.fail(error!)
+      if (result === undefined && batch.count > 1 && isOfOneMessage(error!))
+        this.#sendApart(lane, batch, content, startMs)
+      else {
+        if (keepsEncoder) this.#recycle(encoder)
+        this.#settle(lane, batch, error, result)
+      }
       lane.inFlight--
       // In a microtask, so that sends triggered by these results join the open batch.
       if (lane.open !== undefined) this.#schedule(lane)
       else if (lane.inFlight === 0) this.#forget(lane)
     }
-    this.#send(content, batch.startMs, lane, ended)
+    this.#send(content, startMs, lane, ended)
   }
 
-  #stored({ topic, isLabelled }: BatchLane, batch: AccumulatedBatch, result: SendResult): void {
-    const { table, tracer } = this.#context
+  #settle(
+    { topic, isLabelled }: BatchLane,
+    batch: AccumulatedBatch,
+    error: RocketMQError | undefined,
+    result: SendResult | undefined
+  ): void {
+    if (result === undefined) return batch.fail(error!)
     const wasSplit = result.msgId === ''
-    table.get(topic)?.noteBatch(result.messageQueue, wasSplit)
-    if (wasSplit || isLabelled) batch.succeed(result, tracer)
+    this.#context.table.get(topic)?.noteBatch(result.messageQueue, wasSplit)
+    if (wasSplit || isLabelled) batch.succeed(result)
     else batch.fail(recreatedError(topic, result.messageQueue.brokerName))
   }
 
   #send(content: SendContent, startMs: number, lane: BatchLane, ended: ResultListener<SendResult>['notify']): void {
-    this.#sendBatch(content, startMs, lane, lane.forCallbacks ? { notify: ended } : undefined)?.then(
+    const { sender } = this.#context
+    const plan = { mq: lane.mq, series: lane.series, extras: { openForMs: timers.now() - startMs } }
+    if (lane.forCallbacks) return void sender.send(content, plan, 'callback', { notify: ended })
+    sender.send(content, plan, 'promise')!.then(
       result => ended(undefined, result),
       (error: unknown) => ended(asRocketMQError(error), undefined)
     )
@@ -309,15 +324,20 @@ export class Accumulator {
    * A broker rejects a whole batch for one invalid message. The other messages must not fail with it, so each is resent
    * individually, in order and within the batch's timeout.
    */
-  #sendApart(lane: BatchLane, batch: AccumulatedBatch, content: SendContent): void {
+  #sendApart(lane: BatchLane, batch: AccumulatedBatch, content: SendContent, startMs: number): void {
     let count = 0
     for (const body of messagesOf(content.body)) {
       const index = count++
-      this.#send({ ...content, body }, batch.startMs, lane, (error, result) => {
+      this.#send({ ...content, body }, startMs, lane, (error, result) => {
         if (result === undefined) batch.failAlone(index, error!)
-        else batch.succeedAlone(index, result, this.#context.tracer)
+        else batch.succeedAlone(index, result)
       })
     }
+  }
+
+  #recycle(encoder: BatchEncoder): void {
+    encoder.reset()
+    if (this.#encoders.length < SPARE_ENCODERS) this.#encoders.push(encoder)
   }
 
   #forget(lane: BatchLane): void {
@@ -330,11 +350,9 @@ export class Accumulator {
   /** `ProduceAccumulator.java#MessageAccumulation.batch`. */
   #contentOf(
     { topic, tags, waitStoreMsgOK, priority }: BatchLane,
-    { encoder, startMs, keys, orderingKey, deduplicationIds }: AccumulatedBatch
+    { startMs, keys, orderingKey, deduplicationIds }: AccumulatedBatch,
+    body: Buffer
   ): SendContent {
-    const body = encoder.copy()
-    encoder.reset()
-    if (this.#encoders.length < SPARE_ENCODERS) this.#encoders.push(encoder)
     const outer = new Message({ topic, body, tags, waitStoreMsgOK, orderingKey, priority })
     if (keys !== undefined) outer.setKeys([...keys])
     return encodedBatchContent(outer, '', deduplicationIds, this.#config, startMs)

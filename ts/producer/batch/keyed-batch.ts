@@ -4,7 +4,7 @@ import { idToCheck, priorityOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { PartialBatchError } from './send-batch.js'
-import type { SendResult } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
 
 /**
  * Sends each message to the queue of its ordering key, or else to the broker of its deduplication id and the queue of its priority. The

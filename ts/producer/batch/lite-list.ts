@@ -1,7 +1,7 @@
 import { RocketMQError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import { liteTopicOf } from '../../message/message.js'
-import type { SendResult } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
 import { PartialBatchError } from './send-batch.js'
 
 const MAX_NAMES_AT_ONCE = 64

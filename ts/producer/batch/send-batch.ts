@@ -2,9 +2,11 @@ import Long from 'long'
 import { RocketMQError, SendError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import { MessageQueue } from '../../message/message-queue.js'
-import { splitBatch } from '../../message/batch.js'
-import { positionsOf } from '../send/response.js'
-import type { SendOptions, SendResult } from '../types.js'
+import { batchedBytesOf } from '../../message/batch.js'
+import type { Pace } from '../pace.js'
+import { positionsOf } from '../../client/send/response.js'
+import type { SendOptions } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
 
 /** Options of `sendBatch()`. `timeoutMs` applies to each request. */
 export interface SendBatchOptions extends SendOptions {
@@ -42,7 +44,9 @@ export class PartialBatchError extends SendError {
 }
 
 /**
- * Sends messages in as few requests as `maxBytes` allows, sequentially.
+ * Sends messages in sequential requests of at most `maxBytes`; a larger message is sent alone (as by the `ListSplitter`
+ * of Apache's batch example). A request is smaller if the link could not carry it in time, and the next one then goes
+ * to the same queue.
  *
  * @param send sends one message, or several as one batch
  * @returns the results, in input order
@@ -51,18 +55,31 @@ export class PartialBatchError extends SendError {
 export async function sendInParts(
   messages: readonly Message[],
   maxBytes: number,
-  send: (part: Message | readonly Message[]) => Promise<SendResult>
+  pace: Pace,
+  send: (part: Message | readonly Message[], firstQueue: MessageQueue | undefined) => Promise<SendResult>
 ): Promise<SendResult[]> {
+  const sizes = messages.map(batchedBytesOf)
   const results: SendResult[] = []
-  for (const part of splitBatch(messages, maxBytes)) {
+  /** The bytes that have gone to the queue of the last request. */
+  let queueBytes = 0
+  while (results.length < messages.length) {
+    const start = results.length
+    if (queueBytes + sizes[start]! > maxBytes) queueBytes = 0
+    const limit = Math.min(maxBytes - queueBytes, pace.bytes)
+    let end = start + 1
+    let bytes = sizes[start]!
+    while (end < messages.length && bytes + sizes[end]! <= limit) bytes += sizes[end++]!
     try {
       // A single message is sent without the batch envelope, which lets it be larger.
-      const result = await send(part.length === 1 ? part[0]! : part)
-      for (const each of splitSendResult(result, part.length)) results.push(each)
+      const part = end - start === 1 ? messages[start]! : messages.slice(start, end)
+      const result = await send(part, queueBytes === 0 ? undefined : results.at(-1)!.messageQueue)
+      for (const each of splitSendResult(result, end - start)) results.push(each)
     } catch (error) {
       if (results.length === 0 || !(error instanceof RocketMQError)) throw error
       throw new PartialBatchError(messages[0]!.topic, results, messages.length, error)
     }
+    queueBytes += bytes
+    pace.acknowledged(bytes)
   }
   return results
 }

@@ -8,9 +8,10 @@ import type { Message } from '../../message/message.js'
 import { withProperties } from '../../message/message.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
-import type { ResultCallback, ResultListener } from '../callback.js'
+import type { ResultCallback } from '../callback.js'
+import type { ResultListener } from '../../client/send/types.js'
 import { registerWithBrokers } from '../send/register-with-brokers.js'
-import type { Sender } from '../send/sender.js'
+import type { ProducerContext } from '../send/context.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendCallback } from '../types.js'
 import { timers } from '../../timers.js'
@@ -38,7 +39,7 @@ export class PendingRequests {
    * @param args its `timeoutMs` covers both the send and the wait
    */
   start(
-    context: Sender,
+    context: ProducerContext,
     send: SendTo,
     message: Message,
     args: SendArguments & { timeoutMs: number },
@@ -64,7 +65,7 @@ export class PendingRequests {
 
   /** `impl/producer/DefaultMQProducerImpl.java#prepareSendRequest`, then the send. */
   async #send(
-    context: Sender,
+    context: ProducerContext,
     send: SendTo,
     message: Message,
     args: SendArguments & { timeoutMs: number },
@@ -102,7 +103,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
   ended = false
   /** The current phase, which a timeout error reports. */
   progress: 'GREETING' | 'SENDING' | 'SENT' = 'GREETING'
-  readonly #context: Sender
+  readonly #context: ProducerContext
   readonly #topic: string
   readonly #timeoutMs: number
   readonly #signal: AbortSignal | undefined
@@ -112,7 +113,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
   #callback: ResultListener<MessageExt> | undefined
 
   constructor(
-    context: Sender,
+    context: ProducerContext,
     topic: string,
     { timeoutMs, signal }: SendArguments & { timeoutMs: number },
     onEnd: (ended: PendingRequest) => void

@@ -2,9 +2,10 @@ import { checkedSignal } from '../../abort-listeners.js'
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { MAX_TIMER_MS, suggestion } from '../../options.js'
-import type { ResultListener } from '../callback.js'
+import type { ResultListener } from '../../client/send/types.js'
 import { isLoneSelector } from '../lone-selector.js'
-import type { MessageQueueSelector, SendOptions, SendResult } from '../types.js'
+import type { MessageQueueSelector, SendOptions } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
 
 /** The option by which a stream names its {@link SendArguments.series}. Users cannot set it. */
 export const SERIES = Symbol('series')
@@ -22,6 +23,8 @@ export interface SendArguments {
   callback?: ResultListener<SendResult>
   /** Once a quota has refused a send with this number, the broker refuses the others too, so that they cannot overtake it. */
   series?: number
+  /** The queue of the first attempt, unless something else decides that. */
+  firstQueue?: MessageQueue
 }
 
 /**

@@ -2,8 +2,7 @@ import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { Message, MessageInit } from '../../message/message.js'
 import { liteTopicOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
-import type { ChooseQueue, Sender } from './sender.js'
+import type { ChooseQueue } from '../../client/send/types.js'
 import type { SendArguments } from './arguments.js'
 
 /** The error for a message and a queue of another topic. */
@@ -11,35 +10,10 @@ export function wrongTopic(mq: MessageQueue, topic: string): InvalidArgumentErro
   return new InvalidArgumentError(`a message for topic ${topic} cannot be sent to ${mq.toString()}`)
 }
 
-/** The next round-robin queue, for a first attempt (`lastBrokerName` undefined) or a retry. */
-export function nextQueue(
-  { faults }: Sender,
-  info: TopicPublishInfo,
-  lastBrokerName?: string,
-  resetIndex = false
-): MessageQueue {
-  if (faults === undefined) return info.selectOneMessageQueue(lastBrokerName)
-  return faults.selectOneMessageQueue(info, lastBrokerName, resetIndex)
-}
-
 /**
- * The broker that has to get these deduplication ids; undefined if the topic has only one.
+ * The call's selector, with its result validated.
  *
- * @throws InvalidArgumentError if they belong to several
- */
-export function brokerOfIds(info: TopicPublishInfo, ids: readonly string[]): string | undefined {
-  const brokerName = info.brokerOfId(ids[0]!)
-  const other = brokerName === undefined ? undefined : ids.find(id => info.brokerOfId(id) !== brokerName)
-  if (other === undefined) return brokerName
-  throw new InvalidArgumentError(
-    `the deduplication ids ${quoted(ids[0])} and ${quoted(other)} belong to different brokers, but a batch goes to one; ` +
-      'use sendBatch(), which splits messages by broker'
-  )
-}
-
-/**
- * Returns the queue chooser if the caller named no queue: the call's selector, with its result validated, or the
- * message's lite topic or ordering key. The send then makes one attempt, on that queue (`DefaultMQProducerImpl.java#sendSelectImpl`).
+ * @throws InvalidArgumentError if a message of a lite topic has a queue or a selector
  */
 export function chooser(
   { mq: given, selector, arg }: SendArguments,
@@ -47,17 +21,13 @@ export function chooser(
   topic: string
 ): ChooseQueue | undefined {
   const name = liteTopicOf(message)
-  if (name !== undefined) {
-    if (given === undefined && selector === undefined) return (_queues, info) => info.queueOfLiteTopic(name)
+  if (name !== undefined && (given !== undefined || selector !== undefined)) {
     throw new InvalidArgumentError(
       `the lite topic ${name} of topic ${topic} decides the queue of its messages; send them without a queue or selector`
     )
   }
-  if (selector === undefined) {
-    const key = given === undefined ? message.orderingKey : undefined
-    return key === undefined ? undefined : (_queues, info) => info.queueOfKey(key)
-  }
-  return queues => {
+  if (selector === undefined) return undefined
+  return ({ messageQueues: queues }) => {
     let mq: MessageQueue | undefined
     try {
       mq = selector(queues, message, arg)
@@ -86,7 +56,7 @@ export function batchChooser(
   if (mq !== undefined || first === undefined) return undefined
   // The caller may change its list while the route is looked up.
   const keys = messages.map(message => message?.orderingKey)
-  return (_queues, info) => {
+  return info => {
     const chosen = info.queueOfKey(first)
     const other = keys.find(key => key !== undefined && key !== first && info.queueOfKey(key) !== chosen)
     if (other === undefined) return chosen

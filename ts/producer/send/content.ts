@@ -1,4 +1,5 @@
 import { withoutNamespace, wrapNamespace } from '../../client/namespace.js'
+import type { SendContent } from '../../client/send/types.js'
 import { checkMessage, checkMessageContent, checkSendTopic } from '../../client/validators.js'
 import { InvalidArgumentError, toError } from '../../errors.js'
 import { checkBatch, encodeBatch } from '../../message/batch.js'
@@ -16,7 +17,7 @@ import {
 import { SentProperties } from '../../message/sent-properties.js'
 import type { MessageBody, Serializer } from '../../message/serializer.js'
 import { COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
-import { DEAD_LETTER_PREFIX, RETRY_PREFIX } from '../../message/topics.js'
+import { holdsFailedMessages } from '../../message/topics.js'
 import type { ProducerConfig } from '../options.js'
 
 /**
@@ -33,33 +34,6 @@ export type Sendable<Body = MessageBody> = Message | MessageExt | MessageInit<Bo
 export interface MessageList<Body = MessageBody> extends ReadonlyArray<Sendable<Body>> {
   readonly body?: never
   readonly properties?: never
-}
-
-/** The payload of a send, and its ids. */
-export interface SendContent {
-  readonly topic: string
-  readonly sysFlag: number
-  readonly flag: number
-  readonly properties: string | SentProperties
-  readonly body: Buffer
-  /** The value of `SendResult.msgId`. */
-  readonly msgId: string
-  /** The unique id of the request: for one message its `msgId`, for a batch a separate id. */
-  readonly uniqueId: string
-  readonly batch: boolean
-  /** Whether it is delayed by a duration or until a time, not by a delay level. */
-  readonly timer: boolean
-  /** Whether it is a reply, which goes to the client that waits for it. */
-  readonly reply: boolean
-  /** Whether the body still has to be compressed; `sysFlag` already marks it as compressed. */
-  readonly compress: boolean
-  /** Those that the broker has to check; undefined for none. */
-  readonly deduplicationIds: readonly string[] | undefined
-  readonly liteTopic?: string | undefined
-  /** Of a batch, the first that it has. */
-  readonly orderingKey: string | undefined
-  /** The priority that decides the queue, unless the caller or a key does. */
-  readonly priority: number | undefined
 }
 
 export function hasLiteTopic(message: Message): boolean {
@@ -136,6 +110,7 @@ export function messageContent(
     topic,
     sysFlag,
     flag,
+    bornTimestampMs: nowMs,
     properties,
     body,
     msgId,
@@ -157,7 +132,7 @@ export function checkMayHaveId(message: Message): void {
   const isRequest = specialOf(message, MessageConst.CORRELATION_ID) !== undefined
   if (isRequest || specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG)
     throw new InvalidArgumentError('requests and replies cannot have a deduplicationId')
-  if (message.topic.startsWith(RETRY_PREFIX) || message.topic.startsWith(DEAD_LETTER_PREFIX))
+  if (holdsFailedMessages(message.topic))
     throw new InvalidArgumentError(`topic ${message.topic} holds failed messages, and takes no deduplicationId`)
 }
 
@@ -225,31 +200,14 @@ export function encodedBatchContent(
     reply: false,
     compress: false,
     deduplicationIds,
+    liteTopic: undefined,
     orderingKey: outer.orderingKey,
     priority: priorityOf(outer)
   }
-  return inNamespace({ topic, sysFlag: 0, flag: 0, properties, body, msgId, uniqueId, ...flags }, config)
-}
-
-const PER_MESSAGE_PROPERTIES = [
-  MessageConst.UNIQ_KEY,
-  MessageConst.KEYS,
-  MessageConst.SHARDING_KEY,
-  MessageConst.PRIORITY
-]
-
-/**
- * The header properties of a batch for a 4.x broker. It appends them to those of each message, where they would replace
- * the message's own id and keys (`store/CommitLog.java#encode` of 4.9).
- */
-export function batchPropertiesFor4x(encoded: string): string {
-  return withoutProperties(encoded, PER_MESSAGE_PROPERTIES)
-}
-
-/** Encoded properties without those of these names. */
-export function withoutProperties(encoded: string, names: readonly string[]): string {
-  const properties = encoded.split('\u0002')
-  return properties.filter(each => !names.includes(each.split('\u0001', 1)[0]!)).join('\u0002')
+  return inNamespace(
+    { topic, sysFlag: 0, flag: 0, bornTimestampMs: nowMs, properties, body, msgId, uniqueId, ...flags },
+    config
+  )
 }
 
 /** `DefaultMQProducerImpl.java#sendKernelImpl`: the property INSTANCE_ID carries the namespace. */

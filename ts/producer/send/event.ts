@@ -4,13 +4,13 @@ import { asRocketMQError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import { checkPropertiesOf } from '../../message/sent-properties.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { ResultListener } from '../callback.js'
+import type { ResultListener } from '../../client/send/types.js'
 import type { CommunicationMode } from '../hooks.js'
 import type { SendArguments } from './arguments.js'
-import type { Sender } from './sender.js'
+import type { ProducerContext } from './context.js'
 import type { Sendable } from './content.js'
 import { isList, toMessage } from './content.js'
-import type { SendResult } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
 
 /**
  * The event of the tracing channel `rocketmq-native:send`. The same object is published from start to end. `start` and `end` enclose the
@@ -54,7 +54,7 @@ export const sendTracing = new Tracing<SendEvent>('rocketmq-native:send')
  * @throws InvalidArgumentError if the input is not a valid message
  */
 export function newSendEvent<Body>(
-  { instance, config }: Sender,
+  { instance, config }: ProducerContext,
   given: Sendable<Body> | readonly Sendable<Body>[],
   communicationMode: CommunicationMode
 ): SendEvent {

@@ -5,10 +5,10 @@ import type { Message } from '../../message/message.js'
 import { jobFieldsOf, liteTopicOf, priorityOf, withoutPriorityField } from '../../message/message.js'
 import { timers } from '../../timers.js'
 import type { SendArguments } from './arguments.js'
-import { unknownTypeError } from './failure.js'
-import type { Sender } from './sender.js'
-import type { TopicKind } from './priority-topics.js'
-import { PriorityTopics } from './priority-topics.js'
+import { unknownTypeError } from '../../client/send/failure.js'
+import type { ProducerContext } from './context.js'
+import type { TopicKind } from '../../client/send/priority-topics.js'
+import { PriorityTopics } from '../../client/send/priority-topics.js'
 
 /** Whether a message needs {@link JobFields}. Nearly none does. */
 export function hasJobFields(message: Message): boolean {
@@ -20,15 +20,15 @@ export function hasJobFields(message: Message): boolean {
  * application's own, so it never fails a send or overrides a chosen queue or an ordering key.
  */
 export class JobFields {
-  readonly #context: Sender
+  readonly #context: ProducerContext
   readonly #topics: PriorityTopics
   readonly #reported = new Set<string>()
   /** By topic, the lookup of its type that sends wait for. */
   readonly #awaited = new Map<string, Promise<void>>()
 
-  constructor(context: Sender) {
+  constructor(context: ProducerContext) {
     this.#context = context
-    this.#topics = new PriorityTopics(context)
+    this.#topics = new PriorityTopics(context.sender)
   }
 
   /** The message as it is to be sent. */

@@ -6,9 +6,9 @@ import { withProperties } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MessageConst, checkPropertiesLength, decodeProperties, encodeProperty } from '../../message/properties.js'
 import type { CommunicationMode, HookOwner, ProducerHooks, SendMessageContext } from '../hooks.js'
-import type { SendContent } from './content.js'
+import type { AttemptObserver, SendContent } from '../../client/send/types.js'
 import type { SendEvent } from './event.js'
-import type { SendResult } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
 
 /**
  * Reports one send to hooks and tracing subscribers. Unobserved sends have no observer.
@@ -17,7 +17,7 @@ import type { SendResult } from '../types.js'
  * callback (`impl/MQClientAPIImpl.java#onExceptionImpl` keeps the context). Where Java calls `sendMessageAfter` of an
  * asynchronous send twice, the first time before there is a result, it is called once here, at the end.
  */
-export class SendObserver {
+export class SendObserver implements AttemptObserver {
   readonly #hooks: ProducerHooks
   readonly #owner: HookOwner
   readonly #mode: CommunicationMode
@@ -51,13 +51,6 @@ export class SendObserver {
     this.#properties = content.properties
   }
 
-  /**
-   * Called before each attempt.
-   *
-   * @param bodyBytes the size as sent, after any compression
-   * @returns the properties to send: hooks may have added some
-   * @throws RocketMQError when a hook vetoes it, or adds an invalid property
-   */
   attempt(mq: MessageQueue, brokerAddr: string, bodyBytes: number): SendContent['properties'] {
     if (this.#event !== undefined) {
       this.#event.messageQueue = mq

@@ -1,5 +1,5 @@
 import { asRocketMQError } from '../../errors.js'
-import type { Sender } from './sender.js'
+import type { ProducerContext } from './context.js'
 
 /**
  * Sends a heartbeat to a topic's brokers before a send that makes them contact this client later: a request, or the
@@ -8,7 +8,7 @@ import type { Sender } from './sender.js'
  *
  * @throws RouteError when the topic cannot be found
  */
-export async function registerWithBrokers({ instance, table }: Sender, topic: string): Promise<void> {
+export async function registerWithBrokers({ instance, table }: ProducerContext, topic: string): Promise<void> {
   if (table.get(topic) === undefined) {
     await table.find(topic).catch((error: unknown) => {
       // The send waits for a route that may come back, and brokers get a heartbeat as soon as a route lists them.

@@ -1,41 +1,36 @@
+import type { SendResult } from '../../client/send/result.js'
+import type { SendMode } from '../../client/send/retries.js'
+import type { ChooseQueue, SendContent, SendExtras, SendPlan } from '../../client/send/types.js'
+import { fixedQueue } from '../../client/send/choose-queue.js'
 import { AbortedError, InvalidArgumentError } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { Accumulator } from '../batch/accumulator.js'
-import type { BackPressure } from './back-pressure.js'
-import type { ResultListener } from '../callback.js'
-import { batchChooser, chooser, wrongTopic } from './choose-queue.js'
 import type { CommunicationMode } from '../hooks.js'
-import type { ChooseQueue, Sender } from './sender.js'
-import { PendingSend } from './pending-send.js'
 import type { SendArguments } from './arguments.js'
-import type { SendContent, Sendable } from './content.js'
+import { batchChooser, chooser, wrongTopic } from './choose-queue.js'
+import type { Sendable } from './content.js'
 import { batchAsOne, batchContent, checkedMessages, isList, messageContent, toMessage } from './content.js'
+import type { ProducerContext } from './context.js'
 import type { SendEvent } from './event.js'
 import { newSendEvent, sendTracing, traceOneway, traceSend } from './event.js'
 import { JobFields, hasJobFields } from './job-fields.js'
 import { SendObserver } from './observer.js'
-import type { SendResult } from '../types.js'
 
-/**
- * Turns a running producer's input into a {@link PendingSend}: a single message, an explicit batch, or a batch built by
- * the {@link Accumulator}.
- */
+const COMMUNICATION_MODES: Readonly<Record<SendMode, CommunicationMode>> = {
+  promise: 'SYNC',
+  callback: 'ASYNC',
+  oneway: 'ONEWAY'
+}
+
+/** Validates a running producer's input, and passes it to the sender: a message, a list, or an automatic batch. */
 export class Sending<Body> {
   readonly jobFields: JobFields
-  readonly #backPressure: BackPressure
   readonly #accumulator: Accumulator | undefined
-  #inFlight = 0
-  #onIdle: (() => void) | undefined
 
-  /** @param context its `sendEnded` must call {@link ended} */
-  constructor(
-    readonly context: Sender,
-    backPressure: BackPressure
-  ) {
+  constructor(readonly context: ProducerContext) {
     this.jobFields = new JobFields(context)
-    this.#backPressure = backPressure
-    if (context.config.autoBatch) this.#accumulator = this.#newAccumulator()
+    if (context.config.autoBatch) this.#accumulator = new Accumulator(context)
   }
 
   /** Sends one message, or several as one batch. Returns a promise if there is no callback. */
@@ -49,27 +44,10 @@ export class Sending<Body> {
     return sendTracing.active ? this.#tracedOneway(given, args) : this.#send(given, args, true, undefined)!
   }
 
-  /** Called when a send succeeds or fails. */
-  ended(send: PendingSend): void {
-    this.#backPressure.ended(send)
-    this.#leave()
-  }
-
-  /** Makes {@link drained} wait for work that sends one request after another. */
-  during<T>(work: Promise<T>): Promise<T> {
-    this.#inFlight++
-    return work.finally(() => this.#leave())
-  }
-
-  #leave(): void {
-    if (--this.#inFlight === 0) this.#onIdle?.()
-  }
-
   /** Flushes open batches, stops waiting for unavailable brokers, and resolves once no send is in flight. */
-  async drained(): Promise<void> {
+  drained(): Promise<void> {
     this.#accumulator?.flush()
-    this.context.waiting.end()
-    if (this.#inFlight > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
+    return this.context.sender.drained()
   }
 
   /** The promise resolves to the result, or to undefined for a one-way send. */
@@ -79,63 +57,108 @@ export class Sending<Body> {
     oneway: boolean,
     event: SendEvent | undefined
   ): Promise<SendResult | undefined> | undefined {
-    const { context } = this
-    const { config, hooks } = context
-    const { signal, callback } = args
-    const mq = args.mq === undefined ? undefined : context.table.userQueue(args.mq)
+    const mode = oneway ? 'oneway' : args.callback === undefined ? 'promise' : 'callback'
+    return isList(given) ? this.#sendList(given, args, mode, event) : this.#sendMessage(given, args, mode, event)
+  }
+
+  #sendMessage(
+    given: Sendable<Body>,
+    args: SendArguments,
+    mode: SendMode,
+    event: SendEvent | undefined
+  ): Promise<SendResult | undefined> | undefined {
+    const { config, table, sender } = this.context
     const nowMs = Date.now()
-    let message = isList(given) ? undefined : toMessage(given, config.serializer)
+    let message = toMessage(given, config.serializer)
     let keepsPriority: Promise<boolean> | undefined
-    if (message !== undefined && hasJobFields(message)) {
+    if (hasJobFields(message)) {
       message = this.jobFields.forMessage(message, args)
       keepsPriority = this.jobFields.undecided([message])
     }
-    if (message !== undefined) keepsPriority ??= this.jobFields.behindUndecided(message.topic)
-    const topic = message === undefined ? '' : context.table.userTopic(message.topic)
-    const choose =
-      message === undefined ? batchChooser(args, given as readonly Sendable<Body>[]) : chooser(args, message, topic)
-    const accumulator = keepsPriority === undefined ? this.#accumulator : undefined
-    // Hooks see each message, so auto-batching is off when there are any.
-    // Under back-pressure a batch would overtake the sends that wait.
-    if (accumulator !== undefined && message !== undefined && !oneway && !hooks.any && !this.#backPressure.full) {
+    keepsPriority ??= this.jobFields.behindUndecided(message.topic)
+    const choose = chooser(args, message, table.userTopic(message.topic))
+    const accumulator = keepsPriority === undefined && mode !== 'oneway' ? this.#accumulator : undefined
+    if (accumulator?.accepts(message, args) === true) {
+      const info = sender.routeOf(message.topic)
+      const mq = this.#queueOf(args, table.userTopic(message.topic))
+      const { orderingKey } = message
+      const hasChoice = mq === undefined && (choose !== undefined || orderingKey !== undefined)
       // If the route is unknown, an individual send looks it up.
-      const info = context.table.get(message.topic)
-      const needsRoute = choose !== undefined || message.deduplicationId !== undefined
-      if (accumulator.accepts(message, args) && (info !== undefined || !needsRoute)) {
-        const chosen = choose === undefined ? mq : choose(info!.messageQueues, info!)
-        if (chosen !== undefined && chosen.topic !== topic) throw wrongTopic(chosen, topic)
+      if (info !== undefined || (!hasChoice && message.deduplicationId === undefined)) {
+        const chosen = hasChoice ? fixedQueue(info!, { choose }, { liteTopic: undefined, orderingKey }) : mq
         return accumulator.send(message, nowMs, info, chosen, args)
       }
     }
-    let content: SendContent
-    if (message === undefined) {
-      let messages: readonly Message[] = checkedMessages(given as readonly Sendable<Body>[], config)
-      if (messages.some(hasJobFields)) {
-        messages = this.jobFields.forList(messages, args)
-        keepsPriority = this.jobFields.undecided(messages)
-      }
-      keepsPriority ??= this.jobFields.behindUndecided(messages[0]!.topic)
-      content = batchContent(messages, config, nowMs)
-    } else content = this.#messageContent(message, nowMs)
-    if (mq !== undefined && mq.topic !== content.topic) throw wrongTopic(mq, content.topic)
-    if (oneway && content.deduplicationIds !== undefined) {
+    const content = this.#messageContent(message, nowMs)
+    if (mode === 'oneway' && content.deduplicationIds !== undefined) {
       throw new InvalidArgumentError(
         'a one-way send cannot have a deduplicationId, because a broker without deduplication could not reject it: use send()'
       )
     }
+    const extras = this.#extras(message, content, args, mode, event, keepsPriority)
+    return sender.send(content, this.#plan(content, args, choose, extras), mode, args.callback)
+  }
+
+  #sendList(
+    given: readonly Sendable<Body>[],
+    args: SendArguments,
+    mode: SendMode,
+    event: SendEvent | undefined
+  ): Promise<SendResult | undefined> | undefined {
+    const { config, sender } = this.context
+    const choose = batchChooser(args, given)
+    let messages: readonly Message[] = checkedMessages(given, config)
+    let keepsPriority: Promise<boolean> | undefined
+    if (messages.some(hasJobFields)) {
+      messages = this.jobFields.forList(messages, args)
+      keepsPriority = this.jobFields.undecided(messages)
+    }
+    keepsPriority ??= this.jobFields.behindUndecided(messages[0]!.topic)
+    const content = batchContent(messages, config, Date.now())
+    const extras = this.#extras(batchAsOne(given, content), content, args, mode, event, keepsPriority)
+    return sender.send(content, this.#plan(content, args, choose, extras), mode, args.callback)
+  }
+
+  #queueOf(args: SendArguments, topic: string): MessageQueue | undefined {
+    if (args.mq === undefined) return undefined
+    const mq = this.context.table.userQueue(args.mq)
+    if (mq.topic !== topic) throw wrongTopic(mq, topic)
+    return mq
+  }
+
+  #plan(
+    content: SendContent,
+    args: SendArguments,
+    choose: ChooseQueue | undefined,
+    extras: SendExtras | undefined
+  ): SendPlan {
+    const { timeoutMs, series, signal } = args
+    const mq = this.#queueOf(args, content.topic)
     if (signal?.aborted === true) throw new AbortedError(`the send to topic ${content.topic}`, signal)
-    const timeoutMs = args.timeoutMs ?? config.sendMsgTimeout
-    const observer =
-      event !== undefined || hooks.any
-        ? this.#observer(oneway ? 'ONEWAY' : callback === undefined ? 'SYNC' : 'ASYNC', given, message, content, event)
-        : undefined
-    const pending = new PendingSend(context, content, nowMs, timeoutMs, signal, callback, oneway, observer)
-    pending.keepsPriority = keepsPriority
-    pending.series = args.series
-    if (context.tracer !== undefined && !oneway)
-      pending.traced = context.tracer.begin(message ?? batchAsOne(given as readonly Sendable<Body>[], content), nowMs)
-    if (content.compress) void pending.compress()
-    return this.#begin(pending, timeoutMs, callback, mq, choose)
+    return { mq, choose, timeoutMs, series, extras }
+  }
+
+  /** Undefined for an ordinary send. @param message a list as one message */
+  #extras(
+    message: Message,
+    content: SendContent,
+    { signal, firstQueue }: SendArguments,
+    mode: SendMode,
+    event: SendEvent | undefined,
+    keepsPriority: Promise<boolean> | undefined
+  ): SendExtras | undefined {
+    const { hooks, hookOwner, tracer } = this.context
+    const isObserved = event !== undefined || hooks.any
+    if (!isObserved && (tracer ?? signal ?? keepsPriority ?? firstQueue) === undefined) return undefined
+    return {
+      signal,
+      keepsPriority,
+      observer: isObserved
+        ? new SendObserver(hooks, hookOwner, COMMUNICATION_MODES[mode], message, content, event)
+        : undefined,
+      trace: mode === 'oneway' ? undefined : tracer?.begin(message, content.bornTimestampMs),
+      chooseFirst: firstQueue && (() => firstQueue)
+    }
   }
 
   /** A topic that was sent to before is not validated again: with many topics, each lookup is expensive. */
@@ -145,45 +168,6 @@ export class Sending<Body> {
     const content = messageContent(message, config, nowMs, info?.isChecked === true)
     if (info !== undefined) info.isChecked = true
     return content
-  }
-
-  #begin(
-    pending: PendingSend,
-    timeoutMs: number,
-    callback: ResultListener<SendResult> | undefined,
-    mq: MessageQueue | undefined,
-    choose: ChooseQueue | undefined
-  ): Promise<SendResult | undefined> | undefined {
-    this.#inFlight++
-    const promise = callback === undefined ? pending.promise() : undefined
-    this.#backPressure.begin(pending, timeoutMs, mq, choose)
-    return promise
-  }
-
-  #newAccumulator(): Accumulator {
-    const { context } = this
-    return new Accumulator(context, (content, startMs, { mq, series }, callback) => {
-      const { sendMsgTimeout } = context.config
-      const pending = new PendingSend(context, content, startMs, sendMsgTimeout, undefined, callback, false, undefined)
-      pending.series = series
-      this.#inFlight++
-      const promise = callback === undefined ? pending.promise() : undefined
-      // Its messages were admitted when they joined it.
-      this.#backPressure.start(pending, mq, undefined)
-      return promise as Promise<SendResult> | undefined
-    })
-  }
-
-  #observer(
-    mode: CommunicationMode,
-    given: Sendable<Body> | readonly Sendable<Body>[],
-    message: Message | undefined,
-    content: SendContent,
-    event: SendEvent | undefined
-  ): SendObserver {
-    const { hooks, hookOwner } = this.context
-    const whole = message ?? batchAsOne(given as readonly Sendable<Body>[], content)
-    return new SendObserver(hooks, hookOwner, mode, whole, content, event)
   }
 
   #tracedSend(given: Sendable<Body> | readonly Sendable<Body>[], args: SendArguments): Promise<SendResult> | undefined {

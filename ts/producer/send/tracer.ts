@@ -1,21 +1,42 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { withoutNamespace } from '../../client/namespace.js'
+import type { SendTrace } from '../../client/send/types.js'
 import type { Message } from '../../message/message.js'
 import { type MessageType, messageTypeOf } from '../../message/message-type.js'
 import type { AsyncTraceDispatcher } from '../../trace/async-trace-dispatcher.js'
 import type { ProducerConfig } from '../options.js'
-import type { PublishTable } from '../publish-table.js'
-import { type SendResult, SendStatus } from '../types.js'
+import type { PublishTable } from '../../client/send/publish-table.js'
+import { type SendResult, SendStatus } from '../../client/send/result.js'
 
 /** What the trace keeps of a message while it is sent. */
-export interface TracedSend {
-  timeStamp: number
-  readonly topic: string
+export class TracedSend implements SendTrace {
+  readonly #tracer: SendTracer
   readonly tags: string | undefined
   readonly keys: string | undefined
   readonly msgType: MessageType
   /** Before any compression. */
   readonly bodyBytes: number
+
+  constructor(
+    tracer: SendTracer,
+    readonly topic: string,
+    message: Message,
+    public timeStamp: number
+  ) {
+    this.#tracer = tracer
+    this.tags = message.tags
+    this.keys = message.keys
+    this.msgType = messageTypeOf(message)
+    this.bodyBytes = message.body.length
+  }
+
+  restart(): void {
+    this.timeStamp = Date.now()
+  }
+
+  stored(result: SendResult, bodyBytes: number): void {
+    this.#tracer.stored(this, result, bodyBytes)
+  }
 }
 
 /**
@@ -41,8 +62,7 @@ export class SendTracer {
   begin(message: Message, timeStamp: number): TracedSend | undefined {
     const topic = plainName(this.#namespace, message.topic)
     if (topic.startsWith(this.#dispatcher.traceTopicName)) return undefined
-    const { tags, keys, body } = message
-    return { timeStamp, topic, tags, keys, msgType: messageTypeOf(message), bodyBytes: body.length }
+    return new TracedSend(this, topic, message, timeStamp)
   }
 
   /** Attempts without a response leave no record, as in Java. */

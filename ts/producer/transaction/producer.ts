@@ -17,7 +17,7 @@ import { MessageConst } from '../../message/properties.js'
 import { registerWithBrokers } from '../send/register-with-brokers.js'
 import type { ProducerOptions } from '../options.js'
 import type { EndTransactionHook } from '../hooks.js'
-import type { Sender } from '../send/sender.js'
+import type { ProducerContext } from '../send/context.js'
 import { Producer } from '../producer.js'
 import type { Sendable } from '../send/content.js'
 import { toMessage } from '../send/content.js'
@@ -32,8 +32,8 @@ import type {
   TransactionSendResult
 } from './types.js'
 import { LocalTransactionState, commitOrRollback } from './types.js'
-import type { SendResult } from '../types.js'
-import { SendStatus } from '../types.js'
+import type { SendResult } from '../../client/send/result.js'
+import { SendStatus } from '../../client/send/result.js'
 
 const STATES: ReadonlySet<unknown> = new Set(Object.values(LocalTransactionState))
 const UNKNOW = { state: LocalTransactionState.UNKNOW, error: undefined } as const
@@ -69,7 +69,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   readonly #running = new Set<Promise<unknown>>()
   readonly #announced = new Set<string>()
   #hasWarnedOfNoResult = false
-  #context: Sender | undefined
+  #context: ProducerContext | undefined
   #checks: TransactionChecks | undefined
 
   /**
@@ -147,7 +147,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
     this.hooks.addEndTransactionHook(hook)
   }
 
-  protected override onStart(context: Sender): void {
+  protected override onStart(context: ProducerContext): void {
     const { instance, config } = context
     this.#context = context
     const { report } = instance
@@ -156,7 +156,10 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   }
 
   /** Transactions in progress must send their outcome before the connections close. */
-  protected override async onEnd({ instance, config }: Sender, signal: AbortSignal | undefined): Promise<void> {
+  protected override async onEnd(
+    { instance, config }: ProducerContext,
+    signal: AbortSignal | undefined
+  ): Promise<void> {
     instance.transactionChecks.delete(config.producerGroup)
     const ended = Promise.all([this.#checks!.end(), ...this.#running])
     // Aborted or not, the rest of the shutdown is the same.
@@ -221,7 +224,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
 
   /** `impl/producer/DefaultMQProducerImpl.java#endTransaction`. */
   #endTransaction(
-    context: Sender,
+    context: ProducerContext,
     half: Message,
     sent: SendResult,
     state: LocalTransactionState,
@@ -253,7 +256,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
    * half-message topic, so a broker with authorization ignores the outcome unless the client may send to that topic.
    * This sends the message's own topic, as it does without a check.
    */
-  async #check(context: Sender, check: TransactionCheck): Promise<void> {
+  async #check(context: ProducerContext, check: TransactionCheck): Promise<void> {
     const { instance, config } = context
     const { address, tranStateTableOffset, commitLogOffset, transactionId, bname } = check
     const { namespace } = config
@@ -281,7 +284,7 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
   }
 
   /** Registers with the topic's brokers now, so that they can send checks before the next regular heartbeat. */
-  #announce(context: Sender, topic: string): void {
+  #announce(context: ProducerContext, topic: string): void {
     if (this.#announced.has(topic)) return
     this.#announced.add(topic)
     registerWithBrokers(context, topic).catch((error: unknown) =>
@@ -297,7 +300,7 @@ function resultOf(sent: SendResult, state: LocalTransactionState, error: Error |
 
 /** `impl/producer/DefaultMQProducerImpl.java#doExecuteEndTransactionHook`. */
 function runEndHooks(
-  { hooks, instance, config }: Sender,
+  { hooks, instance, config }: ProducerContext,
   brokerAddr: string,
   { msgId, fromTransactionCheck }: EndTransactionHeader,
   message: Message | MessageExt,

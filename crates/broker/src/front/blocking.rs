@@ -11,6 +11,7 @@ use rocketmq_remoting::task::spawn_blocking;
 use super::context::{Call, Front, Session};
 use super::gate::admit;
 use super::send::store_batch;
+use super::shared_send::refuse_rest;
 use super::table::row_of;
 
 /// Stores the session's batch on another thread, and then serves the request in `frame` there. The connection waits for the result, which
@@ -24,10 +25,11 @@ pub(super) fn serve_in_order(
     let (front, connection, frame) = (front.this.clone(), Arc::clone(connection), frame.map(<[u8]>::to_vec));
     let (batch, pending_sends) = (session.batch.take(), std::mem::take(&mut session.pending_sends));
     let refused_series = Arc::clone(&session.quotas.refused_series);
+    let blocked_entry = session.blocked_entry.take();
     let of_thread = Arc::clone(&connection);
     let serve = move || {
         let Some(front) = front.upgrade() else { return };
-        let mut session = Session { batch, pending_sends, ..Session::default() };
+        let mut session = Session { batch, pending_sends, blocked_entry, ..Session::default() };
         session.quotas.refused_series = refused_series;
         serve(&front, &of_thread, &mut session, frame.as_deref());
     };
@@ -48,11 +50,13 @@ pub(super) fn serve(front: &Front, connection: &Arc<Connection>, session: &mut S
     if let Some(request) = &frame.and_then(|frame| Command::decode(frame).ok()) {
         let handled = respond(request, &mut responses, |out| {
             loop {
-                admit(
-                    Call { front, core, connection, session, request, out, user: None },
-                    row_of(request.code).as_ref(),
-                    None,
-                )?;
+                let call = Call { front, core, connection, session, request, out, user: None };
+                let admitted = admit(call, row_of(request.code).as_ref(), None);
+                if let (Err(refusal), Some(first)) = (&admitted, session.blocked_entry) {
+                    refuse_rest(core, request, first, refusal, out);
+                    return Ok(());
+                }
+                admitted?;
                 if !std::mem::take(&mut session.is_unfinished) {
                     return Ok(());
                 }

@@ -17,7 +17,7 @@ use super::deferred::acknowledge;
 
 pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     let connection = call.channel();
-    let Call { core, request, .. } = call;
+    let Call { front, core, request, user, .. } = call;
     let heartbeat: HeartbeatData = json_body(request)?;
     let client = ClientChannelInfo {
         connection,
@@ -27,7 +27,9 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
         last_update_ms: core.connection_clock().now_ms(),
     };
     let sub_change = Some(ops::clients::heartbeat::register(core, &client, &heartbeat)?);
-    let response = HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change };
+    // A whitelist that lets an unsigned client send has the codes of Apache's requests.
+    let shared_sends = Some(user.is_some() || !front.access.config().authentication_enabled);
+    let response = HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change, shared_sends };
     acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| frame.header(&response))
 }
 

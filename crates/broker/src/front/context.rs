@@ -168,11 +168,14 @@ pub(crate) struct Session {
     pub(super) pending_sends: Vec<PendingSend>,
     /// The current request has done a part of its work, and comes again after the other connections had their turn.
     pub(super) is_unfinished: bool,
+    /// The current request has sends that share a frame, and continues with this one on a thread that may block.
+    pub(super) blocked_entry: Option<u16>,
     /// Records of the current pull.
     pub(super) records: Vec<u8>,
     pub(super) channel: Option<Arc<dyn ClientChannel>>,
     /// Requests of the current read, while their latency is measured.
     pub(super) served: Vec<Served>,
+    pub(super) is_measured: bool,
     /// While this broker forwards its requests.
     pub(super) link: Option<Link>,
     pub(super) quotas: SessionQuotas,
@@ -183,10 +186,24 @@ pub(crate) struct Session {
 /// A send whose response waits for the batch to be stored.
 #[derive(Debug)]
 pub(super) struct PendingSend {
-    pub(super) opaque: i32,
-    pub(super) serialize_type: SerializeType,
+    pub(super) to: ReplyTo,
     pub(super) is_oneway: bool,
     pub(super) added: AddedSend,
     /// When a rate allows the response.
     pub(super) due: Option<Duration>,
+}
+
+/// The request that a response is for.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ReplyTo {
+    pub(super) opaque: i32,
+    pub(super) serialize_type: SerializeType,
+    /// Which of the sends that share the request.
+    pub(super) entry: Option<u16>,
+}
+
+impl ReplyTo {
+    pub(super) fn of(request: &Command<'_>) -> Self {
+        Self { opaque: request.opaque, serialize_type: request.serialize_type, entry: None }
+    }
 }

@@ -69,11 +69,12 @@ fn with_code(mut frames: &[u8], code: i32, remark: Option<&str>) -> Vec<u8> {
         let Some((frame, rest)) = frames.split_at_checked(total) else { break };
         frames = rest;
         if let Ok(command) = Command::decode(frame) {
-            let head = Head { remark, ..Head::response(code, command.opaque) };
+            let head = Head { remark, flag: command.flag, ..Head::response(code, command.opaque) };
             let mut writer = FrameWriter::begin(&mut out, command.serialize_type, head);
             for (key, value) in command.ext.iter() {
                 writer.ext_str(key, value);
             }
+            writer.begin_body().extend_from_slice(command.body);
             // It was within the limits before.
             let _ = writer.finish();
         }

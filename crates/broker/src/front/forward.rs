@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rocketmq_broker_core::ops::lite;
 use rocketmq_broker_core::ops::quotas::sends::release_responses;
 use rocketmq_broker_core::ops::tickets::when_acknowledged;
-use rocketmq_codec::{Command, Refusal, language_code, response_code};
+use rocketmq_codec::{Command, Refusal, language_code, request_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, field, succeed_empty};
 use rocketmq_remoting::task::spawn;
@@ -40,7 +40,9 @@ pub(super) fn routing(
         return Routing::Local;
     }
     // Our client finds a new master at once. What it then sends there would overtake what was forwarded.
-    let follows_masters = request.language == language_code::NODE_JS && !request.is_oneway();
+    // The master may also be of a release that has no shared frames.
+    let is_from_our_client = request.language == language_code::NODE_JS && !request.is_oneway();
+    let follows_masters = is_from_our_client || request.code == request_code::SEND_MESSAGES;
     if front.core.is_stopping() || follows_masters && place != Place::Changing {
         return Routing::Local;
     }

@@ -65,7 +65,7 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     Ok(())
 }
 
-fn refusal(front: &Front, connection: &Connection, request: &Command<'_>, denied: Denied) -> Refusal {
+pub(super) fn refusal(front: &Front, connection: &Connection, request: &Command<'_>, denied: Denied) -> Refusal {
     let redacted = || denied.redacted(|name| front.access.users().may_log(name));
     front.audit.record(AuditKind::Refusal, || AuditLine::denied(name_of(request), connection.peer(), &redacted()));
     // The refusal of a one-way request goes to the log instead of the client.

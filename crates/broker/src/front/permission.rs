@@ -15,6 +15,7 @@ use rocketmq_codec::body::{
     BatchAckMessageRequestBody, CheckClientRequestBody, HeartbeatData, LockBatchRequestBody,
     QueryAssignmentRequestBody, SubscriptionGroupConfig,
 };
+use rocketmq_codec::header::SendMessageRequestHeaderV2;
 use rocketmq_codec::message::message_id::decode_offset_id;
 use rocketmq_codec::{Command, Refusal};
 use rocketmq_remoting::reply::{Handled, field, json_body};
@@ -36,7 +37,7 @@ pub(super) enum Target {
     ParentOf(&'static str),
     /// A topic that is sent to. A consumer sends to its retry topic with Sub on its group, and must be able to use the
     /// topic that it names as the origin.
-    Destination(&'static str),
+    Destination,
     /// A topic whose messages are returned.
     Messages(&'static str),
     /// The topic of the record at a commit log offset, whatever topic the header claims.
@@ -70,19 +71,7 @@ impl Target {
             // The handler reports any other group.
             Self::ParentOf(key) => parent_of(core, name(key))
                 .map_or(Ok(()), |parent| visit(Resource::topic(&parent), actions.or(Actions::SUB))),
-            Self::Destination(key) => {
-                let topic = Resource::topic(name(key));
-                visit(topic, if topic.is_group() { Actions::SUB } else { actions })?;
-                if !names::holds_failed_messages(name(key)) {
-                    return Ok(());
-                }
-                let header = send_header(request)?;
-                let (text, batch) =
-                    (header.properties.as_deref(), Some(request.body).filter(|_| header.batch == Some(true)));
-                visit_origins(core, name(key), text.unwrap_or_default(), batch, &mut |origin| {
-                    visit(origin, Actions::SUB.or(Actions::PUB))
-                })
-            }
+            Self::Destination => visit_destination(core, &send_header(request)?, request.body, actions, visit),
             Self::Messages(key) => {
                 let actions = if is_internal(Resource::topic(name(key))) { Actions::SUB } else { actions };
                 visit_topic(core, name(key), &mut |resource| visit(resource, actions))
@@ -101,6 +90,24 @@ impl Target {
             Self::With(actions, target) => target.visit(actions, core, request, visit),
         }
     }
+}
+
+/// Visits the resources of [`Target::Destination`].
+pub(super) fn visit_destination(
+    core: &Core,
+    header: &SendMessageRequestHeaderV2<'_>,
+    body: &[u8],
+    actions: Actions,
+    mut visit: impl FnMut(Resource<'_>, Actions) -> Handled,
+) -> Handled {
+    let topic = Resource::topic(&header.topic);
+    visit(topic, if topic.is_group() { Actions::SUB } else { actions })?;
+    if !names::holds_failed_messages(&header.topic) {
+        return Ok(());
+    }
+    let properties = header.properties.as_deref().unwrap_or_default();
+    let batch = (header.batch == Some(true)).then_some(body);
+    visit_origins(core, &header.topic, properties, batch, &mut |origin| visit(origin, Actions::SUB.or(Actions::PUB)))
 }
 
 fn group_and_topics<'a>(group: &str, topics: impl IntoIterator<Item = &'a String>, visit: Visit<'_>) -> Handled {

@@ -16,7 +16,8 @@ use rocketmq_remoting::task::spawn;
 use super::client_calls::{CALL_TIMEOUT, ClientCall};
 use super::context::{Call, Front};
 use super::deferred::send_when_acknowledged;
-use super::send::{send_header, send_request, write_broker_fields};
+use super::send::{send_header, send_request};
+use super::send_reply::write_broker_fields;
 
 /// Stores a reply and forwards it to the waiting client. The replier gets its response once that client has
 /// acknowledged it.

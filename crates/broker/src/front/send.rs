@@ -4,30 +4,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocketmq_broker_core::config::BrokerConfig;
-use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops;
 use rocketmq_broker_core::ops::quotas::sends::SendQuotas;
 use rocketmq_broker_core::ops::send::back::send_back;
 use rocketmq_broker_core::ops::send::recall::{RecallRequest, recall_timer};
 use rocketmq_broker_core::ops::send::transaction::{EndRequest, Resolution};
-use rocketmq_broker_core::ops::send::{
-    AddedSend, Duplicate, Receipt, SendBatch, SendOptions, SendRequest, prepare_retry,
-};
+use rocketmq_broker_core::ops::send::{SendOptions, SendRequest, prepare_retry};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::header::{
     ConsumerSendMsgBackRequestHeader, EndTransactionRequestHeader, RecallMessageRequestHeader,
-    RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader,
+    RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2,
 };
-use rocketmq_codec::message::message_id::offset_id;
 use rocketmq_codec::message::sys_flag;
-use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, request_code, response_code};
+use rocketmq_codec::{Command, FrameWriter, Head, Refusal, request_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, answer, field, header};
-use serde_json::Value;
 
-use super::context::{Call, Front, PendingSend, Session};
+use super::context::{Call, Front, PendingSend, ReplyTo, Session};
 use super::deferred::{acknowledge, send_when_acknowledged};
+use super::send_reply::Replies;
 
 /// From this version on the client may set maxReconsumeTimes itself (V3_4_9).
 const VERSION_MAX_RECONSUME_TIMES: i32 = 121;
@@ -71,19 +66,31 @@ pub(super) fn send_request<'a>(
     }
 }
 
-pub(super) fn send_message(Call { front, core, connection, session, request, user, .. }: Call<'_>) -> Handled {
-    let header = send_header(request)?;
-    let mut send = send_request(&header, request.body, connection);
+pub(super) fn send_message(mut call: Call<'_>) -> Handled {
+    let request = call.request;
+    add_send(&mut call, request.code, &send_header(request)?, request.body, ReplyTo::of(request))
+}
+
+/// Adds a send to the session's batch. `code` and `header` are those that it has as a request of its own.
+pub(super) fn add_send(
+    Call { front, core, connection, session, request, user, .. }: &mut Call<'_>,
+    code: i32,
+    header: &SendMessageRequestHeaderV2<'_>,
+    body: &[u8],
+    to: ReplyTo,
+) -> Handled {
+    let mut send = send_request(header, body, connection);
     if let Some(age_ms) = send.options.retry_age_ms
         && !prepare_retry(core, age_ms)?
     {
         session.is_unfinished = true;
         return Ok(());
     }
-    send.options.skips_committed = request.code == request_code::SEND_MESSAGE_ONCE;
+    send.options.skips_committed = code == request_code::SEND_MESSAGE_ONCE;
     send.options.is_ordinary_user =
         front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super());
-    let quotas = SendQuotas::of(core, session.quotas.account.as_ref(), send.topic, None);
+    let time_left = header.timeout.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs()));
+    let quotas = SendQuotas::of(core, session.quotas.account.as_ref(), send.topic, time_left);
     if !request.is_oneway() {
         session.quotas.admit_send(core, quotas.as_ref(), header.series)?;
     } else if let Some(quotas) = &quotas
@@ -95,8 +102,7 @@ pub(super) fn send_message(Call { front, core, connection, session, request, use
     let added = session.batch.add(core, &send)?;
     let amounts = (added.message_count(), send.body.len() + send.properties.len());
     let due = quotas.and_then(|quotas| session.quotas.charge_send(&quotas, amounts, request.is_oneway()));
-    let (opaque, serialize_type, is_oneway) = (request.opaque, request.serialize_type, request.is_oneway());
-    session.pending_sends.push(PendingSend { opaque, serialize_type, is_oneway, added, due });
+    session.pending_sends.push(PendingSend { to, is_oneway: request.is_oneway(), added, due });
     Ok(())
 }
 
@@ -116,92 +122,27 @@ pub(super) fn store_batch(
     if ops::backlog::would_block(&stored) {
         return false;
     }
-    let mut deferred: BTreeMap<(Ticket, Option<Duration>), Vec<u8>> = BTreeMap::new();
+    let mut at_once = Replies::after(std::mem::take(out));
+    let mut deferred: BTreeMap<(Ticket, Option<Duration>), Replies> = BTreeMap::new();
     for send in session.pending_sends.drain(..) {
         match &stored {
             Ok(_) if send.is_oneway => {}
             Ok(ticket) => {
                 let ticket = send.added.ticket(*ticket);
                 let is_ready = ticket.is_ready() && send.due.is_none();
-                let target = if is_ready { &mut *out } else { deferred.entry((ticket, send.due)).or_default() };
-                write_send_reply(core, &config, batch, &send, target);
+                let replies = if is_ready { &mut at_once } else { deferred.entry((ticket, send.due)).or_default() };
+                replies.stored(core, &config, batch, &send);
             }
             Err(refusal) if send.is_oneway => front.refused_oneways.note(&batch.topic(&send.added), refusal),
-            Err(refusal) => write_send_refusal(&config, refusal, send.serialize_type, send.opaque, out),
+            Err(refusal) => at_once.refused(core, &config, refusal, send.to),
         }
     }
-    for (when, frames) in deferred {
-        send_when_acknowledged(core, connection, when, frames);
+    *out = at_once.into_frames(core, &config);
+    for (when, replies) in deferred {
+        send_when_acknowledged(core, connection, when, replies.into_frames(core, &config));
     }
     batch.clear();
     true
-}
-
-fn write_send_reply(core: &Core, config: &BrokerConfig, batch: &SendBatch, send: &PendingSend, out: &mut Vec<u8>) {
-    let host = &core.advertised().store_host;
-    let mut outcomes = batch.outcomes(&send.added).peekable();
-    let Some(first) = outcomes.next() else {
-        let refusal = Refusal::system_error("store putMessage return null");
-        return write_send_refusal(config, &refusal, send.serialize_type, send.opaque, out);
-    };
-    let first_id = offset_id(host, first.physical_offset);
-    let mut ids = String::new();
-    if outcomes.peek().is_some() {
-        ids.reserve((outcomes.size_hint().1.unwrap_or(0) + 1) * (first_id.len() + 1));
-        ids.push_str(&first_id);
-        for outcome in outcomes {
-            ids.push(',');
-            ids.push_str(&offset_id(host, outcome.physical_offset));
-        }
-    }
-    let has_duplicate = batch.has_duplicates() && batch.fates(&send.added).any(|(_, duplicate)| duplicate.is_some());
-    let Receipt { queue_id, uniq_key, recall_handle } = batch.receipt(core, &send.added);
-    let mut frame = FrameWriter::begin(out, send.serialize_type, Head::response(response_code::SUCCESS, send.opaque));
-    frame.header(&SendMessageResponseHeader {
-        msg_id: if ids.is_empty() { first_id.as_str().into() } else { ids.as_str().into() },
-        queue_id,
-        queue_offset: first.queue_offset,
-        transaction_id: uniq_key.map(Into::into),
-        batch_uniq_id: None,
-        recall_handle,
-        positions: has_duplicate.then(|| positions(batch, &send.added).into()),
-    });
-    write_broker_fields(config, &mut frame);
-    if let Err(error) = frame.finish() {
-        // The ids of a batch of about 500,000 messages overflow the frame. It is stored, but its offsets cannot be
-        // returned.
-        write_send_refusal(config, &Refusal::system_error(error), send.serialize_type, send.opaque, out);
-    }
-}
-
-fn positions(batch: &SendBatch, send: &AddedSend) -> String {
-    let position = |((queue_id, duplicate), offset): ((i32, Option<&Duplicate>), i64)| {
-        let first_id =
-            duplicate.filter(|it| it.is_repeat).map(|it| Value::from(it.first.unique_id().unwrap_or_default()));
-        [queue_id.into(), offset.to_string().into()].into_iter().chain(first_id).collect::<Value>()
-    };
-    let offsets = batch.outcomes(send).map(|outcome| outcome.queue_offset);
-    batch.fates(send).zip(offsets).map(position).collect::<Value>().to_string()
-}
-
-/// A refusal of a send; its response carries the broker's fields like every other.
-pub(super) fn write_send_refusal(
-    config: &BrokerConfig,
-    refusal: &Refusal,
-    serialize_type: SerializeType,
-    opaque: i32,
-    out: &mut Vec<u8>,
-) {
-    let head = Head { remark: Some(&refusal.remark), ..Head::response(refusal.code, opaque) };
-    let mut frame = FrameWriter::begin(out, serialize_type, head);
-    write_broker_fields(config, &mut frame);
-    // A remark is far below the frame limit, so this cannot fail.
-    let _ = frame.finish();
-}
-
-pub(super) fn write_broker_fields(config: &BrokerConfig, frame: &mut FrameWriter<'_>) {
-    frame.ext_str("MSG_REGION", &config.region_id);
-    frame.ext_bool("TRACE_ON", config.trace_on);
 }
 
 pub(super) fn consumer_send_msg_back(call: Call<'_>) -> Handled {

@@ -7,7 +7,6 @@ use rocketmq_auth::{AuditKind, Party};
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::backlog::would_block;
 use rocketmq_broker_core::ops::clients::heartbeat::forget_clients;
-use rocketmq_broker_core::ops::quotas::sends::delay;
 use rocketmq_broker_core::ops::send::wake_consumers;
 use rocketmq_broker_core::ops::traffic::{self, RequestTimer, ResponseMode, Served};
 use rocketmq_codec::{Command, request_code, response_code};
@@ -17,11 +16,12 @@ use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Identity, Serv
 
 use super::blocking::serve_in_order;
 use super::channel::RemotingChannel;
-use super::context::{Call, Front, Session};
+use super::context::{Call, Front, ReplyTo, Session};
 use super::drain::note_client;
 use super::forward::{Forwarding, Routing, routing};
 use super::gate::admit;
-use super::send::{store_batch, write_send_refusal};
+use super::send::store_batch;
+use super::send_reply::refuse_send;
 use super::slow_reads::{is_slow, serve_later};
 use super::table::{Class, row_of};
 
@@ -31,6 +31,7 @@ impl Service for Front {
     fn serve(&self, connection: &Arc<Connection>, session: &mut Session, burst: &mut Burst<'_>) {
         let core = &self.core;
         let timer = RequestTimer::start(core);
+        session.is_measured = timer.is_some();
         let mut blocked = None;
         while let Some(request) = &burst.next_command() {
             if request.is_response() {
@@ -74,7 +75,7 @@ impl Service for Front {
             if handled.is_err() || request.is_oneway() {
                 burst.reply.truncate(before);
             }
-            if would_block(&handled) {
+            if would_block(&handled) || session.blocked_entry.is_some() {
                 (blocked, handled) = (Some(burst.last_frame()), Ok(()));
                 burst.pause();
             }
@@ -83,11 +84,7 @@ impl Service for Front {
                 if request.is_oneway() {
                     self.refused_oneways.note_request(request, refusal);
                 } else if is_send {
-                    write_send_refusal(&core.config(), refusal, request.serialize_type, request.opaque, burst.reply);
-                    if let Some(delay) = delay(core, session.quotas.refusal_due.take()) {
-                        let (connection, frame) = (Arc::clone(connection), burst.reply.split_off(before));
-                        delay.then(move || connection.send(&frame));
-                    }
+                    refuse_send(core, connection, session, refusal, ReplyTo::of(request), burst.reply);
                 } else {
                     refusal.write(burst.reply, request.serialize_type, request.opaque);
                 }
@@ -158,6 +155,8 @@ fn served(request: &Command<'_>, handled: &Handled, answer: &[u8]) -> Option<Ser
     );
     let code = match handled {
         Err(refusal) => refusal.code,
+        // Its handler has counted each entry.
+        Ok(()) if request.code == request_code::SEND_MESSAGES => return None,
         Ok(()) if is_pull && answer.is_empty() => return None,
         // Other requests that wrote nothing get their response after a disk write or a client's response.
         Ok(()) => Command::decode(answer).map_or(response_code::SUCCESS, |answer| answer.code),

@@ -34,5 +34,7 @@ headers! {
         support_heartbeat_v2: Option<bool> = "IS_SUPPORT_HEART_BEAT_V2",
         /// Whether the broker wants the subscriptions again.
         sub_change: Option<bool> = "IS_SUB_CHANGE",
+        /// An extension, which marks this package's broker: whether this client may use SEND_MESSAGES.
+        shared_sends: Option<bool> = "sharedSends",
     }
 }

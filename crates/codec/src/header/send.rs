@@ -72,6 +72,24 @@ headers! {
         copy_id: Option<Cow<'a, str>> = "copyId",
         /// An extension: once a quota has refused a send, the later ones on the connection with the same number are refused too.
         series: Option<i32> = "series",
+        /// An extension: how many milliseconds the client waits for the response. A quota delays that by less.
+        timeout: Option<i64> = "timeout",
+    }
+
+    /// Request header of SEND_MESSAGES, which has the fields that its [entries](crate::message::sends) share.
+    pub struct SendMessagesRequestHeader<'a> {
+        /// Group of the producer.
+        producer_group: Cow<'a, str> = "a" or Cow::Borrowed(""),
+        /// Template for automatic creation of a topic, usually `TBW102`.
+        default_topic: Cow<'a, str> = "c" or Cow::Borrowed(""),
+        /// Queues of an automatically created topic, no more than its template has.
+        default_topic_queue_nums: i32 = "d" or i32::MAX,
+        /// Unit mode.
+        unit_mode: bool = "k" or false,
+        /// The broker the messages are for, by name.
+        broker_name: Option<Cow<'a, str>> = "n",
+        /// As in [`SendMessageRequestHeaderV2`].
+        timeout: Option<i64> = "timeout",
     }
 
     /// Response header of 10, 310 and 320, `SendMessageResponseHeader.java`. The Java client also reads the ext fields `MSG_REGION`
@@ -156,6 +174,7 @@ impl<'a> From<SendMessageRequestHeader<'a>> for SendMessageRequestHeaderV2<'a> {
             retry_age: None,
             copy_id: None,
             series: None,
+            timeout: None,
         }
     }
 }

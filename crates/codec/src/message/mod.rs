@@ -8,6 +8,7 @@ pub mod properties;
 mod pulled;
 mod receipt_handle;
 mod record;
+pub mod sends;
 pub mod sys_flag;
 
 pub use host::HostAddr;

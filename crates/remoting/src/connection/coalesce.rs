@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use super::Connection;
 
@@ -56,7 +55,7 @@ impl Connection {
             Some(tls) => tls.encrypt(frames, &mut outbound.bytes)?,
             None => outbound.bytes.extend_from_slice(frames),
         }
-        self.outbound_bytes.fetch_add(outbound.bytes.len() - before, Ordering::AcqRel);
+        self.count_queued(outbound.bytes.len() - before);
         Ok(())
     }
 

@@ -77,7 +77,12 @@ impl Connection {
         let mut heard = false;
         let mut little_came = false;
         let mut has_backlog = false;
+        let mut written_bytes = 0;
         while self.is_open() {
+            if self.written_bytes() > written_bytes {
+                written_bytes = self.written_bytes();
+                service.wrote();
+            }
             let waiting = self.outbound_bytes();
             if let Some(limited) = pre_auth {
                 pre_auth = limited

@@ -62,6 +62,9 @@ pub trait Service: Send + Sync + 'static {
         let _ = (connection, session);
     }
 
+    /// Bytes that had to wait for the socket have been written.
+    fn wrote(&self) {}
+
     /// Called once for a new connection, before any other callback for it but [`sender`](Self::sender). One that a full pool
     /// refuses causes no further callback.
     fn connected(&self, connection: &Arc<Connection>) {
@@ -137,6 +140,9 @@ pub struct Connection {
     outbound: Mutex<Outbound>,
     /// How many bytes wait, those that the event loop took included.
     outbound_bytes: AtomicUsize,
+    /// How many bytes have ever had to wait, and how many of those are written.
+    queued_bytes: AtomicU64,
+    written_bytes: AtomicU64,
     /// There are outbound bytes for the loop to write, or the connection is to be closed.
     changed: Notify,
     closed: Arc<AtomicBool>,
@@ -169,6 +175,8 @@ impl Connection {
                 ..Outbound::default()
             }),
             outbound_bytes: AtomicUsize::new(0),
+            queued_bytes: AtomicU64::new(0),
+            written_bytes: AtomicU64::new(0),
             changed: Notify::new(),
             closed: Arc::default(),
             finishing: AtomicBool::new(false),
@@ -227,6 +235,25 @@ impl Connection {
         self.outbound_bytes.load(Ordering::Acquire)
     }
 
+    /// Everything sent so far is in the socket once [`written_bytes`](Self::written_bytes) has reached this.
+    pub(crate) fn queued_bytes(&self) -> u64 {
+        self.queued_bytes.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Acquire)
+    }
+
+    fn count_queued(&self, bytes: usize) {
+        self.outbound_bytes.fetch_add(bytes, Ordering::AcqRel);
+        self.queued_bytes.fetch_add(bytes as u64, Ordering::AcqRel);
+    }
+
+    fn count_written(&self, bytes: usize) {
+        self.outbound_bytes.fetch_sub(bytes, Ordering::AcqRel);
+        self.written_bytes.fetch_add(bytes as u64, Ordering::AcqRel);
+    }
+
     /// Milliseconds of uptime at which the last bytes came in.
     pub fn last_read_ms(&self) -> u64 {
         self.last_read_ms.load(Ordering::Relaxed)
@@ -265,7 +292,7 @@ impl Connection {
         }
         if let Some(rest) = frames.get(written..).filter(|rest| !rest.is_empty()) {
             outbound.bytes.extend_from_slice(rest);
-            self.outbound_bytes.fetch_add(rest.len(), Ordering::AcqRel);
+            self.count_queued(rest.len());
             drop(outbound);
             self.changed.notify_one();
         }
@@ -278,7 +305,7 @@ impl Connection {
             return self.send(frames);
         }
         let mut outbound = self.outbound.lock();
-        self.outbound_bytes.fetch_add(frames.len(), Ordering::AcqRel);
+        self.count_queued(frames.len());
         if outbound.bytes.is_empty() {
             std::mem::swap(&mut outbound.bytes, frames);
         } else {
@@ -315,7 +342,7 @@ impl Connection {
         let Outbound { bytes, tls: Some(tls), .. } = &mut *outbound else { return Ok(true) };
         let before = bytes.len();
         encrypt(tls, bytes)?;
-        self.outbound_bytes.fetch_add(bytes.len() - before, Ordering::AcqRel);
+        self.count_queued(bytes.len() - before);
         self.write_outbound(&mut outbound)
     }
 
@@ -325,7 +352,7 @@ impl Connection {
         if let Some(stream) = stream.as_ref().filter(|_| !*taken) {
             let written = self.write_some(stream, bytes)?;
             bytes.drain(..written);
-            self.outbound_bytes.fetch_sub(written, Ordering::AcqRel);
+            self.count_written(written);
         }
         Ok(bytes.is_empty() && !*taken)
     }
@@ -375,7 +402,7 @@ impl Connection {
             }
             let written = self.write_some(stream, writing.rest())?;
             writing.sent += written;
-            self.outbound_bytes.fetch_sub(written, Ordering::AcqRel);
+            self.count_written(written);
             if !writing.rest().is_empty() {
                 return Ok(());
             }

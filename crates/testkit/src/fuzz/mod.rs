@@ -9,6 +9,7 @@ mod receipt_handle;
 mod record;
 mod recovery;
 mod security;
+mod sends;
 
 use std::path::Path;
 
@@ -21,6 +22,7 @@ pub use receipt_handle::receipt_handle;
 pub use record::record;
 pub use recovery::recovery;
 pub use security::{plain_acl, security_settings, users};
+pub use sends::sends;
 
 /// Makes a file, and the directories above it.
 fn write_file(fs: &dyn Fs, path: &Path, bytes: &[u8]) {

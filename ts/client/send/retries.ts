@@ -1,9 +1,8 @@
-import { isRetryable } from '../../client/retry-rule.js'
+import { isRetryable } from '../retry-rule.js'
 import type { RocketMQError, SendAttempt } from '../../errors.js'
 import { NotSupportedError, isOverRate } from '../../errors.js'
-import type { ProducerConfig } from '../options.js'
-import { precedesLaterSends, waitsForBroker } from './failover.js'
-import type { Place } from './key-order.js'
+import type { SendSettings } from './types.js'
+import { waitsForBroker } from './failover.js'
 
 /**
  * Whether a send gets another attempt. This follows `impl/producer/DefaultMQProducerImpl.java#sendDefaultImpl` for promises and
@@ -13,7 +12,7 @@ import type { Place } from './key-order.js'
  * @packageDocumentation
  */
 
-/** The broker delays the response to a send over its quota by up to 2 s. With less time left, an attempt could be stored and time out. */
+/** A broker up to 5dd27e00 delays a send over its quota by up to 2 s. With less time left, an attempt could be stored and time out. */
 const QUOTA_ATTEMPT_MS = 2_250
 
 /** How the caller gets the result of a send. */
@@ -30,7 +29,7 @@ export interface RetryState {
 }
 
 /** Whether a send that has time left is attempted again after this error, which is among its attempts. */
-export function mayRetry(config: ProducerConfig, send: RetryState, error: RocketMQError, leftMs: number): boolean {
+export function mayRetry(config: SendSettings, send: RetryState, error: RocketMQError, leftMs: number): boolean {
   if (waitsForBroker(error)) return send.mode !== 'oneway'
   if (isOverRate(error)) {
     // The broker paces these attempts. A later send to the same queue may have been accepted, and must not come first.
@@ -41,34 +40,24 @@ export function mayRetry(config: ProducerConfig, send: RetryState, error: Rocket
   return error instanceof NotSupportedError || isRetryable(error, config.retryResponseCodes, send.mode === 'callback')
 }
 
-/**
- * Whether a send with an ordering key may go when it is its turn. It fails rather than be stored behind a later one, and does not wait
- * for a broker while the producer shuts down.
- *
- * @param error of its last attempt, if it has had one
- */
-export function mayRepeatInOrder(place: Place, error: RocketMQError | undefined, isShuttingDown: boolean): boolean {
-  if (error === undefined) return true
-  return (!place.isOvertaken || precedesLaterSends(error)) && !(isShuttingDown && waitsForBroker(error))
-}
-
 /** Whether a message that may have been stored is sent to the next master. A producer that has turned retries off gets the error. */
-export function followsFailover(config: ProducerConfig, { mode }: RetryState): boolean {
+export function followsFailover(config: SendSettings, { mode }: RetryState): boolean {
   return configuredRetries(config, mode) > 0
 }
 
 /** The timeout of the next attempt, which leaves time for a retry if one may follow. */
-export function attemptTimeoutMs(config: ProducerConfig, send: RetryState, leftMs: number): number {
+export function attemptTimeoutMs(config: SendSettings, send: Omit<RetryState, 'hasQueue'>, leftMs: number): number {
   const { sendMsgMaxTimeoutPerRequest: maxMs } = config
   return maxMs >= 0 && retriesLeft(config, send) > 0 ? Math.min(leftMs, maxMs) : leftMs
 }
 
 /** How many attempts may follow the next one. */
-function retriesLeft(config: ProducerConfig, { mode, isPinned, attempts }: RetryState): number {
-  const allowed = mode === 'oneway' || (mode === 'promise' && isPinned) ? 0 : configuredRetries(config, mode)
+function retriesLeft(config: SendSettings, { mode, isPinned, attempts }: Omit<RetryState, 'hasQueue'>): number {
+  const getsOneAttempt = mode === 'promise' && isPinned && config.retriesFixedQueues !== true
+  const allowed = mode === 'oneway' || getsOneAttempt ? 0 : configuredRetries(config, mode)
   return allowed - (attempts?.filter(({ error }) => !waitsForBroker(error)).length ?? 0)
 }
 
-function configuredRetries(config: ProducerConfig, mode: SendMode): number {
+function configuredRetries(config: SendSettings, mode: SendMode): number {
   return mode === 'callback' ? config.retryTimesWhenSendAsyncFailed : config.retryTimesWhenSendFailed
 }

@@ -1,4 +1,4 @@
-import type { ClientInstance } from '../../client/client-instance.js'
+import type { ClientInstance } from '../client-instance.js'
 import type { SendAttempt } from '../../errors.js'
 import { BrokerError, NotSupportedError, SendError, TimeoutError, doctorHint, isOverRate } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'

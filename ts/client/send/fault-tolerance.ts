@@ -1,10 +1,9 @@
 import type { RocketMQError } from '../../errors.js'
 import { BrokerError, BusyError, ClientStateError, InvalidArgumentError } from '../../errors.js'
-import type { ClientInstance } from '../../client/client-instance.js'
+import type { ClientInstance } from '../client-instance.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { MQFaultStrategy } from '../../route/fault-strategy.js'
-import type { ProducerConfig } from '../options.js'
-import type { PublishTable } from '../publish-table.js'
+import type { PublishTable } from './publish-table.js'
 
 /**
  * The fault strategy of a producer, with its detector started; undefined when `sendLatencyFaultEnable` is off. A broker
@@ -12,7 +11,7 @@ import type { PublishTable } from '../publish-table.js'
  * `impl/producer/DefaultMQProducerImpl.java#<init>`.
  */
 export function startFaultStrategy(
-  config: ProducerConfig,
+  config: ConstructorParameters<typeof MQFaultStrategy>[0] & { readonly sendLatencyFaultEnable: boolean },
   instance: ClientInstance,
   table: PublishTable
 ): MQFaultStrategy | undefined {

@@ -22,11 +22,11 @@ export interface TopicCheck {
 
 /** Finds out which topics deliver by priority; Apache's routes do not have a topic's type. */
 export class PriorityTopics {
-  readonly #context: Sender
+  readonly #sender: Sender
   readonly #checks = new Map<string, TopicCheck>()
 
-  constructor(context: Sender) {
-    this.#context = context
+  constructor(sender: Sender) {
+    this.#sender = sender
   }
 
   /** The current knowledge. Starts a lookup if one is due. */
@@ -36,7 +36,7 @@ export class PriorityTopics {
     const overdueMs = timers.now() - check.recheckAtMs
     // A steady sender never waits for a recheck. After a pause, a whole burst could lose its priorities before the response.
     if (overdueMs >= RECHECK_MS && check.kind !== 'priority' && check.pending === undefined) check.kind = undefined
-    if (check.kind === 'priority') this.#context.table.get(topic)?.notePriorities()
+    if (check.kind === 'priority') this.#sender.table.get(topic)?.notePriorities()
     if (overdueMs >= 0) check.pending ??= this.#lookUp(topic, check)
     return check
   }
@@ -55,21 +55,22 @@ export class PriorityTopics {
 
   /** The first broker that responds decides, so that a frozen one delays no send. */
   async #kindOf(topic: string): Promise<TopicKind> {
-    const { table } = this.#context
+    const { table } = this.#sender
     const { messageQueues } = table.get(topic) ?? (await table.find(topic))
     const oneOfEach = new Map(messageQueues.map(mq => [table.brokerNameOf(mq), mq]))
     return Promise.any([...oneOfEach.values()].map(async mq => this.#kindAt(await table.masterAddress(mq), topic)))
   }
 
   async #kindAt(address: string, topic: string): Promise<TopicKind> {
-    const { instance, table, config } = this.#context
+    const { instance, table, settings } = this.#sender
     const request = { code: RequestCode.GET_TOPIC_CONFIG, extFields: { topic: table.wireTopic(topic) } }
-    const response = await instance.remoting.invoke(address, request, { timeoutMs: config.sendMsgTimeout })
+    const response = await instance.remoting.invoke(address, request, { timeoutMs: settings.sendMsgTimeout })
     const { code } = response
     // A send is about to create it, without attributes.
     if (code === ResponseCode.TOPIC_NOT_EXIST) return 'ordinary'
     if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return isBefore5(response.version) ? 'ordinary' : 'hidden'
-    if (code === ResponseCode.NO_PERMISSION) return 'hidden'
+    // A producer needs only `Pub`, and the routes of our brokers tell the type too.
+    if (code === ResponseCode.NO_PERMISSION) return (await table.find(topic)).hasPriorities ? 'priority' : 'hidden'
     if (code !== ResponseCode.SUCCESS) throw new BrokerError(code, response.remark, address, request.code)
     const parsed = parseFastJson(response.body, 'the topic configuration') as { attributes?: Record<string, unknown> }
     return parsed.attributes?.['message.type'] === 'PRIORITY' ? 'priority' : 'ordinary'

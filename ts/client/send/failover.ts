@@ -27,6 +27,11 @@ export function noteUnconfirmed(error: RocketMQError): void {
   unconfirmed.add(error)
 }
 
+/** Whether the attempt which failed with this error was stored. */
+export function isUnconfirmed(error: RocketMQError): boolean {
+  return unconfirmed.has(error)
+}
+
 /**
  * Whether a failed attempt was stored before any later send that was acknowledged, so that a retry only finds its message. A master
  * serves a connection in order and refuses at once, so that holds for one whose response is late too.

@@ -1,11 +1,47 @@
 import Long from 'long'
-import { ProtocolError, shortened } from '../../errors.js'
+import { BrokerError, ProtocolError, type RocketMQError, shortened } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
-import type { RemotingCommand } from '../../remoting/types.js'
-import type { SendResult, SendStatus } from '../types.js'
+import { ResponseCode, sendCodeOf } from '../../remoting/request-code.js'
+import type { RemotingCommand, Sent } from '../../remoting/types.js'
+import { noteUnconfirmed } from './failover.js'
+import { noDeduplicationError } from './failure.js'
+import { type SendResult, SendStatus, sendStatusOf } from './result.js'
+import type { SendContent } from './types.js'
 
 /** The region of a broker that reports none (`MixAll#DEFAULT_TRACE_REGION_ID`). */
-export const DEFAULT_REGION = 'DefaultRegion'
+const DEFAULT_REGION = 'DefaultRegion'
+
+/** The result for the short form of a response. `mq` is where the send went. */
+export function resultOf(sent: Sent, mq: MessageQueue, msgId: string, uniqueId: string): SendResult {
+  const { code, queueId } = sent
+  return {
+    sendStatus: code === ResponseCode.SUCCESS ? SendStatus.SEND_OK : sendStatusOf(code)!,
+    msgId,
+    offsetMsgId: sent.offsetMsgId,
+    messageQueue: mq.queueId === queueId ? mq : new MessageQueue(mq.topic, mq.brokerName, queueId),
+    queueOffset: new Long(sent.queueOffsetLow, sent.queueOffsetHigh),
+    transactionId: uniqueId,
+    recallHandle: sent.recallHandle,
+    regionId: sent.regionId ?? DEFAULT_REGION,
+    traceOn: sent.traceOn
+  }
+}
+
+/** The error for a response that refuses a send, and whether no other attempt could succeed. */
+export function readRefusal(
+  { code, remark, extFields }: RemotingCommand,
+  content: SendContent,
+  brokerName: string,
+  address: string | undefined
+): { error: RocketMQError; isFinal: boolean } {
+  if (content.deduplicationIds !== undefined && code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
+    return { error: noDeduplicationError(brokerName, content.topic), isFinal: true }
+  }
+  const error = new BrokerError(code, remark, address ?? brokerName, sendCodeOf(content))
+  // The master has stored it, but its replicas have not confirmed that.
+  if (extFields['msgId'] !== undefined) noteUnconfirmed(error)
+  return { error, isFinal: false }
+}
 
 /**
  * Parses a send response (`impl/MQClientAPIImpl.java#processSendResponse`).

@@ -1,41 +1,41 @@
-import { toError } from '../errors.js'
-import { queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../client/namespace.js'
-import { MessageQueue, keepTemplate, templateOf } from '../message/message-queue.js'
-import type { SendTemplate } from '../remoting/types.js'
-import type { ClientInstance, ProducerInner } from '../client/client-instance.js'
-import type { ClientStatus } from '../client/client-status.js'
-import { isLogical } from '../route/logical-queues.js'
-import { noQueueToWriteTo } from '../route/no-queue.js'
-import { ServiceState } from '../client/service-state.js'
-import type { TopicRouteData } from '../route/topic-route-data.js'
-import { TopicPublishInfo } from '../route/topic-publish-info.js'
-import type { ProducerConfig } from './options.js'
-import { timers } from '../timers.js'
+import { toError } from '../../errors.js'
+import { queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../namespace.js'
+import { MessageQueue } from '../../message/message-queue.js'
+import { RETRY_PREFIX } from '../../message/topics.js'
+import type { ClientInstance, ProducerInner } from '../client-instance.js'
+import type { ClientStatus } from '../client-status.js'
+import { isLogical } from '../../route/logical-queues.js'
+import { noQueueToWriteTo } from '../../route/no-queue.js'
+import { ServiceState } from '../service-state.js'
+import { type TopicRouteData, byBrokerName } from '../../route/topic-route-data.js'
+import { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { SendSettings } from './types.js'
+import { timers } from '../../timers.js'
 
 const REFRESH_INTERVAL_MS = 1_000
 
-/** The number of tables created so far. */
-let tables = 0
+/** The brokers on which sends have yet to create a new topic, by the template's route. */
+interface Creation {
+  route: TopicRouteData
+  readonly untilMs: number
+}
 
 /**
- * The topics a producer sends to: their queues, and the header templates of its sends. Topics are keyed by their wire
+ * The topics a producer sends to: their queues. Topics are keyed by their wire
  * names; queues carry the topic name without the namespace.
  */
 export class PublishTable implements ProducerInner {
   readonly status: ClientStatus | undefined
-  /** The key of its cached templates, from 1. */
-  readonly #number = ++tables
   readonly #instance: ClientInstance
-  readonly #config: ProducerConfig
+  readonly #config: SendSettings
   readonly #infos = new Map<string, TopicPublishInfo | undefined>()
   /** The last lookup, cached because most sends go to one topic. */
   #lastTopic: string | undefined
   #lastInfo: TopicPublishInfo | undefined
   #refreshedMs = 0
-  /** By the kind of send, and by queue. */
-  readonly #templates: Map<string, SendTemplate>[] = []
+  readonly #creations = new Map<string, Creation>()
 
-  constructor(instance: ClientInstance, config: ProducerConfig, status?: ClientStatus) {
+  constructor(instance: ClientInstance, config: SendSettings, status?: ClientStatus) {
     this.status = status
     this.#instance = instance
     this.#config = config
@@ -47,6 +47,7 @@ export class PublishTable implements ProducerInner {
   }
 
   isPublishTopicNeedUpdate(topic: string): boolean {
+    if (timers.now() >= (this.#creations.get(topic)?.untilMs ?? Infinity)) return true
     return this.#infos.has(topic) && this.#usable(topic) === undefined
   }
 
@@ -55,7 +56,23 @@ export class PublishTable implements ProducerInner {
     const name = this.userTopic(topic)
     this.#lastTopic = undefined
     this.#lastInfo = undefined
-    this.#infos.set(topic, new TopicPublishInfo(name, route, this.#infos.get(topic)))
+    this.#infos.set(topic, new TopicPublishInfo(name, this.#withTemplate(topic, route), this.#infos.get(topic)))
+  }
+
+  /** Stops using a topic, or all. The next send looks it up again. */
+  forget(topic?: string): void {
+    for (const each of topic === undefined ? [...this.#infos.keys()] : [this.wireTopic(topic)]) {
+      this.#infos.delete(each)
+      this.#creations.delete(each)
+    }
+    this.#lastTopic = undefined
+  }
+
+  /** A send has failed, so the brokers of the template may be unable to create its topic. Only its own route counts now. */
+  distrustTemplate(name: string): void {
+    const topic = this.wireTopic(name)
+    const route = this.#creations.delete(topic) ? this.#instance.routes.get(topic) : undefined
+    if (route !== undefined) this.updateTopicRoute(topic, route)
   }
 
   /** The name of a topic on the wire. */
@@ -101,6 +118,19 @@ export class PublishTable implements ProducerInner {
     return this.#instance.masterAddress(wireQueue)
   }
 
+  /** Looks up the master of a queue until its broker is in use. @throws RouteError if it has none */
+  async useMaster(mq: MessageQueue): Promise<void> {
+    await this.masterAddress(mq)
+    const brokerName = this.brokerNameOf(mq)
+    // That may have been the last address of a broker which is in no route any more.
+    if (this.#instance.routes.masterAddress(brokerName) === undefined) throw this.#instance.brokerNotExist(brokerName)
+  }
+
+  /** The last publish info of a topic, even if it has no writable queue now. */
+  last(topic: string): TopicPublishInfo | undefined {
+    return this.#infos.get(this.wireTopic(topic))
+  }
+
   /** The cached publish info of a topic, if it has a writable queue. */
   get(topic: string): TopicPublishInfo | undefined {
     if (topic === this.#lastTopic) return this.#lastInfo
@@ -119,12 +149,18 @@ export class PublishTable implements ProducerInner {
   async find(name: string): Promise<TopicPublishInfo> {
     const topic = this.wireTopic(name)
     if (!this.#infos.has(topic)) this.#infos.set(topic, undefined)
-    const { createTopicKey, defaultTopicQueueNums } = this.#config
+    const { createTopicKey } = this.#config
+    // A heartbeat creates a retry topic with one queue, and Apache's broker responds before that has a route.
+    const defaultTopicQueueNums = topic.startsWith(RETRY_PREFIX) ? 1 : this.#config.defaultTopicQueueNums
     const own = await this.#instance.updateTopicRoute(topic)
     // The lookup was shared, and notified its clients before this topic was added here.
-    if (own !== undefined && this.#usable(topic) === undefined) this.updateTopicRoute(topic, own)
+    if (own !== undefined) this.#adopt(topic, own)
     if (own === undefined && this.#usable(topic) === undefined) {
-      await this.#instance.updateTopicRoute(topic, { createTopicKey, defaultTopicQueueNums })
+      const route = await this.#instance.updateTopicRoute(topic, { createTopicKey, defaultTopicQueueNums })
+      if (route !== undefined) {
+        this.#adopt(topic, route)
+        this.#creations.set(topic, { route, untilMs: timers.now() + this.#instance.config.pollNameServerInterval })
+      }
     }
     const found = this.#usable(topic)
     if (found !== undefined) return found
@@ -147,35 +183,33 @@ export class PublishTable implements ProducerInner {
     })
   }
 
-  /** The header template for sends to a queue. */
-  template(mq: MessageQueue, batch: boolean, reply = false, once = false): SendTemplate {
-    const plain = !batch && !reply && !once
-    const kept = plain ? templateOf(mq, this.#number) : undefined
-    if (kept !== undefined) return kept as SendTemplate
-    const brokerName = this.brokerNameOf(mq)
-    // A logical queue may move to another broker.
-    const isMoving = brokerName !== mq.brokerName
-    const key = isMoving ? `${mq.key}@${brokerName}` : mq.key
-    const templates = (this.#templates[Number(batch) + 2 * Number(reply) + 4 * Number(once)] ??= new Map())
-    let template = templates.get(key)
-    if (template === undefined) {
-      const { producerGroup, createTopicKey, defaultTopicQueueNums, unitMode } = this.#config
-      template = this.#instance.remoting.sendTemplate({
-        producerGroup,
-        topic: this.wireTopic(mq.topic),
-        defaultTopic: createTopicKey,
-        defaultTopicQueueNums,
-        queueId: mq.queueId,
-        brokerName,
-        unitMode,
-        batch,
-        reply,
-        once
-      })
-      templates.set(key, template)
+  /**
+   * A topic that a send creates exists on one broker first, and that route arrives at once. Taken as it is, it would
+   * keep all further sends there, so the template's other brokers stay in it for one `pollNameServerInterval`.
+   */
+  #withTemplate(topic: string, route: TopicRouteData): TopicRouteData {
+    const creation = this.#creations.get(topic)
+    if (creation === undefined) return route
+    const lacksTopic = ({ brokerName }: { brokerName: string }): boolean =>
+      !route.queueDatas.some(data => data.brokerName === brokerName)
+    const queueDatas = creation.route.queueDatas.filter(lacksTopic)
+    const brokerDatas = creation.route.brokerDatas.filter(lacksTopic)
+    if (queueDatas.length === 0 || timers.now() >= creation.untilMs) {
+      this.#creations.delete(topic)
+      return route
     }
-    if (plain && !isMoving) keepTemplate(mq, this.#number, template)
-    return template
+    creation.route = { ...creation.route, queueDatas, brokerDatas }
+    return {
+      ...route,
+      queueDatas: [...route.queueDatas, ...queueDatas].sort(byBrokerName),
+      brokerDatas: [...route.brokerDatas, ...brokerDatas].sort(byBrokerName)
+    }
+  }
+
+  #adopt(topic: string, route: TopicRouteData): void {
+    if (this.#usable(topic) !== undefined) return
+    if (!this.#infos.has(topic)) this.#infos.set(topic, undefined)
+    this.updateTopicRoute(topic, route)
   }
 
   #usable(topic: string): TopicPublishInfo | undefined {

@@ -1,0 +1,73 @@
+//! SEND_MESSAGES: the sends that share a frame. Each is authorized, counted and stored as if it had come alone.
+
+use rocketmq_auth::Actions;
+use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::ops::access::authorize;
+use rocketmq_broker_core::ops::backlog::would_block;
+use rocketmq_broker_core::ops::traffic::ResponseMode;
+use rocketmq_codec::header::{SendMessageRequestHeaderV2, SendMessagesRequestHeader};
+use rocketmq_codec::message::sends::{Entries, Entry};
+use rocketmq_codec::{Command, Refusal, response_code};
+use rocketmq_remoting::reply::{Handled, header};
+
+use super::context::{Call, ReplyTo};
+use super::gate::refusal;
+use super::permission::visit_destination;
+use super::send::add_send;
+use super::send_reply::{refuse_send, write_send_refusal};
+
+pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
+    let request = call.request;
+    if request.is_oneway() {
+        return Err(Refusal::new(response_code::INVALID_PARAMETER, "sends that share a frame cannot be one-way"));
+    }
+    let common: SendMessagesRequestHeader<'_> = header(request)?;
+    let entries =
+        Entries::new(request.body).map_err(|error| Refusal::new(response_code::MESSAGE_ILLEGAL, error.to_string()))?;
+    let first = call.session.blocked_entry.take().unwrap_or(0);
+    let is_measured = call.session.is_measured;
+    for (index, entry) in (0..).zip(entries).skip(first.into()) {
+        let (code, header) = (entry.request_code(), entry.header(&common));
+        let to = ReplyTo { entry: Some(index), ..ReplyTo::of(request) };
+        let added =
+            check_permission(&call, &entry, &header).and_then(|()| add_send(&mut call, code, &header, entry.body, to));
+        if would_block(&added) {
+            call.session.blocked_entry = Some(index);
+            return Ok(());
+        }
+        if let Err(refusal) = &added {
+            refuse_send(call.core, call.connection, call.session, refusal, to, call.out);
+        }
+        if is_measured {
+            let response = added.map_or_else(|refusal| refusal.code, |()| response_code::SUCCESS);
+            call.session.served.push((code, response, ResponseMode::AtOnce));
+        }
+    }
+    Ok(())
+}
+
+fn check_permission(call: &Call<'_>, entry: &Entry<'_>, header: &SendMessageRequestHeaderV2<'_>) -> Handled {
+    let Call { front, core, connection, request, user, .. } = call;
+    let config = front.access.config();
+    if !config.authentication_enabled || !config.authorizes(entry.request_code()) {
+        return Ok(());
+    }
+    let Some(user) = user else {
+        return Err(Refusal::new(response_code::NO_PERMISSION, "sends that share a frame must be signed"));
+    };
+    if user.is_super() {
+        return Ok(());
+    }
+    visit_destination(core, header, entry.body, Actions::PUB, |resource, actions| {
+        authorize(user, resource, actions, connection.peer().ip())
+            .map_err(|denied| refusal(front, connection, request, denied))
+    })
+}
+
+/// Refuses the entries from `first` on. A refusal of the whole request would also cover those that are stored.
+pub(super) fn refuse_rest(core: &Core, request: &Command<'_>, first: u16, refusal: &Refusal, out: &mut Vec<u8>) {
+    let count = Entries::new(request.body).map_or(0, |entries| entries.len());
+    for index in (0..).take(count).skip(first.into()) {
+        write_send_refusal(&core.config(), refusal, ReplyTo { entry: Some(index), ..ReplyTo::of(request) }, out);
+    }
+}

@@ -1,0 +1,79 @@
+import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import type { RemotingCommand } from '../remoting/types.js'
+import { isBefore5 } from '../remoting/version.js'
+import { encodeHeartbeat } from './heartbeat.js'
+import type { Remoting } from './remoting.js'
+
+/** What the broker at the other end of a connection can do. */
+export interface Features {
+  /** A 4.x broker accepts timers and batch headers, but stores them incorrectly. */
+  readonly isBefore5: boolean
+  /** Whether it takes sends that share a frame. */
+  readonly takesSharedFrames: boolean
+  /** Whether it is this package's, which stores the sends of a connection in order. Undefined until that is known. */
+  readonly isOwn: boolean | undefined
+}
+
+/** The features in the response to a heartbeat. Brokers up to 5dd27e00 respond as Apache's 5.x does. */
+export function featuresIn({ version, extFields }: RemotingCommand): Features {
+  const { sharedSends } = extFields
+  if (sharedSends !== undefined) return { isBefore5: false, takesSharedFrames: sharedSends === 'true', isOwn: true }
+  const isOld = isBefore5(version)
+  return { isBefore5: isOld, takesSharedFrames: false, isOwn: isOld ? false : undefined }
+}
+
+/** The features of each connected broker. They come with its first heartbeat, and end with its connection. */
+export class BrokerFeatures {
+  readonly #remoting: Remoting
+  readonly #clientId: string
+  readonly #known = new Map<string, Features>()
+  readonly #requests = new Map<string, Promise<void>>()
+
+  constructor(remoting: Remoting, clientId: string) {
+    this.#remoting = remoting
+    this.#clientId = clientId
+  }
+
+  /** Undefined until the broker has responded on its current connection. */
+  of(address: string): Features | undefined {
+    return this.#known.get(address)
+  }
+
+  /** A heartbeat has got its response. */
+  note(address: string, features: Features): void {
+    const isOwn = features.isOwn ?? this.#known.get(address)?.isOwn
+    this.#known.set(address, { ...features, isOwn })
+  }
+
+  /** The next connection may lead to another release. */
+  forget(address: string): void {
+    this.#known.delete(address)
+  }
+
+  /**
+   * Makes the one request that tells more than is known. Calls for one broker share it.
+   *
+   * @throws the errors of a request
+   */
+  learnMore(address: string, producerGroup: string, timeoutMs: number): Promise<void> {
+    let request = this.#requests.get(address)
+    if (request === undefined) {
+      request = this.#ask(address, producerGroup, timeoutMs).finally(() => this.#requests.delete(address))
+      this.#requests.set(address, request)
+    }
+    return request
+  }
+
+  async #ask(address: string, producerGroup: string, timeoutMs: number): Promise<void> {
+    const known = this.#known.get(address)
+    if (known === undefined) {
+      // Every response carries the version, also a refusal.
+      const heartbeat = { code: RequestCode.HEART_BEAT, body: encodeHeartbeat(this.#clientId, [producerGroup], []) }
+      this.note(address, featuresIn(await this.#remoting.invoke(address, heartbeat, { timeoutMs })))
+      return
+    }
+    // Only sends to lite topics need this, because Apache's broker logs an error for it.
+    const { code } = await this.#remoting.invoke(address, { code: RequestCode.GET_BROKER_READINESS }, { timeoutMs })
+    this.#known.set(address, { ...known, isOwn: code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED })
+  }
+}

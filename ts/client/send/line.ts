@@ -1,0 +1,230 @@
+import type { RocketMQError } from '../../errors.js'
+import { Heap } from '../../heap.js'
+import { waitsForBroker } from './failover.js'
+import { Flight, sharesKey } from './flight.js'
+import type { Pulse } from './pulse.js'
+
+/** A send with state of its own, as its line sees it. */
+export interface LineSend {
+  /** Its position in the order of the calls. */
+  readonly serial: number
+  readonly isEnded: boolean
+  /** Whether it stays in this line through failures. Other sends are retried elsewhere, and only wait for their turn here. */
+  readonly keepsPlace: boolean
+  /** Where it would go now, if that is known. */
+  readonly address: string | undefined
+  /** Its lite topic or ordering key. */
+  readonly key: string | undefined
+  /** Set once a later send with its key has been stored. Another attempt would put it behind that one. */
+  isOvertaken: boolean
+  /** Whether it has to wait until the earlier sends with its key have ended, because the broker may reorder them. */
+  readonly needsTurn: boolean
+  /** Returns whether it can go. Otherwise it gets what it lacks, and then calls {@link Line.advance}. */
+  prepare(): boolean
+  /** Its turn has come. If it keeps its place, it is in flight until {@link Line.attemptEnded}. */
+  go(isProbe: boolean): void
+  /** It is no longer in this line, and goes as soon as it can. */
+  leaveLine(): void
+  /** Fails it, because the broker is unavailable and the producer shuts down. */
+  giveUp(cause: RocketMQError): void
+}
+
+/** An automatic batch that still takes messages. */
+export interface OpenBatch {
+  /** Makes it a send, which enters the line; never throws. */
+  launch(): void
+}
+
+/**
+ * - `flowing`: sends leave as soon as they and all earlier ones are ready.
+ * - `paused`: the broker is unavailable, and nothing leaves until the next beat of the pulse.
+ * - `probing`: an attempt has failed. Once none is in flight, the first send leaves alone.
+ * - `resuming`: a send was stored again. Once none is in flight, all leave.
+ */
+type State = 'flowing' | 'paused' | 'probing' | 'resuming'
+
+/**
+ * Owns the order of the sends to one queue. They share a connection, and our broker stores them in that order, so
+ * normally all are in flight together and the line only counts them. It holds those that have to wait: for their own
+ * compression, for earlier sends, or for the broker.
+ *
+ * Sends that have no queue yet wait in a line of their topic, by the same rules.
+ */
+export class Line {
+  /** The end of the line, which whatever comes next closes. */
+  openBatch: OpenBatch | undefined = undefined
+  /** Why the line does not flow. */
+  cause: RocketMQError | undefined = undefined
+  readonly #pulse: Pulse
+  #state: State = 'flowing'
+  /** Those that end while they wait stay in here until they are first. */
+  readonly #waiting = new Heap<LineSend>((a, b) => a.serial < b.serial)
+  /** By key, the send that has the turn and then those that wait for it. */
+  #turns: Map<string, Set<LineSend>> | undefined
+  /** Only those that keep their place. */
+  readonly #flight = new Flight()
+  #isAdvancing = false
+
+  constructor(pulse: Pulse) {
+    this.#pulse = pulse
+  }
+
+  get isIdle(): boolean {
+    return this.#flight.isEmpty && this.#first() === undefined
+  }
+
+  /**
+   * Whether a new send may leave without entering the line.
+   *
+   * @param serial 0 unless it keeps its place, and is then in flight from now on
+   */
+  lets(address: string, serial: number, key: string | undefined): boolean {
+    if (this.#state !== 'flowing') return serial === 0
+    if (this.#waiting.first !== undefined || this.#turns !== undefined) return false
+    if (serial === 0) return true
+    if (!this.#mayUse(address)) return false
+    this.#flight.add(serial, key, address)
+    return true
+  }
+
+  /** Adds a send at its position, and lets it go if nothing holds it. */
+  enter(send: LineSend): void {
+    if (this.#state !== 'flowing' && !send.keepsPlace) return send.leaveLine()
+    this.#waiting.push(send)
+    // What the sends lack is fetched for all at once, and not for each when it is first.
+    if (this.#state === 'flowing' && this.#waiting.first !== send) send.prepare()
+    this.advance()
+  }
+
+  /** Takes back a send whose attempt has failed, and holds the later ones until it is stored. */
+  takeBack(send: LineSend, error: RocketMQError): void {
+    if (this.#flight.isOvertaken(send.serial)) send.isOvertaken = true
+    const wasFlowing = this.#state === 'flowing'
+    this.cause = error
+    if (waitsForBroker(error)) {
+      this.#state = 'paused'
+      this.#pulse.atNextBeat(this.#probe)
+    } else if (this.#state !== 'paused') {
+      this.#state = 'probing'
+    }
+    this.#waiting.push(send)
+    // Turns are given out again in call order. Otherwise this send could wait for a later one.
+    for (const [, ...followers] of this.#turns?.values() ?? []) for (const each of followers) this.#waiting.push(each)
+    this.#turns = undefined
+    if (wasFlowing) this.#dismissOthers()
+    this.advance()
+  }
+
+  /** An attempt that keeps its place is no longer in flight. */
+  attemptEnded(serial: number, isStored: boolean): void {
+    const key = this.#flight.remove(serial, isStored)
+    if (isStored && this.#state !== 'flowing') {
+      this.#state = 'resuming'
+      this.#overtake(serial, key)
+    }
+    if (this.#flight.isEmpty) this.advance()
+  }
+
+  /** A send has succeeded or failed for good. */
+  ended(send: LineSend): void {
+    const turn = send.key === undefined ? undefined : this.#turns?.get(send.key)
+    if (turn !== undefined) this.#endTurn(turn, send)
+    this.advance()
+  }
+
+  /** Fails the sends that wait for an unavailable broker. */
+  stopWaiting(): void {
+    const { cause } = this
+    if (cause === undefined || !waitsForBroker(cause) || this.#state === 'resuming') return
+    for (const send of this.#takeAll()) send.giveUp(cause)
+  }
+
+  /** Lets the first sends go. They may end at once and call this again, so it is a loop. */
+  advance(): void {
+    if (this.#isAdvancing) return
+    this.#isAdvancing = true
+    for (let send; (send = this.#next()) !== undefined;) {
+      if (!this.#takeTurn(send)) continue
+      if (send.keepsPlace) this.#flight.add(send.serial, send.key, send.address)
+      send.go(this.#state === 'probing')
+    }
+    this.#isAdvancing = false
+  }
+
+  /** Removes the first send if it may go. */
+  #next(): LineSend | undefined {
+    const send = this.#first()
+    if (this.#state !== 'flowing') {
+      if (!this.#flight.isEmpty) return undefined
+      if (this.#state === 'resuming' || send === undefined) this.#flow()
+      if (this.#state === 'paused') return undefined
+    }
+    if (send === undefined || !send.prepare()) return undefined
+    if (send.keepsPlace && !this.#mayUse(send.address)) return undefined
+    return this.#waiting.shift()
+  }
+
+  #first(): LineSend | undefined {
+    while (this.#waiting.first?.isEnded === true) this.#waiting.shift()
+    return this.#waiting.first
+  }
+
+  /** A send to a new master would overtake those that are still in flight to the former one, and will be repeated. */
+  #mayUse(address: string | undefined): boolean {
+    return this.#flight.isEmpty || address === this.#flight.address
+  }
+
+  #overtake(serial: number, key: string | undefined): void {
+    if ((this.#waiting.first?.serial ?? Infinity) > serial) return
+    for (const earlier of this.#waiting.items) {
+      if (earlier.serial < serial && sharesKey(earlier.key, key)) earlier.isOvertaken = true
+    }
+  }
+
+  #flow(): void {
+    this.#state = 'flowing'
+    this.cause = undefined
+  }
+
+  readonly #probe = (): void => {
+    if (this.#state !== 'paused') return
+    this.#state = 'probing'
+    this.advance()
+  }
+
+  /** Sends that may go to any broker do not wait for this one. */
+  #dismissOthers(): void {
+    const all = this.#takeAll()
+    for (const send of all) if (send.keepsPlace) this.#waiting.push(send)
+    for (const send of all) if (!send.keepsPlace) send.leaveLine()
+  }
+
+  #takeAll(): LineSend[] {
+    const all = []
+    while (this.#first() !== undefined) all.push(this.#waiting.shift()!)
+    return all
+  }
+
+  /** Returns false if the send has to wait for another with its key. */
+  #takeTurn(send: LineSend): boolean {
+    if (send.key === undefined) return true
+    const turn = this.#turns?.get(send.key)
+    if (turn !== undefined) return firstOf(turn.add(send)) === send
+    if (send.needsTurn) (this.#turns ??= new Map()).set(send.key, new Set([send]))
+    return true
+  }
+
+  #endTurn(turn: Set<LineSend>, send: LineSend): void {
+    const hadTurn = firstOf(turn) === send
+    turn.delete(send)
+    if (!hadTurn) return
+    if (turn.size > 0 && send.needsTurn) return this.#waiting.push(firstOf(turn))
+    for (const follower of turn) this.#waiting.push(follower)
+    this.#turns!.delete(send.key!)
+    if (this.#turns!.size === 0) this.#turns = undefined
+  }
+}
+
+function firstOf(turn: ReadonlySet<LineSend>): LineSend {
+  return turn.values().next().value!
+}

@@ -1,0 +1,35 @@
+import type { MessageQueue } from '../../message/message-queue.js'
+import { isLiteHalf } from './content.js'
+import type { Sender } from './sender.js'
+import type { SendContent } from './types.js'
+
+/** For the request that tells whether a broker keeps the order of a lite topic. No send waits for it. */
+const BACKGROUND_TIMEOUT_MS = 3_000
+
+/**
+ * The lookup that has to succeed before a send can leave: of its topic's route, its broker's master, or what that can
+ * do. Undefined if nothing is missing. Concurrent lookups of one thing share their request.
+ *
+ * @param mq undefined while it has no queue
+ */
+export function findMissing(
+  { table, instance, settings }: Sender,
+  content: SendContent,
+  mq: MessageQueue | undefined,
+  timeoutMs: () => number
+): (() => Promise<unknown>) | undefined {
+  if (mq === undefined) return table.get(content.topic) === undefined ? () => table.find(content.topic) : undefined
+  const address = instance.routes.masterAddress(table.brokerNameOf(mq))
+  if (address === undefined) return () => table.useMaster(mq)
+  if (!content.batch && !content.timer && content.liteTopic === undefined) return undefined
+  const { features } = instance
+  const known = features.of(address)
+  const needsVersion = known === undefined && (content.batch || content.timer)
+  const needsKind = known?.isOwn === undefined && content.liteTopic !== undefined
+  if (needsVersion || (needsKind && isLiteHalf(content))) {
+    return () => features.learnMore(address, settings.producerGroup, timeoutMs())
+  }
+  // The send reports what is wrong with the connection, and the next one asks again.
+  if (needsKind) features.learnMore(address, settings.producerGroup, BACKGROUND_TIMEOUT_MS).catch(() => undefined)
+  return undefined
+}

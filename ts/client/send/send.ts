@@ -1,0 +1,584 @@
+import { type AbortListener, listenToAbort, stopListening } from '../../abort-listeners.js'
+import type { NotSupportedError, RocketMQError, SendAttempt, SendError } from '../../errors.js'
+import { AbortedError, ClientStateError, ConnectionError, ProtocolError, asRocketMQError } from '../../errors.js'
+import { compressBody } from '../../message/compression.js'
+import { compressBodyAsync, mayCompressAtOnce } from '../../message/compression-queue.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { MessageConst } from '../../message/properties.js'
+import { compressionTypeOf } from '../../message/sys-flag.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import type { RemotingCommand, Sent } from '../../remoting/types.js'
+import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import { SOON, timers } from '../../timers.js'
+import { mayHaveArrived } from '../retry-rule.js'
+import { transmit } from './attempt.js'
+import { brokerOfIds, byPriority, fixedQueue, nextQueue } from './choose-queue.js'
+import { isLiteHalf, keyOf, withCompressed, withoutProperties } from './content.js'
+import { Deadline } from './deadline.js'
+import { awaitFailover, isUnconfirmed, precedesLaterSends, suggestsFailover, waitsForBroker } from './failover.js'
+import { addAttempt, noLiteTransactionsError, noTimersError, refusedConnection } from './failure.js'
+import { sendError, unknownTypeError, unsentError } from './failure.js'
+import { noteFailure } from './fault-tolerance.js'
+import type { Line, LineSend } from './line.js'
+import { findMissing } from './lookups.js'
+import { readRefusal, readSendResult, resultOf } from './response.js'
+import { type SendResult, SendStatus, sendStatusOf } from './result.js'
+import type { RetryState, SendMode } from './retries.js'
+import { attemptTimeoutMs, followsFailover, mayRetry } from './retries.js'
+import type { Sender } from './sender.js'
+import type { SendContent, SendExtras, SendPlan } from './types.js'
+import { type Waiter, fulfil, reject } from './waiter.js'
+
+/** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
+const MAX_TRANSIT_MS = 10_000
+/** After a long outage the first send of a line is always about to time out. Its request must still find the broker. */
+const MIN_PROBE_MS = 1_000
+const NO_EXTRAS: SendExtras = {}
+
+/**
+ * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any line.
+ * - `route`, `anyBroker`: it waits in a line of its topic.
+ * - `queued`: it has its queue, and waits in the line of that, or only for what it lacks.
+ */
+type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'inFlight' | 'ended'
+
+/**
+ * A send with state of its own: one that has to wait, has failed once, or is observed.
+ *
+ * After an attempt that reached no broker, another broker is tried immediately. One that was already tried is retried
+ * when it may be back, until the timeout.
+ *
+ * Retries differ from Java's in three more ways. Java retries an asynchronous send on another broker with the original
+ * queue id; this uses the id of the newly chosen queue. Java chooses among the queues it knew at first; this uses the
+ * current ones. Java throws `RemotingTooMuchRequestException` when time runs out; here the SendError lists the attempts.
+ */
+export class Send implements LineSend, RetryState, AbortListener {
+  serial = 0
+  isOvertaken = false
+  attempts: SendAttempt[] | undefined = undefined
+  /** The bytes that back-pressure counts for it, once it is admitted. */
+  admittedBytes: number | undefined = undefined
+  readonly #sender: Sender
+  readonly #plan: SendPlan
+  readonly #extras: SendExtras
+  readonly #waiter: Waiter
+  readonly #deadline: Deadline
+  #content: SendContent
+  #stage: Stage = 'room'
+  /** The line that it waits in, or has left by. */
+  #line: Line | undefined
+  /** The line that counts its attempt as in flight. */
+  #countedBy: Line | undefined
+  #mq: MessageQueue | undefined
+  /** The queues to choose from again; undefined when the caller or a key chose the queue. */
+  #info: TopicPublishInfo | undefined
+  /** Whether it stays with its broker, because only that one would recognize a duplicate. */
+  #stays = false
+  /** The request for what it lacks, or why the last one failed. */
+  #lookup: 'pending' | RocketMQError | undefined
+  #attemptStartMs = timers.now()
+  #isProbe = false
+  #mayHaveArrived = false
+  #gotGoAway = false
+  /** A result that was stored but missed its durability requirement; returned if no retry does better. */
+  #notStoreOk: SendResult | undefined
+  /** Set while the call that made it has not returned. */
+  #isBeginning = false
+
+  constructor(
+    sender: Sender,
+    content: SendContent,
+    plan: SendPlan,
+    readonly mode: SendMode,
+    waiter: Waiter,
+    spentMs = plan.extras?.openForMs ?? 0
+  ) {
+    this.#sender = sender
+    this.#content = content
+    this.#plan = plan
+    this.#extras = plan.extras ?? NO_EXTRAS
+    this.#waiter = waiter
+    this.#deadline = new Deadline(sender.pulse, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
+  }
+
+  /** An ordinary send whose first attempt is in flight. Its `serial` is 0 unless its line counts it. */
+  static inFlight(
+    sender: Sender,
+    content: SendContent,
+    plan: SendPlan,
+    waiter: Waiter,
+    { mq, serial, spentMs }: { mq: MessageQueue; serial: number; spentMs: number }
+  ): Send {
+    const send = new Send(sender, content, plan, typeof waiter === 'function' ? 'promise' : 'callback', waiter, spentMs)
+    send.serial = serial || sender.nextSerial()
+    send.admittedBytes = content.body.length
+    send.#stage = 'inFlight'
+    send.#mq = mq
+    send.#attemptStartMs -= spentMs
+    send.#deadline.beginAttempt()
+    if (serial === 0) send.#info = sender.table.last(content.topic)
+    else send.#countedBy = sender.lines.of(mq)
+    return send
+  }
+
+  get isEnded(): boolean {
+    return this.#stage === 'ended'
+  }
+
+  get keepsPlace(): boolean {
+    if (this.#stage === 'route' || this.#stage === 'anyBroker') return true
+    return this.mode !== 'oneway' && (this.hasQueue || this.#stays)
+  }
+
+  get address(): string | undefined {
+    if (this.#stage === 'route' || this.#stage === 'anyBroker') return undefined
+    return this.#sender.instance.routes.masterAddress(this.#brokerName)
+  }
+
+  get key(): string | undefined {
+    return keyOf(this.#content)
+  }
+
+  /** Apache's broker stores the requests of a connection on several threads. */
+  get needsTurn(): boolean {
+    if (this.#content.liteTopic === undefined || this.#mq === undefined) return false
+    return this.#sender.instance.features.of(this.address ?? '')?.isOwn !== true
+  }
+
+  get hasQueue(): boolean {
+    return this.#info === undefined
+  }
+
+  get isPinned(): boolean {
+    return this.hasQueue && this.#content.deduplicationIds === undefined
+  }
+
+  /** @param chosen its queue, if that has been chosen already, which implies that back-pressure has room */
+  begin(chosen: MessageQueue | undefined): void {
+    const { backPressure } = this.#sender
+    const { signal, openForMs } = this.#extras
+    this.#isBeginning = true
+    if (signal !== undefined) listenToAbort(signal, this)
+    if (this.#content.compress) this.#compress()
+    if (chosen !== undefined || openForMs !== undefined || !backPressure.full) this.start(chosen)
+    else if (backPressure.wait(this)) this.#watch()
+    else this.#fail(backPressure.busy('was rejected'))
+    this.#isBeginning = false
+  }
+
+  /** Back-pressure has admitted it. */
+  start(chosen?: MessageQueue): void {
+    if (this.isEnded) return
+    const { keepsPriority } = this.#extras
+    this.admittedBytes = this.#content.body.length
+    this.#sender.backPressure.admit(this.admittedBytes)
+    if (chosen !== undefined && this.#plan.mq === undefined) {
+      this.#info = this.#sender.table.last(this.#content.topic)
+      return this.#enterFirst(chosen)
+    }
+    if (keepsPriority === undefined) return this.#findQueue()
+    this.#stage = 'type'
+    this.#watch()
+    void keepsPriority.then(isKept => this.#typeFound(isKept))
+  }
+
+  prepare(): boolean {
+    if (this.#stage === 'anyBroker') return true
+    if (this.#stage === 'queued' && this.#content.compress) return false
+    if (this.#lookup === 'pending') return false
+    const missing = findMissing(this.#sender, this.#content, this.#mq, () => this.#lookupMs)
+    if (missing === undefined) this.#lookup = undefined
+    // After a failed lookup it goes, to fail with that.
+    if (missing === undefined || this.#lookup !== undefined) return true
+    this.#lookup = 'pending'
+    missing().then(
+      () => this.#lookedUp(undefined),
+      (error: unknown) => this.#lookedUp(asRocketMQError(error))
+    )
+    return false
+  }
+
+  go(isProbe: boolean): void {
+    const failure = this.#lookup === 'pending' ? undefined : this.#lookup
+    this.#lookup = undefined
+    if (this.keepsPlace && this.#line !== undefined) this.#countedBy ??= this.#line
+    this.#isProbe ||= isProbe
+    if (this.#stage === 'route') this.#routeFound(failure)
+    else if (this.#stage === 'anyBroker') this.#enter(this.#nextQueue())
+    else if (failure === undefined) this.#attempt()
+    else this.onFailed(failure)
+  }
+
+  leaveLine(): void {
+    this.#line = undefined
+    this.#continue()
+  }
+
+  giveUp(cause: RocketMQError): void {
+    if (this.#stage === 'route') return this.#fail(cause)
+    if (this.attempts === undefined) this.#addAttempt(cause)
+    this.#giveUp()
+  }
+
+  /** The signal fired. */
+  handleAbort(): void {
+    this.#noteLatency()
+    this.#fail(new AbortedError(`the send to topic ${this.#content.topic}`, this.#extras.signal!))
+  }
+
+  onSent(sent: Sent): void {
+    this.#stored(resultOf(sent, this.#mq!, this.#content.msgId, this.#content.uniqueId))
+  }
+
+  onResponse(response: RemotingCommand): void {
+    const sendStatus = sendStatusOf(response.code)
+    if (sendStatus !== undefined) {
+      const result = readSendResult(response.extFields, sendStatus, this.#mq!, this.#content.msgId)
+      return result instanceof ProtocolError ? this.onFailed(result) : this.#stored(result)
+    }
+    if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
+    const { error, isFinal } = readRefusal(response, this.#content, this.#brokerName, this.address)
+    if (isFinal) this.#endAttemptWith(error)
+    else this.onFailed(error)
+  }
+
+  onFailed(error: RocketMQError): void {
+    if (this.isEnded) return this.#uncount(false)
+    const { faults, table } = this.#sender
+    if (faults !== undefined) {
+      noteFailure(faults, this.#brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
+    }
+    const wasSent = this.#stage === 'inFlight'
+    if (wasSent && (mayHaveArrived(error) || isUnconfirmed(error))) this.#noteArrival()
+    table.distrustTemplate(this.#content.topic)
+    if (suggestsFailover(error)) this.#findMaster(error)
+    this.#attemptFailed(error)
+  }
+
+  /** The broker that has the queue. */
+  get #brokerName(): string {
+    return this.#sender.table.brokerNameOf(this.#mq!)
+  }
+
+  /** A lookup leaves time for another broker. */
+  get #lookupMs(): number {
+    return attemptTimeoutMs(this.#sender.settings, this, Math.ceil(this.#deadline.timeoutMs / 2))
+  }
+
+  #compress(): void {
+    const { body, sysFlag } = this.#content
+    const type = compressionTypeOf(sysFlag)
+    const level = this.#sender.settings.compressLevel
+    const fail = (error: unknown): void => this.#fail(asRocketMQError(error))
+    if (mayCompressAtOnce(type, level, body.length)) {
+      try {
+        this.#content = withCompressed(this.#content, compressBody(type, body, level))
+      } catch (error) {
+        fail(error)
+      }
+      return
+    }
+    compressBodyAsync(type, body, level, () => this.isEnded).then(compressed => {
+      this.#content = withCompressed(this.#content, compressed)
+      this.#continue()
+    }, fail)
+  }
+
+  #lookedUp(error: RocketMQError | undefined): void {
+    this.#lookup = error
+    this.#continue()
+  }
+
+  /** What it has waited for may be there. */
+  #continue(): void {
+    if (this.#stage !== 'queued' && this.#stage !== 'route') return
+    if (this.#line !== undefined) this.#line.advance()
+    else if (this.prepare()) this.go(false)
+  }
+
+  #typeFound(keepsPriority: boolean): void {
+    if (this.isEnded) return
+    if (!keepsPriority)
+      this.#content = { ...withoutProperties(this.#content, [MessageConst.PRIORITY]), priority: undefined }
+    this.#findQueue()
+  }
+
+  #findQueue(): void {
+    const sender = this.#sender
+    const { topic } = this.#content
+    if (this.#plan.mq !== undefined) return this.#enterFirst(this.#plan.mq)
+    const info = sender.routeOf(topic)
+    if (info !== undefined) return this.#chooseAmong(info)
+    this.serial = sender.nextSerial()
+    this.#stage = 'route'
+    this.#line = sender.lines.forRoute(topic)
+    this.#watch()
+    this.#line.enter(this)
+  }
+
+  #routeFound(failure: RocketMQError | undefined): void {
+    const sender = this.#sender
+    const mayWait = failure?.outage === true && !sender.isClosing
+    if (mayWait) this.#line!.takeBack(this, failure)
+    this.#uncount(false)
+    if (failure === undefined) this.#chooseAmong(sender.table.get(this.#content.topic)!)
+    else if (!mayWait) this.#fail(failure)
+  }
+
+  #chooseAmong(info: TopicPublishInfo): void {
+    let mq: MessageQueue
+    try {
+      mq = fixedQueue(info, this.#plan, this.#content) ?? this.#firstFreeQueue(info)
+    } catch (error) {
+      return this.#fail(asRocketMQError(error))
+    }
+    this.#enterFirst(mq)
+  }
+
+  #firstFreeQueue(info: TopicPublishInfo): MessageQueue {
+    const { deduplicationIds, priority } = this.#content
+    const home = deduplicationIds === undefined ? undefined : brokerOfIds(info, deduplicationIds)
+    this.#info = info
+    this.#stays = home !== undefined
+    const preferred = this.#extras.chooseFirst?.(info)
+    if (preferred !== undefined && (home === undefined || preferred.brokerName === home)) return preferred
+    return byPriority(info, home === undefined ? nextQueue(this.#sender.faults, info) : info.selectOn(home), priority)
+  }
+
+  #nextQueue(): MessageQueue {
+    if (this.#info === undefined || this.#stays) return this.#mq!
+    const { table, faults } = this.#sender
+    const { topic, priority } = this.#content
+    const info = table.get(topic) ?? this.#info
+    if (!info.ok) return this.#mq!
+    return byPriority(info, nextQueue(faults, info, this.#brokerName, this.mode !== 'callback'), priority)
+  }
+
+  #enterFirst(mq: MessageQueue): void {
+    // The messages of an open batch were sent earlier.
+    this.#sender.lines.of(mq).openBatch?.launch()
+    this.serial = this.#sender.nextSerial()
+    this.#enter(mq)
+  }
+
+  #enter(mq: MessageQueue): void {
+    this.#mq = mq
+    this.#stage = 'queued'
+    this.#attemptStartMs = timers.now()
+    this.#line = this.#sender.lines.of(mq)
+    this.#line.enter(this)
+    if (this.#stage === 'queued') this.#watch()
+  }
+
+  #attempt(): void {
+    const sender = this.#sender
+    const { topic, timer } = this.#content
+    const mq = this.#mq!
+    const address = this.address!
+    const features = sender.instance.features.of(address)
+    const lastError = this.attempts?.at(-1)?.error
+    const isOvertaken = this.isOvertaken && sender.table.hasReplicas(mq)
+    if (isOvertaken && lastError !== undefined && !precedesLaterSends(lastError)) return this.#giveUp()
+    if (timer && features?.isBefore5 === true) return this.#attemptFailed(noTimersError(this.#brokerName, topic))
+    // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
+    if (isLiteHalf(this.#content) && features?.isOwn !== true) {
+      return this.#fail(noLiteTransactionsError(this.#brokerName, topic))
+    }
+    // As in Java, the trace times each attempt of a send with a promise.
+    if (!this.#deadline.isUntouched && this.mode === 'promise') this.#extras.trace?.restart()
+    const leftMs = this.#deadline.beginAttempt()
+    if (leftMs <= 0) return this.#onTimeout()
+    try {
+      this.#transmit(mq, address, leftMs)
+    } catch (error) {
+      this.#endAttemptWith(asRocketMQError(error))
+    }
+  }
+
+  #transmit(mq: MessageQueue, address: string, leftMs: number): void {
+    const sender = this.#sender
+    const { observer, unusualFields } = this.#extras
+    const properties = observer?.attempt(mq, sender.instance.sendAddress(address), this.#content.body.length)
+    // A hook may have aborted it.
+    if (this.isEnded) return
+    const content = properties === undefined ? this.#content : { ...this.#content, properties }
+    const outlivesSend = this.#isProbe && leftMs < MIN_PROBE_MS
+    const requestMs = attemptTimeoutMs(sender.settings, this, outlivesSend ? MIN_PROBE_MS : leftMs)
+    const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
+    const ageMs = Math.ceil(earlierAgeMs + this.#deadline.spentMs + Math.min(requestMs, MAX_TRANSIT_MS))
+    const unusual = this.#mayHaveArrived ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
+    const isOneway = this.mode === 'oneway'
+    if (!outlivesSend) this.#deadline.unwatch()
+    this.#isProbe = false
+    this.#stage = 'inFlight'
+    this.#attemptStartMs = timers.now()
+    transmit(sender, isOneway ? undefined : this, {
+      mq,
+      address,
+      content,
+      series: this.#plan.series,
+      unusual,
+      requestMs
+    })
+    if (isOneway) this.#end(undefined, undefined)
+  }
+
+  /**
+   * The broker responded GO_AWAY, and the channel reconnects. The send is repeated there once, within the same attempt.
+   * A second GO_AWAY is a transport failure (`remoting/netty/NettyRemotingClient.java#invokeImpl`).
+   */
+  #onGoAway(): void {
+    const error = new ConnectionError(`broker ${this.#brokerName} is going away (GO_AWAY)`, this.address ?? '')
+    if (this.#gotGoAway || this.isEnded) return this.onFailed(error)
+    this.#gotGoAway = true
+    this.#attemptAgain(this.#mq!, error)
+  }
+
+  /** A broker that is not replaced when it fails would use up the timeout, so then the send may still move on. */
+  #noteArrival(): void {
+    this.#mayHaveArrived = true
+    this.#stays ||= this.#sender.instance.masters.failsOver(this.#brokerName)
+  }
+
+  #findMaster(error: RocketMQError): void {
+    const { instance, table, settings } = this.#sender
+    const { address } = this
+    if (address !== undefined) instance.masters.suspect(address)
+    table.refresh(this.#content.topic)
+    if (followsFailover(settings, this) && instance.masters.failsOver(this.#brokerName)) awaitFailover(error)
+  }
+
+  #addAttempt(error: RocketMQError): void {
+    const durationMs = timers.now() - this.#attemptStartMs
+    const attempt = { brokerName: this.#brokerName, queueId: this.#mq!.queueId, durationMs, error }
+    addAttempt((this.attempts ??= []), attempt, this.#deadline.spentMs)
+  }
+
+  #attemptFailed(error: RocketMQError): void {
+    const sender = this.#sender
+    // It is no longer in flight, so its line stops counting it if it ends here.
+    this.#stage = 'queued'
+    this.#extras.observer?.attemptEnded(error, undefined)
+    if (this.isEnded) return
+    this.#addAttempt(error)
+    const { leftMs } = this.#deadline
+    if (leftMs <= 0 || !mayRetry(sender.settings, this, error, leftMs)) return this.#giveUp()
+    const mq = this.#nextQueue()
+    const brokerName = sender.table.brokerNameOf(mq)
+    const mustWait = waitsForBroker(error) && this.attempts!.some(attempt => attempt.brokerName === brokerName)
+    if (refusedConnection(this.attempts!, brokerName)) return this.#giveUp()
+    if (mustWait && (sender.isClosing || this.#notStoreOk !== undefined)) return this.#giveUp()
+    this.#gotGoAway = false
+    if (this.keepsPlace || !mustWait) return this.#attemptAgain(mq, error)
+    this.#stage = 'anyBroker'
+    this.#returnTo(sender.lines.forAnyBroker(this.#content.topic), error)
+  }
+
+  #attemptAgain(mq: MessageQueue, error: RocketMQError): void {
+    this.#stage = 'queued'
+    if (this.keepsPlace) return this.#returnTo(this.#sender.lines.of(mq), error)
+    this.#enter(mq)
+  }
+
+  /** It is back in the line before it stops counting as in flight, or the line would let later sends go. */
+  #returnTo(line: Line, error: RocketMQError): void {
+    const countedBy = this.#countedBy
+    this.#countedBy = undefined
+    this.#line = line
+    this.#watch()
+    line.takeBack(this, error)
+    countedBy?.attemptEnded(this.serial, false)
+  }
+
+  #uncount(isStored: boolean): void {
+    const line = this.#countedBy
+    if (line === undefined) return
+    this.#countedBy = undefined
+    line.attemptEnded(this.serial, isStored)
+  }
+
+  /** Records the latency of an attempt that ended without a broker fault. */
+  #noteLatency(): void {
+    if (this.#mq === undefined) return
+    this.#sender.faults?.updateFaultItem(this.#brokerName, timers.now() - this.#attemptStartMs, false, true)
+  }
+
+  #stored(result: SendResult): void {
+    if (this.isEnded) return this.#uncount(true)
+    const { settings } = this.#sender
+    this.#noteLatency()
+    this.#extras.trace?.stored(result, this.#content.body.length)
+    if (this.#content.deduplicationIds !== undefined) (result as { duplicate?: boolean }).duplicate ??= false
+    const mayStoreElsewhere = settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.hasQueue
+    if (result.sendStatus === SendStatus.SEND_OK || !mayStoreElsewhere) {
+      this.#end(undefined, result)
+      return this.#uncount(true)
+    }
+    this.#noteArrival()
+    this.#notStoreOk = result
+    this.#extras.observer?.attemptEnded(undefined, result)
+    this.#attemptFailed(
+      new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`)
+    )
+  }
+
+  #watch(): void {
+    this.#deadline.watch(() => this.#onTimeout(), this.#sender.settings.maxWaitMs)
+  }
+
+  #onTimeout(): void {
+    const { instance, backPressure, table } = this.#sender
+    const { topic } = this.#content
+    const { timeoutMs } = this.#deadline
+    const cause = this.#line?.cause
+    if (this.#stage === 'room') this.#fail(backPressure.busy(`waited ${timeoutMs} ms under back-pressure`))
+    else if (this.#stage === 'type' && table.get(topic) !== undefined) this.#fail(unknownTypeError(topic, timeoutMs))
+    else if (cause !== undefined) this.giveUp(cause)
+    else if (this.attempts !== undefined) this.#giveUp()
+    else this.#fail(unsentError(instance, topic, this.#mq, timeoutMs))
+  }
+
+  /** Completes the send without another attempt. */
+  #giveUp(): void {
+    const { error } = this.attempts!.at(-1)!
+    this.#fail(error instanceof ClientStateError ? error : this.#sendError())
+  }
+
+  #sendError(): SendError | NotSupportedError {
+    return sendError(this.#content.topic, this.attempts!, this.#deadline.spentMs)
+  }
+
+  #endAttemptWith(error: RocketMQError): void {
+    this.#fail(error)
+    this.#uncount(false)
+  }
+
+  #fail(error: RocketMQError): void {
+    if (this.#notStoreOk === undefined || error instanceof AbortedError) this.#end(error, undefined)
+    else this.#end(undefined, this.#notStoreOk)
+  }
+
+  #end(error: RocketMQError | undefined, result: SendResult | undefined): void {
+    if (this.isEnded) return
+    const { observer, signal } = this.#extras
+    // Its request may still be stored, so the line goes on counting that until it has ended too.
+    const isInFlight = this.#stage === 'inFlight'
+    if (this.#stage === 'room') this.#sender.backPressure.forget(this)
+    this.#stage = 'ended'
+    this.#deadline.unwatch()
+    observer?.ended(error, result)
+    if (signal !== undefined) stopListening(signal, this)
+    this.#sender.ended(this.admittedBytes)
+    this.#notify(error, result)
+    this.#line?.ended(this)
+    if (!isInFlight) this.#uncount(false)
+  }
+
+  #notify(error: RocketMQError | undefined, result: SendResult | undefined): void {
+    const waiter = this.#waiter
+    if (error === undefined) fulfil(waiter, result)
+    // A callback is never called inside `send()`.
+    else if (this.#isBeginning) void SOON.then(() => reject(waiter, error))
+    else reject(waiter, error)
+  }
+}

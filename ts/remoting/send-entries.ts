@@ -1,0 +1,92 @@
+/**
+ * The form in which a send is written once. Our broker reads it as it is, and for others the addon makes Apache's request
+ * of it. `crates/codec/src/message/sends.rs` has the layout.
+ *
+ * @packageDocumentation
+ */
+import { writeText } from '../message/sent-properties.js'
+import type { SendFields } from './types.js'
+
+const FIXED_BYTES = 34
+const KIND_BATCH = 1
+const KIND_ONCE = 2
+const TWO_TO_32 = 2 ** 32
+
+/** Memory that entries are written to. */
+export class EntryBuffer {
+  readonly bytes: Buffer
+  readonly #view: DataView
+
+  constructor(capacity: number) {
+    this.bytes = Buffer.allocUnsafeSlow(capacity)
+    this.#view = new DataView(this.bytes.buffer)
+  }
+
+  /** Writes an entry, for which {@link entryBytesAtMost} must be free. Returns where it ends. */
+  write(start: number, topic: string, queueId: number, fields: SendFields, series: number): number {
+    const { bytes } = this
+    const { body, properties, bornTimestampMs } = fields
+    const view = this.#view
+    view.setInt32(start + 4, queueId)
+    view.setInt32(start + 8, fields.sysFlag)
+    view.setInt32(start + 12, fields.flag)
+    view.setInt32(start + 16, series)
+    view.setInt32(start + 20, Math.floor(bornTimestampMs / TWO_TO_32))
+    view.setUint32(start + 24, bornTimestampMs)
+    view.setUint32(start + 28, body.length)
+    bytes[start + 32] = (fields.batch ? KIND_BATCH : 0) | (fields.deduplicationIds === undefined ? 0 : KIND_ONCE)
+    const bodyStart = writeText(bytes, start + FIXED_BYTES, topic)
+    bytes[start + 33] = bodyStart - start - FIXED_BYTES
+    bytes.set(body, bodyStart)
+    let end = bodyStart + body.length
+    end += typeof properties === 'string' ? bytes.write(properties, end, 'utf8') : properties.writeTo(bytes, end)
+    view.setUint32(start, end - start)
+    return end
+  }
+}
+
+/** UTF-8 needs at most three bytes for a UTF-16 unit, and a topic is ASCII. */
+export function entryBytesAtMost(topic: string, { body, properties }: SendFields): number {
+  const units = typeof properties === 'string' ? properties.length : properties.unitsAtMost
+  return FIXED_BYTES + topic.length + body.length + units * 3
+}
+
+/** An entry as it was written. */
+export interface Entry {
+  readonly topic: string
+  readonly queueId: number
+  readonly sysFlag: number
+  readonly flag: number
+  readonly series: number | undefined
+  readonly bornTimestampMs: number
+  readonly batch: boolean
+  readonly once: boolean
+  /** A copy. */
+  readonly body: Buffer
+  readonly properties: string
+}
+
+/** Where each entry begins. */
+export function entryStarts(entries: Buffer): number[] {
+  const starts = []
+  for (let at = 0; at < entries.length; at += entries.readUInt32BE(at)) starts.push(at)
+  return starts
+}
+
+/** Reads the entry that begins at `start`. */
+export function readEntry(entries: Buffer, start: number): Entry {
+  const bodyStart = start + FIXED_BYTES + entries[start + 33]!
+  const bodyEnd = bodyStart + entries.readUInt32BE(start + 28)
+  return {
+    topic: entries.toString('latin1', start + FIXED_BYTES, bodyStart),
+    queueId: entries.readInt32BE(start + 4),
+    sysFlag: entries.readInt32BE(start + 8),
+    flag: entries.readInt32BE(start + 12),
+    series: entries.readInt32BE(start + 16) || undefined,
+    bornTimestampMs: entries.readInt32BE(start + 20) * TWO_TO_32 + entries.readUInt32BE(start + 24),
+    batch: (entries[start + 32]! & KIND_BATCH) !== 0,
+    once: (entries[start + 32]! & KIND_ONCE) !== 0,
+    body: Buffer.from(entries.subarray(bodyStart, bodyEnd)),
+    properties: entries.toString('utf8', bodyEnd, start + entries.readUInt32BE(start))
+  }
+}
