@@ -104,7 +104,12 @@ impl Connection {
         response.map_err(|cause| format!("request {code} to {}: {cause}", self.to))
     }
 
-    fn write(&mut self, code: i32, flag: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt {
+    /// The next response to the last request, for one that has several.
+    pub(crate) fn next_response(&mut self) -> Attempt<Frame> {
+        self.read(kernel::now() + self.timeout).map(Frame)
+    }
+
+    pub(crate) fn write(&mut self, code: i32, flag: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt {
         self.opaque += 1;
         let (mut bytes, head) = (Vec::new(), Head { flag, ..Head::request(code, self.opaque) });
         let mut frame = FrameWriter::begin(&mut bytes, SerializeType::Json, head);

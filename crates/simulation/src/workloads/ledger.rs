@@ -81,6 +81,17 @@ impl Ledger {
         Ok(())
     }
 
+    /// Sends a few messages in one frame, as our client does.
+    pub(super) fn send_together(&mut self, client: &mut Client) -> Attempt {
+        let messages = [self.message(), self.message(), self.message()];
+        let sent = Message::send_together(&messages, client, |index, queue, offset| {
+            let name = &messages[index].name;
+            self.promise(name).fate = Fate::Required;
+            self.place(name, (queue, offset), true);
+        });
+        sent.inspect_err(|_| client.disconnect())
+    }
+
     fn place(&mut self, name: &str, place: (usize, i64), is_final: bool) {
         if let Some(known) = self.places.get(&place) {
             assert!(known == name, "{known} was replaced by {name} at {place:?}");

@@ -1,11 +1,13 @@
 //! A message to send. Its body is its name, padded with spaces so that log files fill up.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::message::sends::{Entry, Stored};
 use rocketmq_codec::message::{MessageRecord, batch};
-use rocketmq_codec::request_code::{SEND_BATCH_MESSAGE, SEND_MESSAGE_ONCE, SEND_MESSAGE_V2};
+use rocketmq_codec::request_code::{SEND_BATCH_MESSAGE, SEND_MESSAGE_ONCE, SEND_MESSAGE_V2, SEND_MESSAGES};
 
 use crate::client::{Attempt, Client, Fields, Frame};
 use crate::kernel::{self, random};
@@ -87,6 +89,42 @@ impl Message {
             kernel::sleep(random::millis(0..random::pick(&[30, 30, 1_000])));
         }
         self.send(client)
+    }
+
+    /// Sends them in one frame. `on_stored` gets the index, queue and offset of each that is acknowledged.
+    pub(super) fn send_together(
+        messages: &[Self],
+        client: &mut Client,
+        mut on_stored: impl FnMut(usize, usize, i64),
+    ) -> Attempt {
+        let mut body = Vec::new();
+        for message in messages {
+            trace!("sends {} in a shared frame", message.name);
+            let entry = Entry {
+                topic: message.topic.as_str().into(),
+                queue_id: message.queue as i32,
+                born_timestamp: message.born_ms,
+                body: &message.body,
+                properties: message.properties.as_str().into(),
+                ..Entry::default()
+            };
+            entry.append(&mut body);
+        }
+        let connection = client.connection()?;
+        connection.write(SEND_MESSAGES, 0, &[("a", &PRODUCER_GROUP)], &body)?;
+        let mut open: BTreeSet<usize> = (0..messages.len()).collect();
+        while !open.is_empty() {
+            let Frame(response) = connection.next_response()?;
+            if response.code != 0 {
+                return Err(format!("code {}: {}", response.code, response.remark.unwrap_or_default()));
+            }
+            for stored in Stored::all(&response.body) {
+                let Stored { entry, queue_id, queue_offset, .. } = stored.expect("a compact response is well-formed");
+                assert!(open.remove(&entry.into()), "entry {entry} got a second response");
+                on_stored(entry.into(), queue_id as usize, queue_offset);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn send_oneway(&mut self, client: &mut Client) -> Attempt {

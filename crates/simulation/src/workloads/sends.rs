@@ -1,4 +1,4 @@
-//! Single messages, batches, one-way sends, retries and ids: each is stored once, keeps its offset, and is found by its key.
+//! Single messages, batches, shared frames, one-way sends, retries and ids: each is stored once, keeps its offset, and is found by its key.
 
 use rocketmq_codec::request_code::QUERY_MESSAGE;
 
@@ -33,6 +33,7 @@ impl Workload for Sends {
                 message
             }
             5 if !ids.is_empty() => Message::new(TOPIC, &random::pick(ids), 0).with_id(),
+            6 => return ledger.send_together(client),
             _ => ledger.message(),
         };
         ledger.send(client, message)
