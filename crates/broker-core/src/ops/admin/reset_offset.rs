@@ -49,7 +49,7 @@ pub fn reset(
             core.meta.order_infos.lock().remove(group, topic, queue_id);
         }
         drop(no_pops);
-        core.waiters.wake_if(|interest| interest.group == group && interest.subscription.data.topic == topic);
+        core.waiters.wake_after_reset(group, topic);
         wake_limited(&core.writer, group);
         return Ok(by_queue);
     }

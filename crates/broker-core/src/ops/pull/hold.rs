@@ -27,6 +27,7 @@ pub fn pull_or_hold(
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPulled,
 ) -> Result<Option<Pulled>, Refusal> {
+    let resets = core.waiters.resets();
     let accepted = accept(core, &request)?;
     let (fields, channel) = (&request.header, &Arc::clone(&request.channel));
     if let Some(turn) = reads::next_turn(core, channel.account()).filter(|_| accepted.reset.is_none()) {
@@ -73,7 +74,13 @@ pub fn pull_or_hold(
     let credit = streams.then(|| Credit { until: now + STREAM_TIME, bytes: core.store.limits().max_transfer_bytes() });
     let held = HeldPull { pull: request.into_owned(), empty: pulled, credit, respond: later() };
     match core.waiters.wait(&core.store, &queue, Held::new(core, interest, held)) {
-        Ok(()) => Ok(None),
+        Ok(()) => {
+            // A reset that came after this pull was accepted has woken the waiters before it was one of them.
+            if core.waiters.resets() != resets {
+                core.waiters.wake_if(|interest| interest.subscription.data.topic == topic.name());
+            }
+            Ok(None)
+        }
         Err((held, NotWaiting::Arrived)) => {
             let pull = &held.request.pull;
             after_waiting(core, pull, read_again(core, pull, max_bytes, records)?).map(Some)

@@ -73,6 +73,8 @@ type Queues = HashMap<i32, Vec<Box<dyn Waiter>>>;
 /// All waiters by topic and queue, and the arrivals that have not been matched against them yet.
 #[derive(Default)]
 pub struct QueueWaiters {
+    /// Counts the resets of offsets.
+    resets: AtomicUsize,
     topics: Mutex<HashMap<SmolStr, Queues>>,
     lines: Mutex<Lines>,
     numbered: Numbered,
@@ -232,6 +234,17 @@ impl QueueWaiters {
         drop(topics);
         self.wake(woken, buffer);
         self.serve(lines, buffer);
+    }
+
+    /// A request that reads the same number before it looks for a reset and after it has begun to wait has missed none.
+    pub(crate) fn resets(&self) -> usize {
+        self.resets.load(Ordering::SeqCst)
+    }
+
+    /// Wakes the waiters of a group whose offsets in a topic have been reset.
+    pub(crate) fn wake_after_reset(&self, group: &str, topic: &str) {
+        self.resets.fetch_add(1, Ordering::SeqCst);
+        self.wake_if(|interest| interest.group == group && interest.subscription.data.topic == topic);
     }
 
     /// Wakes the selected waiters although nothing has arrived, and returns how many they were.
