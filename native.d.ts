@@ -47,10 +47,16 @@ export declare class NativeChannels {
   disconnect(channel: number, reason: string): void
   /** Registers the constant part of send headers; returns its number. */
   sendTemplate(template: NativeSendTemplate): number
-  /** Sends what the first `used` bytes of `records` describe, in one write as a rule. */
+  /**
+   * Sends the entries of a batch (`rocketmq_codec::message::sends`): in one frame if the broker takes that and they
+   * are several, and otherwise in Apache's request for each. Each gets a completion with its index.
+   */
   send(channel: number, template: number, bytes: Uint8Array, token: number, timeoutMs: number, mayShare: boolean): void
+  /** Sends the entries of a batch one-way. Returns true if the socket has taken them, and otherwise a completion follows. */
   sendOneway(channel: number, template: number, bytes: Uint8Array, token: number): boolean
+  /** As [`send_oneway`](Self::send_oneway), for the one request that `record` describes. */
   submitOneway(channel: number, record: Uint8Array): boolean
+  /** Sends what the first `used` bytes of `records` describe, in one write as a rule. */
   submit(channel: number, records: Uint8Array, used: number): void
   /**
    * Copies completions into `into`; returns their bytes, 0 when there are none. More than `into` has: the first needs
@@ -324,13 +330,14 @@ export interface NativeRecoveryProgress {
   etaMs?: number
 }
 
-/** The parts of a send header that stay the same from message to message. */
+/** What all sends of a producer to one broker have in common. */
 export interface NativeSendTemplate {
   producerGroup: string
   defaultTopic: string
   defaultTopicQueueNums: number
   brokerName: string
   unitMode: boolean
+  /** Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`). */
   namespaceV2?: string
 }
 

@@ -19,7 +19,7 @@ async function warmUp(producer: Producer, topics: readonly string[]): Promise<vo
 describe('sends of one tick', () => {
   for (const flushDiskType of ['ASYNC_FLUSH', 'SYNC_FLUSH'] as const) {
     it(`share one request whatever their topics, and each gets its own outcome, with ${flushDiskType}`, async t => {
-      await using server = await startServer({ config: { flushDiskType } })
+      await using server = await startServer({ config: { flushDiskType, recallMessageEnable: true } })
       await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
       await admin.start()
       await using producer = await startProducer(server, { sendMsgTimeout: 20_000 })

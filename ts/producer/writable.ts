@@ -8,7 +8,7 @@ import { custom, int, optionalStr, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
 import type { ProducerConfig } from './options.js'
 import { MESSAGE_OVERHEAD_BYTES, Pace } from './pace.js'
-import { SERIES } from './send/arguments.js'
+import { OF_STREAM, type StreamArguments } from './send/arguments.js'
 import { toMessage } from './send/content.js'
 import { StreamPacer, orderOf } from './stream-pacer.js'
 import type { SendOptions } from './types.js'
@@ -47,6 +47,8 @@ interface Write<Body> {
   readonly message: Message
   readonly position: number
   readonly bytes: number
+  /** After compression. Only this shows what the link can carry, because later bodies may not shrink. */
+  wireBytes: number
 }
 
 /**
@@ -64,6 +66,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   readonly #pacer = new StreamPacer<Write<Body>>()
   readonly #pace: Pace
   readonly #logger: ProducerConfig['logger']
+  readonly #compressesFromBytes: number
   #hasWarned = false
   #written = 0
   /** The stream positions of messages that are in flight or have failed, ascending. */
@@ -82,7 +85,11 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     send: (message: Message, options?: SendOptions) => Promise<SendResult>,
     serializer: Serializer<unknown> | undefined,
     given: WritableOptions,
-    producer: Pick<ProducerConfig, 'sendMsgTimeout' | 'logger'> = { sendMsgTimeout: 3_000, logger: undefined }
+    producer: Pick<ProducerConfig, 'sendMsgTimeout' | 'logger' | 'compressMsgBodyOverHowmuch'> = {
+      sendMsgTimeout: 3_000,
+      compressMsgBodyOverHowmuch: 4_096,
+      logger: undefined
+    }
   ) {
     const { signal, ...options } = given
     const checked = readOptions('asWritable', WRITABLE_OPTIONS, options) // before anything listens to the signal
@@ -92,6 +99,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     this.#options = checked
     this.#pace = new Pace(producer.sendMsgTimeout)
     this.#logger = producer.logger
+    this.#compressesFromBytes = producer.compressMsgBodyOverHowmuch
   }
 
   /** The number of acknowledged messages, in any order. */
@@ -119,7 +127,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     const position = this.#written++
     this.#unacknowledged.add(position)
     this.#bytes += message.body.length
-    const write = { chunk, message, position, bytes: message.body.length }
+    const write = { chunk, message, position, bytes: message.body.length, wireBytes: message.body.length }
     if (this.#pacer.admit(write)) this.#start(write)
     if (this.#hasRoom) callback()
     else this.#resume = callback
@@ -143,7 +151,11 @@ export class MessageWritable<Body = MessageBody> extends Writable {
 
   #start(write: Write<Body>): void {
     const { message } = write
-    const options = orderOf(message) !== undefined ? ({ [SERIES]: this.#pacer.series } as SendOptions) : undefined
+    const given: StreamArguments = {}
+    if (orderOf(message) !== undefined) given.series = this.#pacer.series
+    if (write.bytes >= this.#compressesFromBytes) given.onCompressed = bytes => (write.wireBytes = bytes)
+    const options =
+      (given.series ?? given.onCompressed) === undefined ? undefined : ({ [OF_STREAM]: given } as SendOptions)
     this.#send(message, options).then(
       () => this.#onAcknowledged(write),
       (error: unknown) => {
@@ -157,7 +169,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   #onAcknowledged(write: Write<Body>): void {
     this.#unacknowledged.delete(write.position)
     this.#bytes -= write.bytes
-    this.#pace.acknowledged(write.bytes + MESSAGE_OVERHEAD_BYTES)
+    this.#pace.acknowledged(write.wireBytes + MESSAGE_OVERHEAD_BYTES)
     const overtaken = this.#pacer.acknowledged(write)
     if (overtaken !== undefined)
       this.destroy(this.#failure(overtaken.write.chunk, write.message.topic, overtaken.error))

@@ -55,7 +55,7 @@ const SYSTEM_ERROR = 1
  */
 const TURN_MS = 3
 /** The bytes of responses between two looks at the clock; 13 sends take 1 KiB. */
-const COMPLETION_BYTES = 16 * 1024
+const COMPLETION_BYTES = 8 * 1024
 /**
  * The first requests of a tick are submitted at this count, and the rest in chunks of this many bytes, so that sockets
  * and broker work while the remaining requests are being written. Smaller chunks cost more than they gain.
@@ -161,12 +161,13 @@ export class RemotingClient {
 
   /**
    * Flushes sends at the end of this tick, and before any later request to that address.
+   * @param isOneway its caller may go on to block, as if the sends had left
    * @throws ClientStateError when closed
    */
-  flushSoon(address: string, sends: Flushable): void {
+  flushSoon(address: string, sends: Flushable, isOneway: boolean): void {
     const channel = this.#channel(address)
     if (!channel.collecting.includes(sends)) channel.collecting.push(sends)
-    if (this.#turnSends < BURST_SENDS) this.#submitSoon(channel)
+    if (isOneway || this.#turnSends < BURST_SENDS) this.#submitSoon(channel)
   }
 
   /**

@@ -43,6 +43,19 @@ describe('the sends of one tick', () => {
     })
   }
 
+  it('give back their room one by one', async () => {
+    const limits = { backPressureForAsyncSendSize: 1 << 20, compressMsgBodyOverHowmuch: 1 << 20 }
+    const { remoting, producer } = await setUp(limits)
+    remoting.onSend = () => undefined
+    const sends = Array.from({ length: 64 }, () => producer.send({ topic: 'T', body: Buffer.alloc(1 << 14) }))
+    assert.equal(producer.writableNeedDrain, true)
+    store(remoting.sends[0]!)
+    assert.equal(producer.writableNeedDrain, false)
+    remoting.sends.forEach(store)
+    await Promise.all(sends)
+    await producer.shutdown()
+  })
+
   it('are repeated with the bytes that they had, although later sends have used the same memory', async () => {
     const { remoting, producer } = await setUp()
     remoting.onSend = send => void (send.fields.flag === 0 && store(send))
@@ -84,6 +97,7 @@ describe('one-way sends', () => {
     await sendFive()
     await sendFive()
     assert.equal(producer.writableNeedDrain, true)
+    await producer.send({ topic: 'U', body: 'is not held back by them' })
     unwritten[0]!.onWritten!()
     assert.equal(producer.writableNeedDrain, false)
     unwritten[1]!.onFailed(ALL_ENTRIES, new ConnectionError('connection to a:10911 lost', 'a:10911'))
@@ -102,6 +116,23 @@ describe('a send that a blocked event loop has kept from leaving', () => {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400)
     assert.equal((await sent).sendStatus, 'SEND_OK')
     await producer.shutdown()
+  })
+
+  it('gets no more time if its broker is unavailable anyway', async () => {
+    const { remoting, producer } = await setUp()
+    const refused = new ConnectionError('refused', 'a:10911', { outage: true })
+    remoting.onSend = ({ pending }) => pending.onFailed(refused)
+    const send = (timeoutMs: number) =>
+      assert.rejects(producer.send({ topic: 'T', body: 'b', orderingKey: 'k' }, timeoutMs))
+    const first = send(60_000)
+    await settle()
+    let hasFailed = false
+    void send(1_000).then(() => (hasFailed = true))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100)
+    await settle()
+    assert.ok(hasFailed)
+    await producer.shutdown()
+    await first
   })
 })
 

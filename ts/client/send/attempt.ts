@@ -50,7 +50,7 @@ export function transmit(sender: Sender, send: Send | undefined, attempt: Attemp
 function sendOneway(sender: Sender, to: string, brokerName: string, request: RemotingRequest): void {
   const { backPressure } = sender
   const bytes = request.body!.length
-  const release = (): void => backPressure.release(1, bytes)
+  const release = (): void => backPressure.countUnwritten(-1, -bytes)
   sender.instance.remoting.invokeOneway(to, request, {
     isEnded: true,
     onWritten: release,
@@ -59,5 +59,5 @@ function sendOneway(sender: Sender, to: string, brokerName: string, request: Rem
       release()
     }
   })
-  backPressure.admit(bytes)
+  backPressure.countUnwritten(1, bytes)
 }

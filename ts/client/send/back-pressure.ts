@@ -1,5 +1,6 @@
 import { BusyError } from '../../errors.js'
 import { SOON } from '../../timers.js'
+import type { SendMode } from './retries.js'
 
 /** The options of a producer that limit it. `ProducerOptions` describes them. */
 export interface BackPressureSettings {
@@ -10,13 +11,15 @@ export interface BackPressureSettings {
 }
 
 interface WaitingSend {
+  readonly mode: SendMode
   /** It has room, and calls {@link BackPressure.admit}. */
   start(): void
 }
 
 /**
  * Bounds what a producer has in flight, in sends and in bytes
- * (`impl/producer/DefaultMQProducerImpl.java#executeAsyncMessageSend`).
+ * (`impl/producer/DefaultMQProducerImpl.java#executeAsyncMessageSend`). One-way sends that wait for the socket have no
+ * deadline, so they hold back only further one-way sends. Otherwise a stalled broker would stop the sends to all others.
  */
 export class BackPressure {
   readonly #maxSends: number
@@ -26,6 +29,9 @@ export class BackPressure {
   readonly #waiting = new Set<WaitingSend>()
   #sends = 0
   #bytes = 0
+  #unwrittenSends = 0
+  #unwrittenBytes = 0
+  #waitingOneways = 0
   #isAdmitting = false
 
   /** Without settings there is no limit. */
@@ -36,9 +42,21 @@ export class BackPressure {
     this.#waits = settings?.onBackPressure === 'wait'
   }
 
-  /** Whether the next send would have to wait. */
+  /** Whether the next send of some kind would have to wait. */
   get full(): boolean {
-    return this.#waiting.size > 0 || this.#atLimit
+    return this.isFullFor('oneway')
+  }
+
+  isFullFor(mode: SendMode): boolean {
+    if (mode === 'oneway') return this.#waiting.size > 0 || this.#atOnewayLimit
+    return this.#waiting.size > this.#waitingOneways || this.#atLimit
+  }
+
+  /** Counts one-way sends that wait for the socket, or with negative numbers stops counting them. */
+  countUnwritten(sends: number, bytes: number): void {
+    this.#unwrittenSends += sends
+    this.#unwrittenBytes += bytes
+    if (sends < 0) this.#admitSoon()
   }
 
   /** Counts a send, whatever the limits are. */
@@ -49,18 +67,24 @@ export class BackPressure {
 
   /** Queues a send until there is room. Returns false if sends fail at the limits instead. */
   wait(send: WaitingSend): boolean {
-    if (this.#waits) this.#waiting.add(send)
-    return this.#waits
+    if (!this.#waits) return false
+    this.#waiting.add(send)
+    if (send.mode === 'oneway') this.#waitingOneways++
+    return true
   }
 
   /** A send has ended while it waited. */
   forget(send: WaitingSend): void {
-    this.#waiting.delete(send)
+    if (this.#waiting.delete(send) && send.mode === 'oneway') this.#waitingOneways--
   }
 
-  release(sends: number, bytes: number): void {
-    this.#sends -= sends
+  release(bytes: number): void {
+    this.#sends--
     this.#bytes -= bytes
+    this.#admitSoon()
+  }
+
+  #admitSoon(): void {
     if (this.#waiting.size === 0 || this.#isAdmitting) return
     this.#isAdmitting = true
     // Not at once, because the caller may be in the middle of a line or a batch.
@@ -70,7 +94,7 @@ export class BackPressure {
   /** The error of a send that found no room. */
   busy(what: string): BusyError {
     return new BusyError(
-      `the send ${what}: ${this.#sends} sends with ${this.#bytes} bytes are in flight; the limits are ` +
+      `the send ${what}: ${this.#sends + this.#unwrittenSends} sends with ${this.#bytes + this.#unwrittenBytes} bytes are in flight; the limits are ` +
         `backPressureForAsyncSendNum ${this.#maxSends} and backPressureForAsyncSendSize ${this.#maxBytes}`
     )
   }
@@ -79,11 +103,19 @@ export class BackPressure {
     return this.#sends >= this.#maxSends || this.#bytes >= this.#maxBytes
   }
 
+  get #atOnewayLimit(): boolean {
+    return this.#sends + this.#unwrittenSends >= this.#maxSends || this.#bytes + this.#unwrittenBytes >= this.#maxBytes
+  }
+
   /** A send that fails while it starts frees its capacity for the next iteration of this loop. */
   #admitWaiting(): void {
     for (const send of this.#waiting) {
       if (this.#atLimit) break
-      this.#waiting.delete(send)
+      if (send.mode === 'oneway' && this.#atOnewayLimit) {
+        if (this.#waiting.size === this.#waitingOneways) break
+        continue
+      }
+      this.forget(send)
       send.start()
     }
     this.#isAdmitting = false

@@ -31,9 +31,10 @@ export class Batch implements RequestWaiter {
   readonly #queues: MessageQueue[] = []
   readonly #msgIds: string[] = []
   readonly #serials: number[] = []
+  readonly #bodyBytes: number[] = []
   #ended = 0
-  /** The bodies that back-pressure counts for this batch, and not for a {@link Send}. */
-  #admittedBytes = 0
+  #onewayBytes = 0
+  #hasOrdinarySends = false
   /** Its entries, while ordinary sends need them. */
   #entries: Buffer | undefined
   #starts: number[] | undefined
@@ -61,11 +62,16 @@ export class Batch implements RequestWaiter {
   /** Registers the entry that was just written. A one-way send has no recipient. */
   add(recipient: Recipient | undefined, mq: MessageQueue, content: SendContent, serial: number): void {
     this.count++
-    if (!(recipient instanceof Send)) {
-      this.#sender.backPressure.admit(content.body.length)
-      this.#admittedBytes += content.body.length
+    const bytes = content.body.length
+    if (recipient === undefined) {
+      this.#onewayBytes += bytes
+      return this.#sender.backPressure.countUnwritten(1, bytes)
     }
-    if (recipient === undefined) return
+    if (!(recipient instanceof Send)) {
+      this.#hasOrdinarySends = true
+      this.#sender.backPressure.admit(bytes)
+    }
+    this.#bodyBytes.push(bytes)
     this.#recipients.push(recipient)
     this.#queues.push(mq)
     this.#msgIds.push(content.msgId)
@@ -86,7 +92,7 @@ export class Batch implements RequestWaiter {
       this.#isShared = instance.features.of(this.address)?.takesSharedFrames === true
       instance.remoting.send(to, template, entries, this.requestMs, this.#isShared, this)
     }
-    if (this.#admittedBytes > 0 && !isOneway) {
+    if (this.#hasOrdinarySends) {
       this.#entries = entries
       return
     }
@@ -107,7 +113,7 @@ export class Batch implements RequestWaiter {
     if (serial !== 0) sender.lines.of(mq).attemptEnded(serial, true)
     sender.faults?.updateFaultItem(this.#outlet.header.brokerName, timers.now() - this.#submittedMs, false, true)
     this.#end(entry)
-    sender.ended(0)
+    sender.ended(this.#bodyBytes[entry])
     fulfil(recipient, resultOf(sent, mq, msgId, msgId))
   }
 
@@ -135,7 +141,7 @@ export class Batch implements RequestWaiter {
   onWritten(): void {
     this.#ended = this.count
     this.#outlet.batchEnded()
-    this.#sender.backPressure.release(this.count, this.#admittedBytes)
+    this.#sender.backPressure.countUnwritten(-this.count, -this.#onewayBytes)
   }
 
   #openEntries(): number[] {
@@ -157,7 +163,6 @@ export class Batch implements RequestWaiter {
     const written = readEntry(this.#entries!, this.#starts[entry]!)
     const content = contentOfEntry(written, mq.topic, this.#msgIds[entry]!)
     const plan = { mq: serial === 0 ? undefined : mq, timeoutMs: this.timeoutMs, series: written.series }
-    this.#admittedBytes -= content.body.length
     return Send.inFlight(this.#sender, content, plan, waiter, { mq, serial, spentMs: timers.now() - this.#submittedMs })
   }
 
@@ -165,7 +170,6 @@ export class Batch implements RequestWaiter {
     this.#recipients[entry] = undefined
     if (++this.#ended < this.count) return
     this.#outlet.batchEnded()
-    this.#sender.backPressure.release(0, this.#admittedBytes)
     if (this.#entries !== undefined) this.#outlet.release(this.slab)
   }
 }

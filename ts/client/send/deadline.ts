@@ -5,11 +5,11 @@ import type { Pulse } from './pulse.js'
 const EXACT_BELOW_MS = 1_000
 const STEP_MS = 10
 
-/** The time that a send has. Until its first attempt, a blocked event loop uses none of it: the send could not have left. */
+/** The time that a send has. It gets back, once, the time in which only a blocked event loop has kept it from leaving. */
 export class Deadline {
   readonly #pulse: Pulse
   #startMs: number
-  /** The reading of {@link Pulse.blockedMs} up to which blocked time has been given back. Set before the first attempt. */
+  /** {@link Pulse.blockedMs} at its start, until it has got that time back. */
   #blockedMs: number | undefined
   #isUntouched: boolean
   #timer: NodeJS.Timeout | undefined
@@ -27,11 +27,6 @@ export class Deadline {
   }
 
   get spentMs(): number {
-    if (this.#blockedMs !== undefined) {
-      const { blockedMs } = this.#pulse
-      this.#startMs += blockedMs - this.#blockedMs
-      this.#blockedMs = blockedMs
-    }
     return Math.max(0, timers.now() - this.#startMs)
   }
 
@@ -46,18 +41,19 @@ export class Deadline {
 
   /** An attempt begins, and all time counts from now on. Returns the time that it has. */
   beginAttempt(): number {
+    this.#giveBackBlockedTime()
     const leftMs = this.#isUntouched ? this.timeoutMs : this.leftMs
     const isExact = this.#isUntouched || leftMs < EXACT_BELOW_MS
-    this.#blockedMs = undefined
     this.#isUntouched = false
     return isExact ? leftMs : Math.min(this.timeoutMs, Math.ceil(leftMs / STEP_MS) * STEP_MS)
   }
 
   /** Calls `onOver` once the send has spent `limitMs`, or all its time. A request in flight needs no such timer. */
-  watch(onOver: () => void, limitMs = Infinity): void {
+  watch(onOver: () => void, couldHaveLeft: () => boolean, limitMs = Infinity): void {
     if (this.#timer !== undefined) return
     const endMs = Math.min(limitMs, this.timeoutMs)
     const check = (): void => {
+      if (couldHaveLeft()) this.#giveBackBlockedTime()
       const waitMs = endMs - this.spentMs
       if (waitMs > 0) {
         this.#timer = timers.setTimeout(check, waitMs)
@@ -76,5 +72,15 @@ export class Deadline {
     timers.clearTimeout(this.#timer)
     this.#timer = undefined
     this.#pulse.leave()
+  }
+
+  /** The time is no longer given back, because the send waits for something else. */
+  countAllTime(): void {
+    this.#blockedMs = undefined
+  }
+
+  #giveBackBlockedTime(): void {
+    if (this.#blockedMs !== undefined) this.#startMs += this.#pulse.blockedMs - this.#blockedMs
+    this.countAllTime()
   }
 }

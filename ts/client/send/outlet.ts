@@ -85,7 +85,7 @@ export class Outlet {
   #begin(address: string, timeoutMs: number, requestMs: number, bytes: number): Batch {
     this.flush()
     const { instance } = this.#sender
-    instance.remoting.flushSoon(instance.sendAddress(address), this)
+    instance.remoting.flushSoon(instance.sendAddress(address), this, requestMs === 0)
     if (this.#slab?.hasRoom(bytes) === true) this.#slab.hold()
     else this.#slab = Slab.take(bytes)
     return (this.#open = new Batch(this.#sender, this, address, timeoutMs, requestMs, this.#slab))

@@ -43,7 +43,9 @@ export class PublishTable implements ProducerInner {
 
   /** Only topics with a route: sends look up the others themselves, and report failures. */
   publishTopics(): Iterable<string> {
-    return [...this.#infos.keys()].filter(topic => this.#infos.get(topic) !== undefined)
+    const topics = [...this.#infos.keys()].filter(topic => this.#infos.get(topic) !== undefined)
+    // The client keeps the address of a broker only while it is in the route of a topic that is in use.
+    return this.#creations.size === 0 ? topics : [...topics, this.#config.createTopicKey]
   }
 
   isPublishTopicNeedUpdate(topic: string): boolean {
@@ -159,6 +161,7 @@ export class PublishTable implements ProducerInner {
       const route = await this.#instance.updateTopicRoute(topic, { createTopicKey, defaultTopicQueueNums })
       if (route !== undefined) {
         this.#adopt(topic, route)
+        if (this.#instance.routes.get(createTopicKey) === undefined) this.#instance.routes.put(createTopicKey, route)
         this.#creations.set(topic, { route, untilMs: timers.now() + this.#instance.config.pollNameServerInterval })
       }
     }

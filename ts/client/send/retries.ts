@@ -48,7 +48,7 @@ export function followsFailover(config: SendSettings, { mode }: RetryState): boo
 /** The timeout of the next attempt, which leaves time for a retry if one may follow. */
 export function attemptTimeoutMs(config: SendSettings, send: Omit<RetryState, 'hasQueue'>, leftMs: number): number {
   const { sendMsgMaxTimeoutPerRequest: maxMs } = config
-  return maxMs >= 0 && retriesLeft(config, send) > 0 ? Math.min(leftMs, maxMs) : leftMs
+  return maxMs >= 0 && retriesLeft(config, send) > 0 ? Math.min(leftMs, Math.max(1, maxMs)) : leftMs
 }
 
 /** How many attempts may follow the next one. */

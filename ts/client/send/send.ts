@@ -1,6 +1,13 @@
 import { type AbortListener, listenToAbort, stopListening } from '../../abort-listeners.js'
 import type { NotSupportedError, RocketMQError, SendAttempt, SendError } from '../../errors.js'
-import { AbortedError, ClientStateError, ConnectionError, ProtocolError, asRocketMQError } from '../../errors.js'
+import {
+  AbortedError,
+  ClientStateError,
+  ConnectionError,
+  ProtocolError,
+  asRocketMQError,
+  isOverRate
+} from '../../errors.js'
 import { compressBody } from '../../message/compression.js'
 import { compressBodyAsync, mayCompressAtOnce } from '../../message/compression-queue.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -77,6 +84,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   /** The request for what it lacks, or why the last one failed. */
   #lookup: 'pending' | RocketMQError | undefined
   #attemptStartMs = timers.now()
+  #dropsPriority = false
   #isProbe = false
   #mayHaveArrived = false
   #gotGoAway = false
@@ -160,7 +168,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#isBeginning = true
     if (signal !== undefined) listenToAbort(signal, this)
     if (this.#content.compress) this.#compress()
-    if (chosen !== undefined || openForMs !== undefined || !backPressure.full) this.start(chosen)
+    if (chosen !== undefined || openForMs !== undefined || !backPressure.isFullFor(this.mode)) this.start(chosen)
     else if (backPressure.wait(this)) this.#watch()
     else this.#fail(backPressure.busy('was rejected'))
     this.#isBeginning = false
@@ -203,6 +211,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#lookup = undefined
     if (this.keepsPlace && this.#line !== undefined) this.#countedBy ??= this.#line
     this.#isProbe ||= isProbe
+    if (isProbe) this.#deadline.countAllTime()
     if (this.#stage === 'route') this.#routeFound(failure)
     else if (this.#stage === 'anyBroker') this.#enter(this.#nextQueue())
     else if (failure === undefined) this.#attempt()
@@ -250,7 +259,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     }
     const wasSent = this.#stage === 'inFlight'
     if (wasSent && (mayHaveArrived(error) || isUnconfirmed(error))) this.#noteArrival()
-    table.distrustTemplate(this.#content.topic)
+    if (!isOverRate(error)) table.distrustTemplate(this.#content.topic)
     if (suggestsFailover(error)) this.#findMaster(error)
     this.#attemptFailed(error)
   }
@@ -272,16 +281,21 @@ export class Send implements LineSend, RetryState, AbortListener {
     const fail = (error: unknown): void => this.#fail(asRocketMQError(error))
     if (mayCompressAtOnce(type, level, body.length)) {
       try {
-        this.#content = withCompressed(this.#content, compressBody(type, body, level))
+        this.#compressed(compressBody(type, body, level))
       } catch (error) {
         fail(error)
       }
       return
     }
     compressBodyAsync(type, body, level, () => this.isEnded).then(compressed => {
-      this.#content = withCompressed(this.#content, compressed)
+      this.#compressed(compressed)
       this.#continue()
     }, fail)
+  }
+
+  #compressed(body: Buffer): void {
+    this.#content = withCompressed(this.#content, body)
+    this.#extras.onCompressed?.(this.#content.body.length)
   }
 
   #lookedUp(error: RocketMQError | undefined): void {
@@ -298,8 +312,8 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   #typeFound(keepsPriority: boolean): void {
     if (this.isEnded) return
-    if (!keepsPriority)
-      this.#content = { ...withoutProperties(this.#content, [MessageConst.PRIORITY]), priority: undefined }
+    this.#dropsPriority = !keepsPriority
+    if (!keepsPriority) this.#content = { ...this.#content, priority: undefined }
     this.#findQueue()
   }
 
@@ -401,7 +415,8 @@ export class Send implements LineSend, RetryState, AbortListener {
     const properties = observer?.attempt(mq, sender.instance.sendAddress(address), this.#content.body.length)
     // A hook may have aborted it.
     if (this.isEnded) return
-    const content = properties === undefined ? this.#content : { ...this.#content, properties }
+    const observed = properties === undefined ? this.#content : { ...this.#content, properties }
+    const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
     const outlivesSend = this.#isProbe && leftMs < MIN_PROBE_MS
     const requestMs = attemptTimeoutMs(sender.settings, this, outlivesSend ? MIN_PROBE_MS : leftMs)
     const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
@@ -523,7 +538,8 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   #watch(): void {
-    this.#deadline.watch(() => this.#onTimeout(), this.#sender.settings.maxWaitMs)
+    const couldHaveLeft = (): boolean => this.#line?.cause === undefined
+    this.#deadline.watch(() => this.#onTimeout(), couldHaveLeft, this.#sender.settings.maxWaitMs)
   }
 
   #onTimeout(): void {

@@ -58,7 +58,7 @@ export class Sender {
     mode: SendMode,
     callback?: ResultListener<SendResult>
   ): Promise<SendResult | undefined> | undefined {
-    const info = plan.extras === undefined && this.#isOrdinary(content) ? this.routeOf(content.topic) : undefined
+    const info = plan.extras === undefined && this.#isOrdinary(content, mode) ? this.routeOf(content.topic) : undefined
     if (info === undefined) return this.#sendWithState(content, plan, mode, callback, undefined)
     const fixed = fixedQueue(info, plan, content)
     const mq = fixed ?? byPriority(info, nextQueue(this.faults, info), content.priority)
@@ -104,7 +104,7 @@ export class Sender {
 
   /** A send has succeeded or failed for good. @param admittedBytes undefined if back-pressure has not admitted it */
   ended(admittedBytes: number | undefined): void {
-    if (admittedBytes !== undefined) this.backPressure.release(1, admittedBytes)
+    if (admittedBytes !== undefined) this.backPressure.release(admittedBytes)
     this.#leave()
   }
 
@@ -135,9 +135,11 @@ export class Sender {
     if (--this.#unfinished === 0) this.#onIdle?.()
   }
 
-  #isOrdinary({ batch, reply, compress, deduplicationIds, body }: SendContent): boolean {
+  #isOrdinary({ batch, reply, compress, deduplicationIds, body }: SendContent, mode: SendMode): boolean {
     if (batch || reply || compress || deduplicationIds !== undefined) return false
-    return body.length <= MAX_ORDINARY_BODY_BYTES && !this.backPressure.full && !this.instance.remoting.hasHooks
+    return (
+      body.length <= MAX_ORDINARY_BODY_BYTES && !this.backPressure.isFullFor(mode) && !this.instance.remoting.hasHooks
+    )
   }
 
   /** Whether the broker is known to have timers, or to keep the order of a lite topic, if the message needs that. */

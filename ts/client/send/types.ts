@@ -92,6 +92,8 @@ export interface SendExtras {
   readonly chooseFirst?: ((info: TopicPublishInfo) => MessageQueue | undefined) | undefined
   /** Set for an automatic batch, whose messages have passed back-pressure: how long it has been open, in milliseconds. */
   readonly openForMs?: number | undefined
+  /** Gets the size of its body on the wire, if that was compressed. */
+  readonly onCompressed?: ((bytes: number) => void) | undefined
   readonly unusualFields?: UnusualFields | undefined
 }
 

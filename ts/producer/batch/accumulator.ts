@@ -111,7 +111,7 @@ export class Accumulator {
       timeoutMs === undefined &&
       firstQueue === undefined &&
       !this.#context.hooks.any &&
-      !this.#context.sender.backPressure.full &&
+      !this.#context.sender.backPressure.isFullFor('promise') &&
       message.body.length < this.#maxBodyBytes &&
       this.#batchedBytes < this.#config.totalBatchMaxBytes &&
       !message.delayed &&

@@ -1,5 +1,5 @@
 import Long from 'long'
-import { RocketMQError, SendError } from '../../errors.js'
+import { RocketMQError, SendError, isOverRate } from '../../errors.js'
 import type { Message } from '../../message/message.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { batchedBytesOf } from '../../message/batch.js'
@@ -75,6 +75,8 @@ export async function sendInParts(
       const result = await send(part, queueBytes === 0 ? undefined : results.at(-1)!.messageQueue)
       for (const each of splitSendResult(result, end - start)) results.push(each)
     } catch (error) {
+      // As one request the quota would have taken it all. The broker paces its refusals.
+      if (queueBytes > 0 && isOverRate(error)) continue
       if (results.length === 0 || !(error instanceof RocketMQError)) throw error
       throw new PartialBatchError(messages[0]!.topic, results, messages.length, error)
     }

@@ -7,8 +7,11 @@ import { isLoneSelector } from '../lone-selector.js'
 import type { MessageQueueSelector, SendOptions } from '../types.js'
 import type { SendResult } from '../../client/send/result.js'
 
-/** The option by which a stream names its {@link SendArguments.series}. Users cannot set it. */
-export const SERIES = Symbol('series')
+/** The option by which a stream passes its {@link StreamArguments}. Users cannot set it. */
+export const OF_STREAM = Symbol('stream')
+
+/** What only a stream says about a send. */
+export type StreamArguments = Pick<SendArguments, 'series' | 'onCompressed'>
 
 /** The parsed arguments after the message. */
 export interface SendArguments {
@@ -23,6 +26,8 @@ export interface SendArguments {
   callback?: ResultListener<SendResult>
   /** Once a quota has refused a send with this number, the broker refuses the others too, so that they cannot overtake it. */
   series?: number
+  /** Gets the size of its body on the wire, if that was compressed. */
+  onCompressed?: (bytes: number) => void
   /** The queue of the first attempt, unless something else decides that. */
   firstQueue?: MessageQueue
 }
@@ -44,7 +49,7 @@ export function hasCallback(args: readonly unknown[]): boolean {
  */
 export function readSendArguments(args: readonly unknown[], count: number, into: SendArguments): void {
   const [first, arg] = args
-  if (typeof first === 'object' && first !== null && SERIES in first) into.series = first[SERIES] as number
+  if (typeof first === 'object' && first !== null && OF_STREAM in first) Object.assign(into, first[OF_STREAM])
   let next = 0
   if (first instanceof MessageQueue) {
     into.mq = first

@@ -142,17 +142,18 @@ export class Sending<Body> {
   #extras(
     message: Message,
     content: SendContent,
-    { signal, firstQueue }: SendArguments,
+    { signal, firstQueue, onCompressed }: SendArguments,
     mode: SendMode,
     event: SendEvent | undefined,
     keepsPriority: Promise<boolean> | undefined
   ): SendExtras | undefined {
     const { hooks, hookOwner, tracer } = this.context
     const isObserved = event !== undefined || hooks.any
-    if (!isObserved && (tracer ?? signal ?? keepsPriority ?? firstQueue) === undefined) return undefined
+    if (!isObserved && (tracer ?? signal ?? keepsPriority ?? firstQueue ?? onCompressed) === undefined) return undefined
     return {
       signal,
       keepsPriority,
+      onCompressed,
       observer: isObserved
         ? new SendObserver(hooks, hookOwner, COMMUNICATION_MODES[mode], message, content, event)
         : undefined,

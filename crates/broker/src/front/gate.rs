@@ -1,14 +1,15 @@
 //! The one gate that every request passes: identity, permission, shutdown, role, quotas.
 
-use rocketmq_auth::{AuditKind, AuditLine, Denied};
+use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::verdict::check_role;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
 use rocketmq_codec::{Command, Refusal, request_code};
+use rocketmq_remoting::Trust;
 use rocketmq_remoting::reply::Handled;
-use rocketmq_remoting::{Connection, Trust};
 
-use super::context::{Call, Front, name_of};
+use super::context::{Call, name_of};
+use super::denial::refusal;
 use super::forward::{Forwarding, forward};
 use super::quotas;
 use super::table::{Class, Row};
@@ -63,13 +64,6 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
         caller.line(resources, text)
     });
     Ok(())
-}
-
-pub(super) fn refusal(front: &Front, connection: &Connection, request: &Command<'_>, denied: Denied) -> Refusal {
-    let redacted = || denied.redacted(|name| front.access.users().may_log(name));
-    front.audit.record(AuditKind::Refusal, || AuditLine::denied(name_of(request), connection.peer(), &redacted()));
-    // The refusal of a one-way request goes to the log instead of the client.
-    Refusal::from(if request.is_oneway() { redacted() } else { denied })
 }
 
 fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {

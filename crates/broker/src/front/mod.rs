@@ -18,6 +18,7 @@ mod clients;
 mod consume_stats;
 pub(crate) mod context;
 mod deferred;
+mod denial;
 mod drain;
 mod forward;
 mod gate;

@@ -11,7 +11,7 @@ use rocketmq_codec::{Command, Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, header};
 
 use super::context::{Call, ReplyTo};
-use super::gate::refusal;
+use super::denial::refusal;
 use super::permission::visit_destination;
 use super::send::add_send;
 use super::send_reply::{refuse_send, write_send_refusal};
