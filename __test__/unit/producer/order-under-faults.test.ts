@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { describe, it, type TestContext } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ConnectionError } from '../../../ts/errors.js'
 import { compressBody } from '../../../ts/message/compression.js'
 import { Producer } from '../../../ts/producer/producer.js'
@@ -84,12 +84,12 @@ async function play(t: TestContext, compressions: (() => void)[], isApache: bool
   await nextTurn()
   const names: string[] = []
   const outcomes: unknown[] = []
+  const note = (error?: unknown): void => void outcomes.push(error)
   const send = (choice: number): void => {
     const name = `name${choice % 3}`
     // Only lite topics keep their order on Apache's broker.
     const order = isApache || choice % 3 === 0 ? { liteTopic: name } : { orderingKey: name }
     const message = { topic: 'T', flag: names.push(name) - 1, body: choice % 4 === 0 ? LARGE : 'small', ...order }
-    const note = (error?: unknown): void => void outcomes.push(error)
     if (choice % 5 === 0) producer.send(message, error => note(error))
     else producer.send(message).then(() => note(), note)
   }

@@ -16,7 +16,7 @@ import { compressionTypeOf } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand, Sent } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
-import { SOON, timers } from '../../timers.js'
+import { timers } from '../../timers.js'
 import { mayHaveArrived } from '../retry-rule.js'
 import { transmit } from './attempt.js'
 import { brokerOfIds, byPriority, fixedQueue, nextQueue } from './choose-queue.js'
@@ -34,7 +34,7 @@ import type { RetryState, SendMode } from './retries.js'
 import { attemptTimeoutMs, followsFailover, mayRetry } from './retries.js'
 import type { Sender } from './sender.js'
 import type { SendContent, SendExtras, SendPlan } from './types.js'
-import { type Waiter, fulfil, reject } from './waiter.js'
+import { type Waiter, fulfil, reject, rejectSoon } from './waiter.js'
 
 /** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
 const MAX_TRANSIT_MS = 10_000
@@ -287,10 +287,9 @@ export class Send implements LineSend, RetryState, AbortListener {
       }
       return
     }
-    compressBodyAsync(type, body, level, () => this.isEnded).then(compressed => {
-      this.#compressed(compressed)
-      this.#continue()
-    }, fail)
+    compressBodyAsync(type, body, level, () => this.isEnded)
+      .then(compressed => this.#compressed(compressed))
+      .then(() => this.#continue(), fail)
   }
 
   #compressed(body: Buffer): void {
@@ -593,8 +592,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   #notify(error: RocketMQError | undefined, result: SendResult | undefined): void {
     const waiter = this.#waiter
     if (error === undefined) fulfil(waiter, result)
-    // A callback is never called inside `send()`.
-    else if (this.#isBeginning) void SOON.then(() => reject(waiter, error))
+    else if (this.#isBeginning) rejectSoon(waiter, error)
     else reject(waiter, error)
   }
 }

@@ -1,4 +1,5 @@
 import type { RocketMQError } from '../../errors.js'
+import { SOON } from '../../timers.js'
 import type { SendResult } from './result.js'
 import type { ResultListener } from './types.js'
 
@@ -36,4 +37,9 @@ export function fulfil(waiter: Waiter, result: SendResult | undefined): void {
 export function reject(waiter: Waiter, error: RocketMQError): void {
   if (typeof waiter === 'function') waiter(Promise.reject(error))
   else waiter.notify(error, undefined)
+}
+
+/** For a failure inside `send()`, where a callback is never called. */
+export function rejectSoon(waiter: Waiter, reason: RocketMQError): void {
+  void SOON.then(() => reject(waiter, reason))
 }
