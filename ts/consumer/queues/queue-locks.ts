@@ -60,6 +60,9 @@ export class QueueLocks {
   readonly #unsure = new Map<string, MessageQueue>()
   /** Unlock requests in flight. A lock request that overtook one would be undone by it. */
   readonly #unlocking = new Map<string, Promise<void>>()
+  /** The calls of {@link lock} that have not ended. */
+  readonly #locking = new Set<Promise<boolean>>()
+  #isClosed = false
   /** Queues to be locked together at the end of this event loop iteration. */
   #batch: Batch | undefined
   #timer: NodeJS.Timeout | undefined
@@ -73,8 +76,15 @@ export class QueueLocks {
   }
 
   /** Locks a queue, until {@link unlock}; false when another member holds it, or its broker does not respond. */
-  async lock(mq: MessageQueue): Promise<boolean> {
+  lock(mq: MessageQueue): Promise<boolean> {
+    const locking = this.#lock(mq).finally(() => this.#locking.delete(locking))
+    this.#locking.add(locking)
+    return locking
+  }
+
+  async #lock(mq: MessageQueue): Promise<boolean> {
     await this.#unlocking.get(mq.key)
+    if (this.#isClosed) return false
     const sentMs = timers.now()
     this.#batch ??= this.#startBatch()
     const { mqs, response } = this.#batch
@@ -85,6 +95,7 @@ export class QueueLocks {
     if (address === false) this.#refused.add(mq.key)
     if (typeof address !== 'string') return false
     this.#held.set(mq.key, new QueueLock(mq, address, this.#refused.delete(mq.key), sentMs))
+    if (this.#isClosed) return false
     if (this.#timer === undefined) this.#renewAfter(RENEW_MS)
     return true
   }
@@ -125,6 +136,9 @@ export class QueueLocks {
 
   /** Unlocks all queues. */
   async close(): Promise<void> {
+    this.#isClosed = true
+    // A lock that is granted after the unlock would keep the other members from its queue for a minute.
+    await Promise.all(this.#locking)
     timers.clearTimeout(this.#timer)
     const mqs = [...this.#held.values()].map(lock => lock.mq)
     this.#held.clear()
