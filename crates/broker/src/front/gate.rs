@@ -4,7 +4,7 @@ use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::verdict::check_role;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
-use rocketmq_codec::{Command, Refusal, request_code};
+use rocketmq_codec::{Refusal, request_code};
 use rocketmq_remoting::Trust;
 use rocketmq_remoting::reply::Handled;
 

@@ -37,7 +37,7 @@ pub(super) enum Target {
     ParentOf(&'static str),
     /// A topic that is sent to. A consumer sends to its retry topic with Sub on its group, and must be able to use the
     /// topic that it names as the origin.
-    Destination,
+    Destination(&'static str),
     /// A topic whose messages are returned.
     Messages(&'static str),
     /// The topic of the record at a commit log offset, whatever topic the header claims.
@@ -71,7 +71,9 @@ impl Target {
             // The handler reports any other group.
             Self::ParentOf(key) => parent_of(core, name(key))
                 .map_or(Ok(()), |parent| visit(Resource::topic(&parent), actions.or(Actions::SUB))),
-            Self::Destination => visit_destination(core, &send_header(request)?, request.body, actions, visit),
+            Self::Destination(key) => {
+                visit_destination(core, name(key), || send_header(request), request.body, actions, visit)
+            }
             Self::Messages(key) => {
                 let actions = if is_internal(Resource::topic(name(key))) { Actions::SUB } else { actions };
                 visit_topic(core, name(key), &mut |resource| visit(resource, actions))
@@ -92,22 +94,24 @@ impl Target {
     }
 }
 
-/// Visits the resources of [`Target::Destination`].
-pub(super) fn visit_destination(
+/// Visits the resources of [`Target::Destination`]. Few topics need the whole header.
+pub(super) fn visit_destination<'h>(
     core: &Core,
-    header: &SendMessageRequestHeaderV2<'_>,
+    name: &str,
+    header: impl FnOnce() -> Result<SendMessageRequestHeaderV2<'h>, Refusal>,
     body: &[u8],
     actions: Actions,
     mut visit: impl FnMut(Resource<'_>, Actions) -> Handled,
 ) -> Handled {
-    let topic = Resource::topic(&header.topic);
+    let topic = Resource::topic(name);
     visit(topic, if topic.is_group() { Actions::SUB } else { actions })?;
-    if !names::holds_failed_messages(&header.topic) {
+    if !names::holds_failed_messages(name) {
         return Ok(());
     }
+    let header = header()?;
     let properties = header.properties.as_deref().unwrap_or_default();
     let batch = (header.batch == Some(true)).then_some(body);
-    visit_origins(core, &header.topic, properties, batch, &mut |origin| visit(origin, Actions::SUB.or(Actions::PUB)))
+    visit_origins(core, name, properties, batch, &mut |origin| visit(origin, Actions::SUB.or(Actions::PUB)))
 }
 
 fn group_and_topics<'a>(group: &str, topics: impl IntoIterator<Item = &'a String>, visit: Visit<'_>) -> Handled {

@@ -58,10 +58,17 @@ fn check_permission(call: &Call<'_>, entry: &Entry<'_>, header: &SendMessageRequ
     if user.is_super() {
         return Ok(());
     }
-    visit_destination(core, header, entry.body, Actions::PUB, |resource, actions| {
-        authorize(user, resource, actions, connection.peer().ip())
-            .map_err(|denied| refusal(front, connection, request, denied))
-    })
+    visit_destination(
+        core,
+        &entry.topic,
+        || Ok(header.clone()),
+        entry.body,
+        Actions::PUB,
+        |resource, actions| {
+            authorize(user, resource, actions, connection.peer().ip())
+                .map_err(|denied| refusal(front, connection, request, denied))
+        },
+    )
 }
 
 /// Refuses the entries from `first` on. A refusal of the whole request would also cover those that are stored.

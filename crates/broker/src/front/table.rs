@@ -119,8 +119,10 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
 
     let row = |class, actions, targets, handler| Some(Row { class, actions, targets, handler });
     match code {
-        SEND_MESSAGE => row(Send, PUB, &[Destination], send::send_message),
-        SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE | SEND_MESSAGE_ONCE => row(Send, PUB, &[Destination], send::send_message),
+        SEND_MESSAGE => row(Send, PUB, &[Destination("topic")], send::send_message),
+        SEND_MESSAGE_V2 | SEND_BATCH_MESSAGE | SEND_MESSAGE_ONCE => {
+            row(Send, PUB, &[Destination("b")], send::send_message)
+        }
         // Its handler checks the permission of each entry.
         SEND_MESSAGES => row(Send, PUB, &[], super::shared_send::send_messages),
         PULL_MESSAGE | LITE_PULL_MESSAGE => row(Data, SUB, &[TOPIC, CONSUMERS], pull::pull_message),

@@ -1,6 +1,7 @@
 //! Every request code, against a list of rights that is written independently of the broker's table.
 
 use rocketmq_codec::SerializeType;
+use rocketmq_codec::message::sends::Entry;
 use rocketmq_codec::response_code::REQUEST_CODE_NOT_SUPPORTED;
 
 use super::*;
@@ -12,7 +13,7 @@ const CLUSTER: &[&str] = &["Cluster:DefaultCluster"];
 
 /// Actions of which one is enough, resources, codes. Deletions come last.
 const RIGHTS: &[(&str, &[&str], &[i32])] = &[
-    ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325, 21022, 21042, 21045]),
+    ("Pub", TOPIC, &[10, 310, 320, 37, 370, 324, 325, 21022, 21023, 21042, 21045]),
     ("Pub,Get", TOPIC, &[21043]),
     ("Pub", TOPIC, &[21046]),
     ("Sub,Get", TOPIC, &[12, 29, 30, 31, 32]),
@@ -79,6 +80,11 @@ fn request(peer: &mut Peer, code: i32, (id, offset): &(String, String)) -> Recei
         "acks": [{"c": "CG", "t": "T"}],
         "consumerDataSet": [{"groupName": "CG", "subscriptionDataSet": [{"topic": "T"}]}],
     });
+    if code == 21023 {
+        let mut entries = Vec::new();
+        Entry { topic: "T".into(), body: b"x", ..Entry::default() }.append(&mut entries);
+        return peer.call(code, &fields, &entries);
+    }
     peer.call(code, &fields, body.to_string().as_bytes())
 }
 
