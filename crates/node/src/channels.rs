@@ -314,12 +314,13 @@ impl NativeChannels {
         let entries = Entries::new(bytes).map_err(|error| invalid(&error))?;
         let timeout = Duration::from_millis(timeout_ms.into());
         self.with_framer(template, Some(timeout), |framer| {
+            injection_point("submit");
+            if may_share && entries.len() > 1 {
+                let pending = Pending::Shared(PendingShared::new(token, &entries));
+                let write_head = |out: &mut Vec<u8>, opaque| framer.shared(out, opaque, bytes);
+                return channel.submit_with_body(pending, timeout, write_head, bytes);
+            }
             channel.submit(|submission| {
-                injection_point("submit");
-                if may_share && entries.len() > 1 {
-                    let pending = Pending::Shared(PendingShared::new(token, &entries));
-                    return submission.request(pending, timeout, |out, opaque| framer.shared(out, opaque, bytes));
-                }
                 for (index, entry) in (0..).zip(entries) {
                     let pending = Pending::Alone(PendingAlone::new(Target { token, entry: index }, &entry));
                     submission.request(pending, timeout, |out, opaque| framer.alone(out, opaque, &entry));

@@ -55,29 +55,29 @@ impl<'a> Framer<'a> {
         Self { common, namespace: template.namespace_v2.as_deref(), serialize_type, signer }
     }
 
-    /// One frame for all entries.
+    /// The head of one frame for all entries. They are its body, and are not appended.
     pub fn shared(&self, out: &mut Vec<u8>, opaque: i32, entries: &[u8]) -> Result<(), FrameError> {
-        self.write(out, Head::request(request_code::SEND_MESSAGES, opaque), &self.common, entries)
+        self.begin(out, Head::request(request_code::SEND_MESSAGES, opaque), &self.common).finish_before(entries)
     }
 
     /// Apache's request for one entry.
     pub fn alone(&self, out: &mut Vec<u8>, opaque: i32, entry: &Entry<'_>) -> Result<(), FrameError> {
-        self.write(out, Head::request(entry.request_code(), opaque), &entry.header(&self.common), entry.body)
+        self.write(out, Head::request(entry.request_code(), opaque), entry)
     }
 
     /// The same without a response.
     pub fn oneway(&self, out: &mut Vec<u8>, opaque: i32, entry: &Entry<'_>) -> Result<(), FrameError> {
         let head = Head { flag: FLAG_ONEWAY, ..Head::request(entry.request_code(), opaque) };
-        self.write(out, head, &entry.header(&self.common), entry.body)
+        self.write(out, head, entry)
     }
 
-    fn write(
-        &self,
-        out: &mut Vec<u8>,
-        head: Head<'static>,
-        header: &impl EncodeHeader,
-        body: &[u8],
-    ) -> Result<(), FrameError> {
+    fn write(&self, out: &mut Vec<u8>, head: Head<'static>, entry: &Entry<'_>) -> Result<(), FrameError> {
+        let mut frame = self.begin(out, head, &entry.header(&self.common));
+        frame.begin_body().extend_from_slice(entry.body);
+        frame.finish()
+    }
+
+    fn begin<'o>(&'o self, out: &'o mut Vec<u8>, head: Head<'static>, header: &impl EncodeHeader) -> FrameWriter<'o> {
         let mut frame = FrameWriter::begin(out, self.serialize_type, Head { language: language_code::NODE_JS, ..head });
         if let Some(signer) = self.signer {
             frame.sign_with(signer);
@@ -87,8 +87,7 @@ impl<'a> Framer<'a> {
             frame.ext_str("nsd", "true");
             frame.ext_str("ns", namespace);
         }
-        frame.begin_body().extend_from_slice(body);
-        frame.finish()
+        frame
     }
 }
 

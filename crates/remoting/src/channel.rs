@@ -156,8 +156,28 @@ impl<H: ChannelHandler> Channel<H> {
     pub fn submit(self: &Arc<Self>, fill: impl FnOnce(&mut Submission<'_, H>)) {
         let mut submission = self.begin_submission();
         fill(&mut submission);
+        self.end_submission(submission, &[]);
+    }
+
+    /// Sends one request whose frame is what `write_head` appends and then `body`. That is copied only as far as the
+    /// socket does not take it now.
+    pub fn submit_with_body(
+        self: &Arc<Self>,
+        pending: H::Pending,
+        timeout: Duration,
+        write_head: impl FnOnce(&mut Vec<u8>, i32) -> Result<(), FrameError>,
+        body: &[u8],
+    ) {
+        let mut submission = self.begin_submission();
+        submission.request(pending, timeout, write_head);
+        let body = if submission.refused.is_empty() { body } else { &[] };
+        self.end_submission(submission, body);
+    }
+
+    /// `last_body` completes the last frame.
+    fn end_submission(self: &Arc<Self>, submission: Submission<'_, H>, last_body: &[u8]) {
         let Submission { mut collected, mut refused, earliest_ms, .. } = submission;
-        let closed = self.send(&mut collected, &mut refused);
+        let closed = self.send(&mut collected, last_body, &mut refused);
         self.keep(collected);
         self.shared.sweep_no_later_than(earliest_ms);
         self.refuse(refused, closed);
@@ -182,7 +202,7 @@ impl<H: ChannelHandler> Channel<H> {
             self.refuse(vec![(pending, encoded.err())], closed);
             return false;
         }
-        let connection = self.open_or_backlog(&mut state, &collected.frames);
+        let connection = self.open_or_backlog(&mut state, [&collected.frames, &[]]);
         let is_written = connection.as_ref().is_some_and(|connection| {
             connection.send(&collected.frames);
             connection.is_open() && connection.written_bytes() >= connection.queued_bytes()
@@ -224,6 +244,7 @@ impl<H: ChannelHandler> Channel<H> {
     fn send(
         self: &Arc<Self>,
         collected: &mut Collected<H::Pending>,
+        last_body: &[u8],
         refused: &mut Vec<(H::Pending, Option<FrameError>)>,
     ) -> bool {
         let Collected { frames, requests, .. } = collected;
@@ -239,22 +260,24 @@ impl<H: ChannelHandler> Channel<H> {
         for (opaque, entry) in requests.drain(..) {
             state.pending.insert(opaque, Entry { generation, ..entry });
         }
-        let open = self.open_or_backlog(state, frames);
+        let open = self.open_or_backlog(state, [frames, last_body]);
         drop(guard);
-        if let Some(connection) = open {
-            if frames.len() < HAND_OVER_BYTES { connection.send(frames) } else { connection.hand_over(frames) }
+        match open {
+            Some(connection) if last_body.is_empty() && frames.len() >= HAND_OVER_BYTES => connection.hand_over(frames),
+            Some(connection) => connection.send_parts([frames, last_body]),
+            None => {}
         }
         false
     }
 
-    /// The connection to send `frames` on. Without one, they are kept until the channel has connected.
-    fn open_or_backlog(self: &Arc<Self>, state: &mut State<H::Pending>, frames: &[u8]) -> Option<Arc<Connection>> {
+    /// The connection to send these parts on. Without one, they are kept until the channel has connected.
+    fn open_or_backlog(self: &Arc<Self>, state: &mut State<H::Pending>, parts: [&[u8]; 2]) -> Option<Arc<Connection>> {
         match &mut state.phase {
             Phase::Open(connection) => return Some(Arc::clone(connection)),
-            Phase::Connecting { backlog } => backlog.extend_from_slice(frames),
-            Phase::Idle if frames.is_empty() => {}
+            Phase::Connecting { backlog } => parts.iter().for_each(|part| backlog.extend_from_slice(part)),
+            Phase::Idle if parts[0].is_empty() => {}
             Phase::Idle => {
-                state.phase = Phase::Connecting { backlog: frames.to_vec() };
+                state.phase = Phase::Connecting { backlog: parts.concat() };
                 self.shared.loops.next().spawn(self.shared.supervised(Arc::clone(self).connect()));
             }
         }

@@ -136,12 +136,12 @@ impl Signer {
         finish(mac, body)
     }
 
-    /// The signature of a whole frame with a JSON header.
-    pub(super) fn sign_json(&self, frame: &[u8]) -> [u8; SIGNATURE_BYTES] {
+    /// The signature of the fields of a frame with a JSON header, and of `body`.
+    pub(super) fn sign_json(&self, frame: &[u8], body: &[u8]) -> [u8; SIGNATURE_BYTES] {
         let Ok(command) = Command::decode(frame) else { unreachable!("a frame just written can be read") };
         debug_assert_eq!(command.serialize_type, SerializeType::Json);
         let fields = command.ext.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect();
-        self.sign_unordered(fields, command.body)
+        self.sign_unordered(fields, body)
     }
 
     /// Sorts by bytes, whereas Java sorts by UTF-16 units; header field names are ASCII, so they agree.

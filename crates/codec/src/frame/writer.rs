@@ -190,33 +190,54 @@ impl<'o> FrameWriter<'o> {
     /// # Errors
     /// [`FrameError::TooLarge`] above [`MAX_FRAME_BYTES`], [`FrameError::KeyTooLong`] for a name no binary header carries; the buffer
     /// is then as it was before [`FrameWriter::begin`].
-    pub fn finish(mut self) -> Result<(), FrameError> {
+    pub fn finish(self) -> Result<(), FrameError> {
+        self.end(None)
+    }
+
+    /// Ends a frame whose body is not copied: the caller sends `body` directly after the buffer.
+    ///
+    /// # Errors
+    /// As [`FrameWriter::finish`].
+    pub fn finish_before(self, body: &[u8]) -> Result<(), FrameError> {
+        debug_assert!(self.body_start.is_none(), "the frame has a body already");
+        self.end(Some(body))
+    }
+
+    fn end(mut self, separate_body: Option<&[u8]>) -> Result<(), FrameError> {
         self.begin_body();
-        let total = self.out.len() - self.start;
+        let written = self.out.len() - self.start;
+        let total = written + separate_body.map_or(0, <[u8]>::len);
         if total > MAX_FRAME_BYTES {
             return Err(FrameError::TooLarge { total: total as u64, max: MAX_FRAME_BYTES });
         }
         if self.longest_key > i16::MAX as usize {
             return Err(FrameError::KeyTooLong { length: self.longest_key });
         }
-        let header = self.body_start.unwrap_or(self.start) - self.start - PREFIX_BYTES;
-        let mark = (self.serialize_type as u32) << 24 | header as u32;
-        let prefix = u64::from((total - 4) as u32) << 32 | u64::from(mark);
-        overwrite(self.out, self.start, &prefix.to_be_bytes());
         if let Some((signer, at)) = self.signer {
-            let signature = self.signature(signer);
+            // The fields of a JSON header are read back for the signature, from a frame that ends where the buffer does.
+            self.write_prefix(written);
+            let signature = self.signature(signer, separate_body);
             overwrite(self.out, at, &signature);
         }
+        self.write_prefix(total);
         self.finished = true;
         Ok(())
     }
 
-    fn signature(&self, signer: &Signer) -> [u8; 28] {
+    fn write_prefix(&mut self, frame_bytes: usize) {
+        let header = self.body_start.unwrap_or(self.start) - self.start - PREFIX_BYTES;
+        let mark = (self.serialize_type as u32) << 24 | header as u32;
+        let prefix = u64::from((frame_bytes - 4) as u32) << 32 | u64::from(mark);
+        overwrite(self.out, self.start, &prefix.to_be_bytes());
+    }
+
+    fn signature(&self, signer: &Signer, separate_body: Option<&[u8]>) -> [u8; 28] {
         let part = |from: usize, to: usize| self.out.get(from..to).unwrap_or_default();
         let (body_start, end) = (self.body_start.unwrap_or(self.out.len()), self.out.len());
+        let body = separate_body.unwrap_or(part(body_start, end));
         match self.serialize_type {
-            SerializeType::RocketMq => signer.sign_binary(part(self.ext + 4, body_start), part(body_start, end)),
-            SerializeType::Json => signer.sign_json(part(self.start, end)),
+            SerializeType::RocketMq => signer.sign_binary(part(self.ext + 4, body_start), body),
+            SerializeType::Json => signer.sign_json(part(self.start, end), body),
         }
     }
 

@@ -208,7 +208,7 @@ impl Connection {
         let ended = tls.decrypt(cipher, plain).map_err(|error| CloseKind::Refused.because(tls.explain(&error)))?;
         if tls.has_output() {
             drop(outbound);
-            self.send_encrypted(&[]);
+            self.send_encrypted([&[], &[]]);
         }
         Ok(ended)
     }

@@ -6,7 +6,7 @@ mod drive;
 mod share;
 mod socket;
 
-use std::io;
+use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -272,17 +272,22 @@ impl Connection {
     /// Sends complete frames: directly if the socket accepts them, otherwise queued in order. On a closed connection
     /// the frames are dropped, and pending requests fail through the disconnect.
     pub fn send(&self, frames: &[u8]) {
-        if frames.is_empty() || !self.is_open() {
+        self.send_parts([frames, &[]]);
+    }
+
+    /// As [`send`](Connection::send), for frames that lie in two places. The first part is empty only if both are.
+    pub(crate) fn send_parts(&self, parts: [&[u8]; 2]) {
+        if parts[0].is_empty() || !self.is_open() {
             return;
         }
         if self.is_encrypted() {
-            return self.send_encrypted(frames);
+            return self.send_encrypted(parts);
         }
         let mut outbound = self.outbound.lock();
         let Some(stream) = &outbound.stream else { return };
         let mut written = 0;
         if outbound.bytes.is_empty() && !outbound.taken {
-            match self.write_some(stream, frames) {
+            match self.write_parts(stream, parts) {
                 Ok(count) => written = count,
                 Err(error) => {
                     drop(outbound);
@@ -290,12 +295,15 @@ impl Connection {
                 }
             }
         }
-        if let Some(rest) = frames.get(written..).filter(|rest| !rest.is_empty()) {
-            outbound.bytes.extend_from_slice(rest);
-            self.count_queued(rest.len());
-            drop(outbound);
-            self.changed.notify_one();
+        let [first, second] = unwritten(parts, written);
+        if first.is_empty() {
+            return;
         }
+        outbound.bytes.extend_from_slice(first);
+        outbound.bytes.extend_from_slice(second);
+        self.count_queued(first.len() + second.len());
+        drop(outbound);
+        self.changed.notify_one();
     }
 
     /// As [`send`](Connection::send), but the connection's event loop writes them. Leaves a reusable buffer with
@@ -316,8 +324,8 @@ impl Connection {
     }
 
     /// The same through TLS. Records are encrypted in the order in which they go to the socket, hence under the lock.
-    fn send_encrypted(&self, frames: &[u8]) {
-        self.after_write(self.encrypt_and_write(|tls, out| tls.encrypt(frames, out)));
+    fn send_encrypted(&self, parts: [&[u8]; 2]) {
+        self.after_write(self.encrypt_and_write(|tls, out| parts.iter().try_for_each(|part| tls.encrypt(part, out))));
     }
 
     /// Hands the rest of a partial write to the event loop.
@@ -378,9 +386,18 @@ impl Connection {
 
     /// Writes until the socket takes no more. Returns the bytes taken.
     fn write_some(&self, stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
+        self.write_parts(stream, [bytes, &[]])
+    }
+
+    fn write_parts(&self, stream: &TcpStream, parts: [&[u8]; 2]) -> io::Result<usize> {
         let mut written = 0;
-        while let Some(rest) = bytes.get(written..).filter(|rest| !rest.is_empty()) {
-            match stream.try_write(rest) {
+        loop {
+            let outcome = match unwritten(parts, written) {
+                [[], _] => break,
+                [rest, []] => stream.try_write(rest),
+                both => stream.try_write_vectored(&both.map(IoSlice::new)),
+            };
+            match outcome {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => written += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
@@ -423,6 +440,14 @@ impl Connection {
         std::mem::swap(&mut outbound.bytes, &mut writing.bytes);
         outbound.taken = !writing.bytes.is_empty();
         outbound.taken
+    }
+}
+
+/// What is left of two consecutive parts after `written` bytes. The first is empty only if nothing is left.
+fn unwritten([first, second]: [&[u8]; 2], written: usize) -> [&[u8]; 2] {
+    match written.checked_sub(first.len()) {
+        None => [&first[written..], second],
+        Some(of_second) => [&second[of_second..], &[]],
     }
 }
 

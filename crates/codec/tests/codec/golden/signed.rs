@@ -17,7 +17,8 @@ fn signer(user: &str) -> Signer {
     }
 }
 
-/// The fields of `command` but the signer's, signed by us. `turned` says in which order they are written.
+/// The fields of `command` but the signer's, signed by us. If `turned`, they are written in reverse order, and
+/// the body is not copied.
 fn sign_again(command: &Command<'_>, signer: &Signer, turned: bool) -> Vec<u8> {
     let mut fields: BTreeMap<&str, &str> = command.ext.iter().collect();
     fields.retain(|name, _| !FIELDS_OF_SIGNER.contains(name));
@@ -29,8 +30,13 @@ fn sign_again(command: &Command<'_>, signer: &Signer, turned: bool) -> Vec<u8> {
     for (name, value) in ordered {
         frame.ext_str(name, value);
     }
-    frame.begin_body().extend_from_slice(command.body);
-    frame.finish().unwrap();
+    if turned {
+        frame.finish_before(command.body).unwrap();
+        out.extend_from_slice(command.body);
+    } else {
+        frame.begin_body().extend_from_slice(command.body);
+        frame.finish().unwrap();
+    }
     out.split_off(6)
 }
 
