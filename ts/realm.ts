@@ -43,5 +43,5 @@ export function isPromise(value: unknown): value is Promise<unknown> {
 /** Whether it is an object literal or has no prototype, as opposed to an instance of a class. */
 export function isPlainObject(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
-  return prototype === null || Object.getPrototypeOf(prototype) === null
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
 }

@@ -44,7 +44,7 @@ const SYSTEM_TOPICS: ReadonlySet<string> = new Set([
 /** A cache of valid topics, because the check runs for every message. */
 const sendableTopics = new Set<string>()
 const MAX_REMEMBERED_TOPICS = 65_536
-let lastSendableTopic: string | undefined
+let lastSendableTopic: string = DEFAULT_TOPIC
 
 /**
  * Checks the name of a producer or consumer group.

@@ -1,8 +1,8 @@
 import { InvalidArgumentError } from '../errors.js'
 import { type Message, specialOf } from './message.js'
-import { SOME_UNIQUE_ID, nextUniqueCount, uniqueIdHead, uniqueIdTail } from './message-id.js'
+import { SOME_UNIQUE_ID, nextUniqueCount, uniqueId, uniqueIdHead } from './message-id.js'
 import { MessageConst, REPLY_MESSAGE_FLAG } from './properties.js'
-import { SentProperties } from './sent-properties.js'
+import { type PropertySource, SentProperties } from './sent-properties.js'
 import { RETRY_PREFIX } from './topics.js'
 
 /** Length, magic, CRC, flag, body length, properties length. */
@@ -69,7 +69,7 @@ export function encodeBatch(messages: readonly Message[], nowMs: number, maxByte
   encoder.reset()
   for (const message of messages) {
     const count = nextUniqueCount()
-    uniqueIds += (uniqueIds === '' ? idHead : nextIdHead) + uniqueIdTail(count)
+    uniqueIds += uniqueId(uniqueIds === '' ? idHead : nextIdHead, count)
     encoder.append(message, new SentProperties(message, idHead, count))
   }
   if (encoder.used > maxBytes) throw tooLarge(messages.length, encoder.used, maxBytes)
@@ -99,9 +99,9 @@ const KEEP_BYTES = 1024 * 1024
 /** Shared by all batches, since each is encoded synchronously. */
 let idleEncoder: BatchEncoder | undefined
 
-/** An upper bound on a message's bytes in a batch; UTF-8 needs at most three for a UTF-16 unit. */
-export function batchBytesAtMost(message: Message, properties: SentProperties): number {
-  return FIXED_BYTES + message.body.length + properties.unitsAtMost * 3
+/** An upper bound on a message's bytes in a batch. */
+export function batchBytesAtMost(message: Pick<Message, 'body'>, properties: PropertySource): number {
+  return FIXED_BYTES + message.body.length + properties.bytesAtMost
 }
 
 /** Appends the messages of a batch to a reused buffer. */
@@ -151,7 +151,7 @@ export class BatchEncoder {
   }
 
   /** Writes a message: total length, magic, CRC, flag, body with its length, properties with theirs. */
-  append(message: Message, properties: SentProperties): void {
+  append(message: Pick<Message, 'body' | 'flag'>, properties: PropertySource): void {
     const { body } = message
     this.#reserve(batchBytesAtMost(message, properties))
     const start = this.#end

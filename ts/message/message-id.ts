@@ -53,7 +53,7 @@ function newHead(nowMs: number): string {
  * @param nowMs the wall clock, in epoch milliseconds
  */
 export function createUniqueId(nowMs: number): string {
-  return uniqueIdHead(nowMs) + uniqueIdTail(nextUniqueCount())
+  return uniqueId(uniqueIdHead(nowMs), nextUniqueCount())
 }
 
 /** A unique id without its counter; the same string for all ids of a millisecond. */
@@ -72,12 +72,21 @@ export function nextUniqueCount(): number {
   return count
 }
 
-/** The counter as encoded in a unique id: {@link UNIQUE_ID_TAIL_LENGTH} digits. */
-export function uniqueIdTail(count: number): string {
-  return HEX_BYTES[count >> 8]! + HEX_BYTES[count & 0xff]!
+/** All of the last id but its last byte. An id is then one small object that refers to two strings that exist. */
+const lastStart = { head: '', highByte: -1, text: '' }
+
+/** The unique id of this head and counter. */
+export function uniqueId(head: string, count: number): string {
+  const highByte = count >> 8
+  if (highByte !== lastStart.highByte || head !== lastStart.head) {
+    lastStart.head = head
+    lastStart.highByte = highByte
+    lastStart.text = head + HEX_BYTES[highByte]!
+  }
+  return lastStart.text + HEX_BYTES[count & 0xff]!
 }
 
-/** {@link uniqueIdTail}, into `bytes`. */
+/** Writes the counter of a unique id: {@link UNIQUE_ID_TAIL_LENGTH} digits. */
 export function writeUniqueIdTail(bytes: Uint8Array, at: number, count: number): void {
   bytes[at] = HEX_DIGITS[count >>> 12]!
   bytes[at + 1] = HEX_DIGITS[(count >>> 8) & 15]!

@@ -109,6 +109,15 @@ export function isMessageField(name: string): boolean {
   return FIELDS.has(name) || name === 'deduplicationId' || name === 'liteTopic' || name === 'priority'
 }
 
+/**
+ * Whether a field of an init object is the application's own, and has no effect on the message.
+ *
+ * @throws InvalidArgumentError if it is a misspelling
+ */
+export function isCallersField(init: object, name: string): boolean {
+  return !isMessageField(name) && !FIELDS.checkName(init, name) && adviceFor(name) === undefined
+}
+
 /** The properties that delay a message; brokers check them in this order (`store/hook/HookUtils.java`). */
 const DELAYS = [
   MessageConst.DELAY,
@@ -117,12 +126,20 @@ const DELAYS = [
   MessageConst.TIMER_DELIVER_MS
 ] as const
 
-const DELAY_FIELDS: Readonly<Record<(typeof DELAYS)[number], string>> = {
-  DELAY: 'delayTimeLevel',
-  TIMER_DELAY_SEC: 'delayTimeSec',
-  TIMER_DELAY_MS: 'delayMs',
-  TIMER_DELIVER_MS: 'deliverAt'
-}
+type DelayName = (typeof DELAYS)[number]
+
+/** The fields of an init object that delay it, with their properties. */
+export const DELAY_FIELDS: ReadonlyMap<string, DelayName> = new Map([
+  ['delayTimeLevel', MessageConst.DELAY],
+  ['delayTimeSec', MessageConst.TIMER_DELAY_SEC],
+  ['delayTimeMs', MessageConst.TIMER_DELAY_MS],
+  ['delayMs', MessageConst.TIMER_DELAY_MS],
+  ['deliverTimeMs', MessageConst.TIMER_DELIVER_MS],
+  ['deliverAt', MessageConst.TIMER_DELIVER_MS]
+])
+
+/** Of two fields for one property, errors name the later. */
+const FIELD_OF_DELAY = new Map([...DELAY_FIELDS].map(([field, name]) => [name, field]))
 
 type SpecialName = (typeof MessageConst)[keyof typeof MessageConst]
 const SPECIAL_NAMES: ReadonlySet<string> = new Set(Object.values(MessageConst))
@@ -233,12 +250,10 @@ export class Message {
   }
 
   #putDelays(init: MessageInit): void {
-    if (init.delayTimeLevel !== undefined) this.delayTimeLevel = init.delayTimeLevel
-    if (init.delayTimeSec !== undefined) this.delayTimeSec = init.delayTimeSec
-    if (init.delayTimeMs !== undefined) this.delayTimeMs = init.delayTimeMs
-    if (init.delayMs !== undefined) this.#putDelay(MessageConst.TIMER_DELAY_MS, 'delayMs', init.delayMs)
-    if (init.deliverTimeMs !== undefined) this.deliverTimeMs = init.deliverTimeMs
-    if (init.deliverAt !== undefined) this.#putDelay(MessageConst.TIMER_DELIVER_MS, 'deliverAt', Number(init.deliverAt))
+    for (const [field, name] of DELAY_FIELDS) {
+      const value = init[field as keyof MessageInit]
+      if (value !== undefined) this.#putDelay(name, field, field === 'deliverAt' ? Number(value) : (value as number))
+    }
   }
 
   /** The body. An assigned string is encoded as UTF-8. */
@@ -491,13 +506,15 @@ export class Message {
   }
 
   /** With two delays, brokers would apply one and silently ignore the other. */
-  #putDelay(name: (typeof DELAYS)[number], what: string, value: number): void {
+  #putDelay(name: DelayName, what: string, value: number): void {
     checkNumber(what, value)
     const other = DELAYS.find(delay => delay !== name && this.#special(delay) !== undefined)
     if (value === 0) this.#delete(name)
     else if (other === undefined) this.#put(name, String(value))
     else
-      throw new InvalidArgumentError(`${what} cannot be combined with ${DELAY_FIELDS[other]}; a message has one delay`)
+      throw new InvalidArgumentError(
+        `${what} cannot be combined with ${FIELD_OF_DELAY.get(other)}; a message has one delay`
+      )
   }
 
   #putNumber(name: string, what: string, value: number): void {
@@ -538,6 +555,11 @@ export class Message {
 /** Names that have passed {@link checkUserName}, and mean nothing to RocketMQ. */
 const ordinaryNames = new Set<string>()
 const MAX_ORDINARY_NAMES = 1_024
+
+/** Whether a user property of this name is known to be valid, and to mean nothing to RocketMQ. */
+export function isOrdinaryName(name: string): boolean {
+  return ordinaryNames.has(name)
+}
 
 /** Returns whether the name may mean something to RocketMQ, although users may set it. */
 function checkUserName(name: string, value: string): boolean {

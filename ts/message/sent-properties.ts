@@ -1,20 +1,31 @@
 import { UNIQ_KEY_HEAD, encodePropertiesOf, entriesOf } from './message.js'
 import type { Message } from './message.js'
-import { SOME_UNIQUE_ID, UNIQUE_ID_TAIL_LENGTH, uniqueIdTail, writeUniqueIdTail } from './message-id.js'
-import { MessageConst, isSurelyShort } from './properties.js'
+import { SOME_UNIQUE_ID, UNIQUE_ID_TAIL_LENGTH, uniqueId, writeUniqueIdTail } from './message-id.js'
+import { MessageConst, isPlainText, isSurelyShort } from './properties.js'
 
 /** The maximum length of the unique id, `WAIT`, and the names of tags and keys. */
 const MAX_HEAD_UNITS = encodePropertiesOf(SOME_UNIQUE_ID, false, '', '', []).length
 /** Up to this length, ASCII is copied faster by a loop than by a call into the runtime. */
 const SHORT_TEXT = 40
 
+/** Far below the limit of a message's properties. */
+const PROPERTY_BUFFER_BYTES = 4 * 1024
+
+/** The properties of one send. `toString()` returns their encoded form. */
+export interface PropertySource {
+  /** An upper bound on their encoded form. */
+  readonly bytesAtMost: number
+  /** Writes them into a buffer with enough space, and returns the number of bytes. */
+  writeTo(buffer: Buffer, start: number): number
+  toString(): string
+}
+
 /**
  * A snapshot of a message's properties, with the unique id of one send. They are written as bytes, and become a string only on
  * demand.
  */
-export class SentProperties {
-  /** An upper bound in UTF-16 units, each of which takes at most three bytes. */
-  readonly unitsAtMost: number
+export class SentProperties implements PropertySource {
+  readonly bytesAtMost: number
   readonly #waitStoreMsgOK: boolean
   readonly #tags: string | undefined
   readonly #keys: string | undefined
@@ -33,16 +44,16 @@ export class SentProperties {
     this.#entries = entriesOf(message)
     this.#idHead = idHead
     this.#count = count
-    this.unitsAtMost = checkPropertiesOf(message)
+    // UTF-8 needs at most three bytes for a UTF-16 unit.
+    this.bytesAtMost = 3 * checkPropertiesOf(message)
   }
 
   /** The same as {@link Message.encodeProperties}. */
   toString(): string {
-    const uniqueId = this.#idHead + uniqueIdTail(this.#count)
-    return encodePropertiesOf(uniqueId, this.#waitStoreMsgOK, this.#tags, this.#keys, this.#entries)
+    const id = uniqueId(this.#idHead, this.#count)
+    return encodePropertiesOf(id, this.#waitStoreMsgOK, this.#tags, this.#keys, this.#entries)
   }
 
-  /** Writes them into a buffer with enough space, and returns the number of bytes. */
   writeTo(buffer: Buffer, start: number): number {
     const head = headOf(this.#idHead, this.#waitStoreMsgOK)
     buffer.set(head, start)
@@ -55,6 +66,64 @@ export class SentProperties {
       at = writeProperty(buffer, at, entries[index]!, entries[index + 1]!)
     return at - start
   }
+}
+
+/** Reused memory in which the properties of a send are checked and encoded in one pass. */
+export class PropertyBuffer implements PropertySource {
+  /** Here it is exact. */
+  bytesAtMost = 0
+  readonly #bytes = Buffer.allocUnsafeSlow(PROPERTY_BUFFER_BYTES)
+  /** Its first bytes, by their number. A new view for each send would cost more than the copy. */
+  readonly #views = Array.from<Uint8Array | undefined>({ length: PROPERTY_BUFFER_BYTES + 1 })
+  #idHead = ''
+  #headBytes = 0
+
+  /** Starts again with this unique id, and `WAIT=true`. */
+  begin(idHead: string, count: number): void {
+    if (idHead !== this.#idHead) {
+      const head = headOf(idHead, true)
+      this.#bytes.set(head)
+      this.#idHead = idHead
+      this.#headBytes = head.length
+    }
+    writeUniqueIdTail(this.#bytes, UNIQ_KEY_HEAD.length + idHead.length, count)
+    this.bytesAtMost = this.#headBytes
+  }
+
+  /** Returns false if the value is not plainly valid, or there may be no room. The name must be valid. */
+  add(name: string, value: unknown): boolean {
+    const bytes = this.#bytes
+    if (typeof value !== 'string' || this.bytesAtMost + 3 * (name.length + value.length) + 2 > bytes.length)
+      return false
+    const nameEnd = writeText(bytes, this.bytesAtMost, name)
+    const end = writePlainText(bytes, nameEnd + 1, value)
+    if (end < 0) return false
+    bytes[nameEnd] = 1
+    bytes[end] = 2
+    this.bytesAtMost = end + 1
+    return true
+  }
+
+  writeTo(buffer: Buffer, start: number): number {
+    const length = this.bytesAtMost
+    buffer.set((this.#views[length] ??= this.#bytes.subarray(0, length)), start)
+    return length
+  }
+
+  toString(): string {
+    return this.#bytes.toString('utf8', 0, this.bytesAtMost)
+  }
+}
+
+/** Writes text that begins with no space and has no control character. Returns where it ends, or −1 for other text. */
+function writePlainText(buffer: Buffer, start: number, text: string): number {
+  const { length } = text
+  for (let index = 0; index < length; index++) {
+    const code = text.charCodeAt(index)
+    if (code < 0x20 || code >= 0x80) return isPlainText(text) ? start + buffer.write(text, start, 'utf8') : -1
+    buffer[start + index] = code
+  }
+  return length === 0 || buffer[start] === 0x20 ? -1 : start + length
 }
 
 /**

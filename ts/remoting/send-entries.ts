@@ -47,8 +47,8 @@ export class EntryBuffer {
 
 /** UTF-8 needs at most three bytes for a UTF-16 unit, and a topic is ASCII. */
 export function entryBytesAtMost(topic: string, { body, properties }: SendFields): number {
-  const units = typeof properties === 'string' ? properties.length : properties.unitsAtMost
-  return FIXED_BYTES + topic.length + body.length + units * 3
+  const propertiesBytes = typeof properties === 'string' ? 3 * properties.length : properties.bytesAtMost
+  return FIXED_BYTES + topic.length + body.length + propertiesBytes
 }
 
 /** An entry as it was written. */

@@ -1,6 +1,6 @@
 import type Long from 'long'
 import type { RocketMQError } from '../errors.js'
-import type { SentProperties } from '../message/sent-properties.js'
+import type { PropertySource } from '../message/sent-properties.js'
 import type { SendKind } from './request-code.js'
 import type { RPCHook } from './rpc-hook.js'
 import type { SessionCredentials } from './session-credentials.js'
@@ -86,7 +86,7 @@ export interface SendFields extends SendKind {
   readonly flag: number
   readonly bornTimestampMs: number
   /** Encoded properties: `name 0x01 value 0x02` repeated. */
-  readonly properties: string | SentProperties
+  readonly properties: string | PropertySource
   readonly body: Uint8Array
 }
 

@@ -12,7 +12,7 @@ import {
   UNIQUE_ID_TAIL_LENGTH,
   nextUniqueCount,
   uniqueIdHead,
-  uniqueIdTail,
+  uniqueId,
   writeUniqueIdTail
 } from '../message/message-id.js'
 import { toLong } from '../message/record.js'
@@ -122,7 +122,7 @@ export class PutWriter {
     let uniqueKey: string
     if (given === undefined) {
       const [idHead, count] = [uniqueIdHead(nowMs), nextUniqueCount()]
-      uniqueKey = idHead + uniqueIdTail(count)
+      uniqueKey = uniqueId(idHead, count)
       at = this.#newUniqueKey(at, idHead, count)
     } else {
       uniqueKey = given
@@ -160,7 +160,7 @@ export class PutWriter {
   #newUniqueKey(at: number, idHead: string, count: number): number {
     if (idHead !== this.#idHead) {
       this.#idHead = idHead
-      this.#uniqueKey = Buffer.from(UNIQ_KEY_HEAD + idHead + uniqueIdTail(count))
+      this.#uniqueKey = Buffer.from(UNIQ_KEY_HEAD + uniqueId(idHead, count))
     }
     const end = this.#bytes(at, this.#uniqueKey)
     writeUniqueIdTail(this.#buffer, end - UNIQUE_ID_TAIL_LENGTH, count)

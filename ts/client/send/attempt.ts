@@ -35,7 +35,7 @@ export function transmit(sender: Sender, send: Send | undefined, attempt: Attemp
   const to = instance.sendAddress(address)
   if (send === undefined) sender.onewayAddresses.add(to)
   if (unusual === undefined && !content.reply && !instance.remoting.hasHooks) {
-    return outlet.write(address, { timeoutMs: requestMs, requestMs }, mq, content, series, send, 0)
+    return outlet.write(address, requestMs, requestMs, mq, content, series, send, 0)
   }
   const more = { ...unusual, series, timeoutMs: requestMs || undefined }
   const request = sendRequest(outlet.header, table.wireQueue(mq), content, more)

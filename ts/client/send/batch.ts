@@ -41,7 +41,7 @@ export class Batch implements RequestWaiter {
   #submittedMs = 0
   #isShared = false
 
-  /** `timeoutMs` and `requestMs` are those of `BatchLimits`. The batch holds the slab. */
+  /** `timeoutMs` and `requestMs` are those of {@link Outlet.write}. The batch holds the slab. */
   constructor(
     sender: Sender,
     outlet: Outlet,

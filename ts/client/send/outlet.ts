@@ -12,13 +12,6 @@ const MAX_BATCH_SENDS = 256
 /** A broker that has nothing to do gets its first batch sooner. */
 const FIRST_BATCH_SENDS = 24
 
-/** The limits of the attempts in a batch, in milliseconds. Both are 0 for one-way sends. */
-export interface BatchLimits {
-  /** Of each whole send. */
-  readonly timeoutMs: number
-  readonly requestMs: number
-}
-
 /** Collects the sends of a producer to one broker into batches. */
 export class Outlet {
   readonly header: SendTemplateFields
@@ -39,11 +32,13 @@ export class Outlet {
   /**
    * Writes an attempt into the open batch, or into a new one if that is full or has other limits.
    *
+   * @param timeoutMs of the whole send, and `requestMs` of this attempt. Both are 0 for a one-way send
    * @param serial its position if its line counts it and it has no state of its own, and otherwise 0
    */
   write(
     address: string,
-    { timeoutMs, requestMs }: BatchLimits,
+    timeoutMs: number,
+    requestMs: number,
     mq: MessageQueue,
     content: SendContent,
     series: number | undefined,

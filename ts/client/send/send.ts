@@ -19,7 +19,6 @@ import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { timers } from '../../timers.js'
 import { mayHaveArrived } from '../retry-rule.js'
 import { transmit } from './attempt.js'
-import { brokerOfIds, byPriority, fixedQueue, nextQueue } from './choose-queue.js'
 import { isLiteHalf, keyOf, withCompressed, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
 import { awaitFailover, isUnconfirmed, precedesLaterSends, suggestsFailover, waitsForBroker } from './failover.js'
@@ -28,6 +27,7 @@ import { sendError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
 import { findMissing } from './lookups.js'
+import { Placement } from './placement.js'
 import { readRefusal, readSendResult, resultOf } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { RetryState, SendMode } from './retries.js'
@@ -70,17 +70,13 @@ export class Send implements LineSend, RetryState, AbortListener {
   readonly #extras: SendExtras
   readonly #waiter: Waiter
   readonly #deadline: Deadline
+  readonly #place: Placement
   #content: SendContent
   #stage: Stage = 'room'
   /** The line that it waits in, or has left by. */
   #line: Line | undefined
   /** The line that counts its attempt as in flight. */
   #countedBy: Line | undefined
-  #mq: MessageQueue | undefined
-  /** The queues to choose from again; undefined when the caller or a key chose the queue. */
-  #info: TopicPublishInfo | undefined
-  /** Whether it stays with its broker, because only that one would recognize a duplicate. */
-  #stays = false
   /** The request for what it lacks, or why the last one failed. */
   #lookup: 'pending' | RocketMQError | undefined
   #attemptStartMs = timers.now()
@@ -106,6 +102,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#plan = plan
     this.#extras = plan.extras ?? NO_EXTRAS
     this.#waiter = waiter
+    this.#place = new Placement(sender)
     this.#deadline = new Deadline(sender.pulse, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
   }
 
@@ -121,10 +118,10 @@ export class Send implements LineSend, RetryState, AbortListener {
     send.serial = serial || sender.nextSerial()
     send.admittedBytes = content.body.length
     send.#stage = 'inFlight'
-    send.#mq = mq
+    send.#place.mq = mq
     send.#attemptStartMs -= spentMs
     send.#deadline.beginAttempt()
-    if (serial === 0) send.#info = sender.table.last(content.topic)
+    if (serial === 0) send.#place.noteRoundRobin(content.topic)
     else send.#countedBy = sender.lines.of(mq)
     return send
   }
@@ -135,12 +132,12 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   get keepsPlace(): boolean {
     if (this.#stage === 'route' || this.#stage === 'anyBroker') return true
-    return this.mode !== 'oneway' && (this.hasQueue || this.#stays)
+    return this.mode !== 'oneway' && !this.#place.mayMove
   }
 
   get address(): string | undefined {
     if (this.#stage === 'route' || this.#stage === 'anyBroker') return undefined
-    return this.#sender.instance.routes.masterAddress(this.#brokerName)
+    return this.#sender.instance.routes.masterAddress(this.#place.brokerName)
   }
 
   get key(): string | undefined {
@@ -149,12 +146,12 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   /** Apache's broker stores the requests of a connection on several threads. */
   get needsTurn(): boolean {
-    if (this.#content.liteTopic === undefined || this.#mq === undefined) return false
+    if (this.#content.liteTopic === undefined || this.#place.mq === undefined) return false
     return this.#sender.instance.features.of(this.address ?? '')?.isOwn !== true
   }
 
   get hasQueue(): boolean {
-    return this.#info === undefined
+    return this.#place.hasQueue
   }
 
   get isPinned(): boolean {
@@ -181,7 +178,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.admittedBytes = this.#content.body.length
     this.#sender.backPressure.admit(this.admittedBytes)
     if (chosen !== undefined && this.#plan.mq === undefined) {
-      this.#info = this.#sender.table.last(this.#content.topic)
+      this.#place.noteRoundRobin(this.#content.topic)
       return this.#enterFirst(chosen)
     }
     if (keepsPriority === undefined) return this.#findQueue()
@@ -194,7 +191,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (this.#stage === 'anyBroker') return true
     if (this.#stage === 'queued' && this.#content.compress) return false
     if (this.#lookup === 'pending') return false
-    const missing = findMissing(this.#sender, this.#content, this.#mq, () => this.#lookupMs)
+    const missing = findMissing(this.#sender, this.#content, this.#place.mq, () => this.#lookupMs)
     if (missing === undefined) this.#lookup = undefined
     // After a failed lookup it goes, to fail with that.
     if (missing === undefined || this.#lookup !== undefined) return true
@@ -213,7 +210,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#isProbe ||= isProbe
     if (isProbe) this.#deadline.countAllTime()
     if (this.#stage === 'route') this.#routeFound(failure)
-    else if (this.#stage === 'anyBroker') this.#enter(this.#nextQueue())
+    else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode))
     else if (failure === undefined) this.#attempt()
     else this.onFailed(failure)
   }
@@ -236,17 +233,17 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   onSent(sent: Sent): void {
-    this.#stored(resultOf(sent, this.#mq!, this.#content.msgId, this.#content.uniqueId))
+    this.#stored(resultOf(sent, this.#place.mq!, this.#content.msgId, this.#content.uniqueId))
   }
 
   onResponse(response: RemotingCommand): void {
     const sendStatus = sendStatusOf(response.code)
     if (sendStatus !== undefined) {
-      const result = readSendResult(response.extFields, sendStatus, this.#mq!, this.#content.msgId)
+      const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, this.#content.msgId)
       return result instanceof ProtocolError ? this.onFailed(result) : this.#stored(result)
     }
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
-    const { error, isFinal } = readRefusal(response, this.#content, this.#brokerName, this.address)
+    const { error, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
     if (isFinal) this.#endAttemptWith(error)
     else this.onFailed(error)
   }
@@ -255,18 +252,13 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (this.isEnded) return this.#uncount(false)
     const { faults, table } = this.#sender
     if (faults !== undefined) {
-      noteFailure(faults, this.#brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
+      noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
     }
     const wasSent = this.#stage === 'inFlight'
     if (wasSent && (mayHaveArrived(error) || isUnconfirmed(error))) this.#noteArrival()
     if (!isOverRate(error)) table.distrustTemplate(this.#content.topic)
     if (suggestsFailover(error)) this.#findMaster(error)
     this.#attemptFailed(error)
-  }
-
-  /** The broker that has the queue. */
-  get #brokerName(): string {
-    return this.#sender.table.brokerNameOf(this.#mq!)
   }
 
   /** A lookup leaves time for another broker. */
@@ -341,30 +333,11 @@ export class Send implements LineSend, RetryState, AbortListener {
   #chooseAmong(info: TopicPublishInfo): void {
     let mq: MessageQueue
     try {
-      mq = fixedQueue(info, this.#plan, this.#content) ?? this.#firstFreeQueue(info)
+      mq = this.#place.first(info, this.#plan, this.#content)
     } catch (error) {
       return this.#fail(asRocketMQError(error))
     }
     this.#enterFirst(mq)
-  }
-
-  #firstFreeQueue(info: TopicPublishInfo): MessageQueue {
-    const { deduplicationIds, priority } = this.#content
-    const home = deduplicationIds === undefined ? undefined : brokerOfIds(info, deduplicationIds)
-    this.#info = info
-    this.#stays = home !== undefined
-    const preferred = this.#extras.chooseFirst?.(info)
-    if (preferred !== undefined && (home === undefined || preferred.brokerName === home)) return preferred
-    return byPriority(info, home === undefined ? nextQueue(this.#sender.faults, info) : info.selectOn(home), priority)
-  }
-
-  #nextQueue(): MessageQueue {
-    if (this.#info === undefined || this.#stays) return this.#mq!
-    const { table, faults } = this.#sender
-    const { topic, priority } = this.#content
-    const info = table.get(topic) ?? this.#info
-    if (!info.ok) return this.#mq!
-    return byPriority(info, nextQueue(faults, info, this.#brokerName, this.mode !== 'callback'), priority)
   }
 
   #enterFirst(mq: MessageQueue): void {
@@ -375,7 +348,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   #enter(mq: MessageQueue): void {
-    this.#mq = mq
+    this.#place.mq = mq
     this.#stage = 'queued'
     this.#attemptStartMs = timers.now()
     this.#line = this.#sender.lines.of(mq)
@@ -386,16 +359,16 @@ export class Send implements LineSend, RetryState, AbortListener {
   #attempt(): void {
     const sender = this.#sender
     const { topic, timer } = this.#content
-    const mq = this.#mq!
+    const mq = this.#place.mq!
     const address = this.address!
     const features = sender.instance.features.of(address)
     const lastError = this.attempts?.at(-1)?.error
     const isOvertaken = this.isOvertaken && sender.table.hasReplicas(mq)
     if (isOvertaken && lastError !== undefined && !precedesLaterSends(lastError)) return this.#giveUp()
-    if (timer && features?.isBefore5 === true) return this.#attemptFailed(noTimersError(this.#brokerName, topic))
+    if (timer && features?.isBefore5 === true) return this.#attemptFailed(noTimersError(this.#place.brokerName, topic))
     // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
     if (isLiteHalf(this.#content) && features?.isOwn !== true) {
-      return this.#fail(noLiteTransactionsError(this.#brokerName, topic))
+      return this.#fail(noLiteTransactionsError(this.#place.brokerName, topic))
     }
     // As in Java, the trace times each attempt of a send with a promise.
     if (!this.#deadline.isUntouched && this.mode === 'promise') this.#extras.trace?.restart()
@@ -442,16 +415,15 @@ export class Send implements LineSend, RetryState, AbortListener {
    * A second GO_AWAY is a transport failure (`remoting/netty/NettyRemotingClient.java#invokeImpl`).
    */
   #onGoAway(): void {
-    const error = new ConnectionError(`broker ${this.#brokerName} is going away (GO_AWAY)`, this.address ?? '')
+    const error = new ConnectionError(`broker ${this.#place.brokerName} is going away (GO_AWAY)`, this.address ?? '')
     if (this.#gotGoAway || this.isEnded) return this.onFailed(error)
     this.#gotGoAway = true
-    this.#attemptAgain(this.#mq!, error)
+    this.#attemptAgain(this.#place.mq!, error)
   }
 
-  /** A broker that is not replaced when it fails would use up the timeout, so then the send may still move on. */
   #noteArrival(): void {
     this.#mayHaveArrived = true
-    this.#stays ||= this.#sender.instance.masters.failsOver(this.#brokerName)
+    this.#place.noteArrival()
   }
 
   #findMaster(error: RocketMQError): void {
@@ -459,12 +431,12 @@ export class Send implements LineSend, RetryState, AbortListener {
     const { address } = this
     if (address !== undefined) instance.masters.suspect(address)
     table.refresh(this.#content.topic)
-    if (followsFailover(settings, this) && instance.masters.failsOver(this.#brokerName)) awaitFailover(error)
+    if (followsFailover(settings, this) && instance.masters.failsOver(this.#place.brokerName)) awaitFailover(error)
   }
 
   #addAttempt(error: RocketMQError): void {
     const durationMs = timers.now() - this.#attemptStartMs
-    const attempt = { brokerName: this.#brokerName, queueId: this.#mq!.queueId, durationMs, error }
+    const attempt = { brokerName: this.#place.brokerName, queueId: this.#place.mq!.queueId, durationMs, error }
     addAttempt((this.attempts ??= []), attempt, this.#deadline.spentMs)
   }
 
@@ -477,7 +449,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#addAttempt(error)
     const { leftMs } = this.#deadline
     if (leftMs <= 0 || !mayRetry(sender.settings, this, error, leftMs)) return this.#giveUp()
-    const mq = this.#nextQueue()
+    const mq = this.#place.next(this.#content, this.mode)
     const brokerName = sender.table.brokerNameOf(mq)
     const mustWait = waitsForBroker(error) && this.attempts!.some(attempt => attempt.brokerName === brokerName)
     if (refusedConnection(this.attempts!, brokerName)) return this.#giveUp()
@@ -513,8 +485,8 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   /** Records the latency of an attempt that ended without a broker fault. */
   #noteLatency(): void {
-    if (this.#mq === undefined) return
-    this.#sender.faults?.updateFaultItem(this.#brokerName, timers.now() - this.#attemptStartMs, false, true)
+    if (this.#place.mq === undefined) return
+    this.#sender.faults?.updateFaultItem(this.#place.brokerName, timers.now() - this.#attemptStartMs, false, true)
   }
 
   #stored(result: SendResult): void {
@@ -550,7 +522,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     else if (this.#stage === 'type' && table.get(topic) !== undefined) this.#fail(unknownTypeError(topic, timeoutMs))
     else if (cause !== undefined) this.giveUp(cause)
     else if (this.attempts !== undefined) this.#giveUp()
-    else this.#fail(unsentError(instance, topic, this.#mq, timeoutMs))
+    else this.#fail(unsentError(instance, topic, this.#place.mq, timeoutMs))
   }
 
   /** Completes the send without another attempt. */

@@ -6,8 +6,9 @@ import type { ClientInstance } from '../client-instance.js'
 import type { BackPressure } from './back-pressure.js'
 import { byPriority, fixedQueue, nextQueue } from './choose-queue.js'
 import { keyOf } from './content.js'
+import { Draft } from './draft.js'
 import { Lines } from './lines.js'
-import { type BatchLimits, Outlet } from './outlet.js'
+import { Outlet } from './outlet.js'
 import type { PublishTable } from './publish-table.js'
 import { Pulse } from './pulse.js'
 import type { SendResult } from './result.js'
@@ -18,9 +19,6 @@ import { newPromise, takeResolve } from './waiter.js'
 
 /** A larger body is not kept twice while it is in flight, by its caller and by its batch. */
 const MAX_ORDINARY_BODY_BYTES = 64 * 1024
-
-/** The limits of a batch of one-way sends. */
-export const ONEWAY: BatchLimits = { timeoutMs: 0, requestMs: 0 }
 
 /**
  * The path of every send: of producers, of `Admin`, and of the consumers' retries and traces. ARCHITECTURE.md has its
@@ -75,14 +73,14 @@ export class Sender {
     const outlet = this.outletOf(brokerName)
     if (mode === 'oneway') {
       this.onewayAddresses.add(this.instance.sendAddress(address))
-      outlet.write(address, ONEWAY, mq, content, undefined, undefined, 0)
+      outlet.write(address, 0, 0, mq, content, undefined, undefined, 0)
       return Promise.resolve(undefined)
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
     const requestMs = attemptTimeoutMs(this.settings, { mode, isPinned: keepsPlace, attempts: undefined }, timeoutMs)
     const promise = callback === undefined ? newPromise() : undefined
     this.#unfinished++
-    outlet.write(address, { timeoutMs, requestMs }, mq, content, plan.series, callback ?? takeResolve(), serial)
+    outlet.write(address, timeoutMs, requestMs, mq, content, plan.series, callback ?? takeResolve(), serial)
     return promise
   }
 
@@ -158,7 +156,8 @@ export class Sender {
   ): Promise<SendResult | undefined> | undefined {
     const promise = callback === undefined ? newPromise() : undefined
     this.#unfinished++
-    new Send(this, content, plan, mode, callback ?? takeResolve()).begin(chosen)
+    const kept = content instanceof Draft ? content.copy() : content
+    new Send(this, kept, plan, mode, callback ?? takeResolve()).begin(chosen)
     return promise
   }
 }

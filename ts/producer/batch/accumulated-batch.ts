@@ -2,7 +2,6 @@ import { type Waiter, fulfil, newPromise, reject, takeResolve } from '../../clie
 import type { RocketMQError } from '../../errors.js'
 import { ProtocolError } from '../../errors.js'
 import type { BatchEncoder } from '../../message/batch.js'
-import { uniqueIdTail } from '../../message/message-id.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
 import type { ResultListener } from '../../client/send/types.js'
 import { partOf } from './send-batch.js'
@@ -11,11 +10,10 @@ import type { SendResult } from '../../client/send/result.js'
 
 /**
  * The messages of a batch and their waiters: promises or callbacks, never both. Thousands may be pending, and each
- * garbage collection copies their state, so ids are not yet strings and only one function is kept per promise.
+ * garbage collection copies their state, so only one function is kept per promise.
  */
 export class AccumulatedBatch {
-  readonly #idHeads: string[] = []
-  readonly #idCounts: number[] = []
+  readonly #msgIds: string[] = []
   readonly #waiters: Waiter[] = []
   /** By index, for the message trace. */
   readonly #traced: (TracedSend | undefined)[] = []
@@ -37,7 +35,7 @@ export class AccumulatedBatch {
 
   /** How many messages the batch has. */
   get count(): number {
-    return this.#idCounts.length
+    return this.#msgIds.length
   }
 
   /** The keys of all its messages. */
@@ -57,20 +55,14 @@ export class AccumulatedBatch {
     for (const key of keys.split(KEY_SEPARATOR)) if (key !== '') this.#keys.add(key)
   }
 
-  /**
-   * Adds a waiter: the callback, or else the returned promise.
-   *
-   * @param idHead and `idCount`: the message's unique id (`uniqueIdHead`, `nextUniqueCount`)
-   */
+  /** Adds a waiter: the callback, or else the returned promise. */
   add(
-    idHead: string,
-    idCount: number,
+    msgId: string,
     callback: ResultListener<SendResult> | undefined,
     traced: TracedSend | undefined
   ): Promise<SendResult> | undefined {
     if (traced !== undefined) this.#traced[this.count] = traced
-    this.#idHeads.push(idHead)
-    this.#idCounts.push(idCount)
+    this.#msgIds.push(msgId)
     const promise = callback === undefined ? (newPromise() as Promise<SendResult>) : undefined
     this.#waiters.push(callback ?? takeResolve())
     return promise
@@ -95,7 +87,7 @@ export class AccumulatedBatch {
     }
     for (let index = 0; index < count; index++) {
       const offsetMsgId = offsetMsgIds?.[index] ?? result.offsetMsgId
-      this.#settle(index, partOf(result, index, this.#msgId(index), offsetMsgId))
+      this.#settle(index, partOf(result, index, this.#msgIds[index]!, offsetMsgId))
     }
   }
 
@@ -106,16 +98,12 @@ export class AccumulatedBatch {
 
   /** Resolves one message that was resent individually. */
   succeedAlone(index: number, result: SendResult): void {
-    this.#settle(index, partOf(result, 0, this.#msgId(index), result.offsetMsgId))
+    this.#settle(index, partOf(result, 0, this.#msgIds[index]!, result.offsetMsgId))
   }
 
   /** Fails one message. */
   failAlone(index: number, reason: RocketMQError): void {
     reject(this.#waiters[index]!, reason)
-  }
-
-  #msgId(index: number): string {
-    return this.#idHeads[index]! + uniqueIdTail(this.#idCounts[index]!)
   }
 
   #settle(index: number, result: SendResult): void {

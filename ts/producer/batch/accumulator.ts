@@ -3,16 +3,17 @@ import { checkMessage } from '../../client/validators.js'
 import type { RocketMQError } from '../../errors.js'
 import { AbortedError, ProtocolError, SendError, asRocketMQError } from '../../errors.js'
 import { BatchEncoder, batchBytesAtMost, messagesOf } from '../../message/batch.js'
-import { nextUniqueCount, uniqueIdHead } from '../../message/message-id.js'
+import { nextUniqueCount, uniqueId, uniqueIdHead } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { Message, idToCheck, priorityOf, specialOf } from '../../message/message.js'
 import { MAX_PROPERTIES_BYTES, MessageConst } from '../../message/properties.js'
-import { SentProperties } from '../../message/sent-properties.js'
+import { type PropertySource, SentProperties } from '../../message/sent-properties.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { AccumulatedBatch } from './accumulated-batch.js'
 import type { ResultListener } from '../../client/send/types.js'
 import type { ProducerConfig } from '../options.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { Draft } from '../../client/send/draft.js'
 import type { OpenBatch } from '../../client/send/line.js'
 import type { ProducerContext } from '../send/context.js'
 import type { SendArguments } from '../send/arguments.js'
@@ -67,6 +68,15 @@ function recreatedError(topic: string, brokerName: string): ProtocolError {
   )
 }
 
+function needsOwnRequest(message: Message, hasQueue: boolean): boolean {
+  return (
+    (hasQueue && priorityOf(message) !== undefined) ||
+    specialOf(message, MessageConst.LITE_TOPIC) !== undefined ||
+    specialOf(message, MessageConst.PRODUCER_GROUP) !== undefined ||
+    specialOf(message, MessageConst.MESSAGE_TYPE) !== undefined
+  )
+}
+
 /** Whether the broker rejected a message, as opposed to the topic or the request. */
 function isOfOneMessage(error: RocketMQError): boolean {
   return error instanceof SendError && error.responseCode === ResponseCode.MESSAGE_ILLEGAL
@@ -106,7 +116,7 @@ export class Accumulator {
    * (`DefaultMQProducer.java#send(Message, long)`). Hooks see each message, so there are no batches with any. Under
    * back-pressure a batch would overtake the sends that wait.
    */
-  accepts(message: Message, { timeoutMs, mq, selector, firstQueue }: SendArguments): boolean {
+  accepts(message: Message | Draft, { timeoutMs, mq, selector, firstQueue }: SendArguments): boolean {
     return (
       timeoutMs === undefined &&
       firstQueue === undefined &&
@@ -115,13 +125,10 @@ export class Accumulator {
       message.body.length < this.#maxBodyBytes &&
       this.#batchedBytes < this.#config.totalBatchMaxBytes &&
       !message.delayed &&
-      (priorityOf(message) === undefined || (mq === undefined && selector === undefined)) &&
       (message.tags === undefined || message.tags.length < MAX_LABEL_LENGTH) &&
       (message.orderingKey?.length ?? 0) < MAX_LABEL_LENGTH &&
       !message.topic.startsWith(RETRY_PREFIX) &&
-      specialOf(message, MessageConst.LITE_TOPIC) === undefined &&
-      specialOf(message, MessageConst.PRODUCER_GROUP) === undefined &&
-      specialOf(message, MessageConst.MESSAGE_TYPE) === undefined
+      !(message instanceof Message && needsOwnRequest(message, mq !== undefined || selector !== undefined))
     )
   }
 
@@ -156,6 +163,20 @@ export class Accumulator {
     return undefined
   }
 
+  /** As {@link send}, without a signal. */
+  addDraft(
+    draft: Draft,
+    info: TopicPublishInfo | undefined,
+    mq: MessageQueue | undefined,
+    { series, callback }: SendArguments
+  ): Promise<SendResult> | undefined {
+    const lane = this.#lane(draft, mq, series, undefined, info?.splitsBatches !== true, callback !== undefined)
+    const batch = this.#append(lane, draft, draft.properties, draft.bornTimestampMs)
+    const promise = batch.add(draft.msgId, callback, undefined)
+    this.#launchIfFull(lane, batch)
+    return promise
+  }
+
   #add(
     message: Message,
     nowMs: number,
@@ -164,8 +185,7 @@ export class Accumulator {
     series: Kind['series'],
     callback: ResultListener<SendResult> | undefined
   ): Promise<SendResult> | undefined {
-    const { maxMessageSize, batchMaxMessages } = this.#config
-    checkMessage(message, maxMessageSize)
+    checkMessage(message, this.#config.maxMessageSize)
     const idHead = uniqueIdHead(nowMs)
     const count = nextUniqueCount()
     const properties = new SentProperties(message, idHead, count)
@@ -173,17 +193,28 @@ export class Accumulator {
     if (id !== undefined) checkMayHaveId(message)
     const home = id === undefined ? undefined : ((mq === undefined ? info?.brokerOfId(id) : undefined) ?? '')
     const lane = this.#lane(message, mq, series, home, info?.splitsBatches !== true, callback !== undefined)
+    const batch = this.#append(lane, message, properties, nowMs)
+    // One stands for all of its lane, also if the brokers change before the batch is sent.
+    if (id !== undefined) batch.deduplicationIds ??= [id]
+    const promise = batch.add(uniqueId(idHead, count), callback, this.#context.tracer?.begin(message, nowMs))
+    this.#launchIfFull(lane, batch)
+    return promise
+  }
+
+  /** Encodes a message into the open batch of its lane, or into a new one. Returns that batch. */
+  #append(lane: BatchLane, message: Message | Draft, properties: PropertySource, nowMs: number): AccumulatedBatch {
     const keys = lane.isLabelled ? message.keys : undefined
     if (lane.open !== undefined && !this.#hasRoom(lane.open, batchBytesAtMost(message, properties), keys)) lane.launch()
     const batch = lane.open ?? this.#open(lane, nowMs, message.orderingKey)
     batch.encoder.append(message, properties)
     if (keys !== undefined) batch.addKeys(keys)
-    // One stands for all of its lane, also if the brokers change before the batch is sent.
-    if (id !== undefined) batch.deduplicationIds ??= [id]
-    const promise = batch.add(idHead, count, callback, this.#context.tracer?.begin(message, nowMs))
-    if (batch.count >= batchMaxMessages || batch.encoder.used >= this.#maxBytes) lane.launch()
+    return batch
+  }
+
+  /** A batch that is not full leaves at the end of the tick, or later. */
+  #launchIfFull(lane: BatchLane, batch: AccumulatedBatch): void {
+    if (batch.count >= this.#config.batchMaxMessages || batch.encoder.used >= this.#maxBytes) lane.launch()
     else if (!lane.scheduled) this.#schedule(lane)
-    return promise
   }
 
   #hasRoom(batch: AccumulatedBatch, bytes: number, keys: string | undefined): boolean {
@@ -197,7 +228,7 @@ export class Accumulator {
   }
 
   #lane(
-    message: Message,
+    message: Message | Draft,
     mq: MessageQueue | undefined,
     series: Kind['series'],
     home: string | undefined,
@@ -207,7 +238,7 @@ export class Accumulator {
     const { topic, waitStoreMsgOK } = message
     const tags = isLabelled ? message.tags : undefined
     const isOrdered = message.orderingKey !== undefined
-    const priority = priorityOf(message)
+    const priority = message instanceof Message ? priorityOf(message) : undefined
     let lanes = this.#lanes.get(mq?.key ?? topic)
     if (lanes === undefined) this.#lanes.set(mq?.key ?? topic, (lanes = []))
     for (const lane of lanes) {

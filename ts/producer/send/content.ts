@@ -6,7 +6,7 @@ import { checkBatch, encodeBatch } from '../../message/batch.js'
 import type { MessageInit } from '../../message/message.js'
 import { Message, idToCheck, liteTopicOf, priorityOf, specialOf } from '../../message/message.js'
 import { MessageExt } from '../../message/message-ext.js'
-import { createUniqueId, nextUniqueCount, uniqueIdHead, uniqueIdTail } from '../../message/message-id.js'
+import { createUniqueId, nextUniqueCount, uniqueId, uniqueIdHead } from '../../message/message-id.js'
 import {
   MessageConst,
   RESERVED_PROPERTIES,
@@ -45,15 +45,28 @@ export function isList<Body>(given: Sendable<Body> | readonly Sendable<Body>[]):
   return Array.isArray(given)
 }
 
+/** Whether it is the fields of a message. */
+export function isInit<Body>(given: Sendable<Body>): given is MessageInit<Body> {
+  if (typeof given !== 'object' || given === null) return false
+  return !(given instanceof Message || given instanceof MessageExt || Array.isArray(given))
+}
+
 /** @throws InvalidArgumentError if it is not a valid message */
 export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<unknown> | undefined): Message {
   if (given instanceof Message) return given
   if (given instanceof MessageExt) return sendAgain(given)
-  if (typeof given !== 'object' || given === null) throw new InvalidArgumentError('the message is missing')
+  if (isInit(given)) return new Message(given as MessageInit, bodyOf(given, serializer))
   if (Array.isArray(given)) throw new InvalidArgumentError('this call takes one message, not a list of them')
-  // Without a serializer `Body` is MessageBody, and the message refuses any other value.
-  if (serializer === undefined) return new Message(given as MessageInit)
-  return new Message(given as MessageInit, serialize(serializer, given.body, given.topic))
+  throw new InvalidArgumentError('the message is missing')
+}
+
+/**
+ * The body that is sent. Without a serializer `Body` is MessageBody, and the message refuses any other value.
+ *
+ * @throws InvalidArgumentError if the serializer fails
+ */
+export function bodyOf(init: MessageInit<unknown>, serializer: Serializer<unknown> | undefined): MessageBody {
+  return serializer === undefined ? (init.body as MessageBody) : serialize(serializer, init.body, init.topic)
 }
 
 /** Copies a received message for sending, without its ids, delays and broker-added properties. */
@@ -96,7 +109,7 @@ export function messageContent(
   if (!isTopicChecked) checkSendTopic(message.topic)
   checkMessageContent(message, config.maxMessageSize)
   const [idHead, count] = [uniqueIdHead(nowMs), nextUniqueCount()]
-  const msgId = idHead + uniqueIdTail(count)
+  const msgId = uniqueId(idHead, count)
   const { topic, flag, body } = message
   const compress = body.length >= config.compressMsgBodyOverHowmuch
   let sysFlag = compress ? MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[config.compressType] : 0
@@ -192,8 +205,8 @@ export function encodedBatchContent(
   nowMs: number
 ): SendContent {
   const { topic, body } = outer
-  const uniqueId = createUniqueId(nowMs)
-  const properties = outer.encodeProperties(uniqueId)
+  const batchId = createUniqueId(nowMs)
+  const properties = outer.encodeProperties(batchId)
   const flags = {
     batch: true,
     timer: false,
@@ -205,7 +218,7 @@ export function encodedBatchContent(
     priority: priorityOf(outer)
   }
   return inNamespace(
-    { topic, sysFlag: 0, flag: 0, bornTimestampMs: nowMs, properties, body, msgId, uniqueId, ...flags },
+    { topic, sysFlag: 0, flag: 0, bornTimestampMs: nowMs, properties, body, msgId, uniqueId: batchId, ...flags },
     config
   )
 }

@@ -31,6 +31,11 @@ export class JobFields {
     this.#topics = new PriorityTopics(context.sender)
   }
 
+  /** Whether sends wait for the type of any topic. */
+  get hasUndecided(): boolean {
+    return this.#awaited.size > 0
+  }
+
   /** The message as it is to be sent. */
   forMessage(message: Message, args: SendArguments): Message {
     return this.#admit(message, chosenQueue(args))

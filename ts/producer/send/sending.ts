@@ -1,16 +1,19 @@
+import { Draft } from '../../client/send/draft.js'
 import type { SendResult } from '../../client/send/result.js'
 import type { SendMode } from '../../client/send/retries.js'
 import type { ChooseQueue, SendContent, SendExtras, SendPlan } from '../../client/send/types.js'
 import { fixedQueue } from '../../client/send/choose-queue.js'
+import { checkSendTopic } from '../../client/validators.js'
 import { AbortedError, InvalidArgumentError } from '../../errors.js'
-import type { Message } from '../../message/message.js'
+import { Message, type MessageInit } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { Accumulator } from '../batch/accumulator.js'
 import type { CommunicationMode } from '../hooks.js'
 import type { SendArguments } from './arguments.js'
 import { batchChooser, chooser, wrongTopic } from './choose-queue.js'
 import type { Sendable } from './content.js'
-import { batchAsOne, batchContent, checkedMessages, isList, messageContent, toMessage } from './content.js'
+import { batchAsOne, batchContent, bodyOf, checkedMessages } from './content.js'
+import { isInit, isList, messageContent, toMessage } from './content.js'
 import type { ProducerContext } from './context.js'
 import type { SendEvent } from './event.js'
 import { newSendEvent, sendTracing, traceOneway, traceSend } from './event.js'
@@ -27,8 +30,11 @@ const COMMUNICATION_MODES: Readonly<Record<SendMode, CommunicationMode>> = {
 export class Sending<Body> {
   readonly jobFields: JobFields
   readonly #accumulator: Accumulator | undefined
+  /** A larger body is compressed or refused. */
+  readonly #maxDraftBytes: number
 
   constructor(readonly context: ProducerContext) {
+    this.#maxDraftBytes = Math.min(context.config.compressMsgBodyOverHowmuch - 1, context.config.maxMessageSize)
     this.jobFields = new JobFields(context)
     if (context.config.autoBatch) this.#accumulator = new Accumulator(context)
   }
@@ -58,18 +64,55 @@ export class Sending<Body> {
     event: SendEvent | undefined
   ): Promise<SendResult | undefined> | undefined {
     const mode = oneway ? 'oneway' : args.callback === undefined ? 'promise' : 'callback'
-    return isList(given) ? this.#sendList(given, args, mode, event) : this.#sendMessage(given, args, mode, event)
+    if (isList(given)) return this.#sendList(given, args, mode, event)
+    if (event === undefined && isInit(given) && !this.#needsMessage(args)) return this.#sendInit(given, args, mode)
+    return this.#sendMessage(toMessage(given, this.context.config.serializer), args, mode, event)
+  }
+
+  /** Whether anything looks at the message of a send, changes it, or has to follow it. */
+  #needsMessage({ selector, signal, firstQueue }: SendArguments): boolean {
+    const { hooks, tracer, config } = this.context
+    const isFollowed = (selector ?? signal ?? firstQueue ?? tracer) !== undefined || hooks.any
+    return isFollowed || config.namespace !== undefined || this.jobFields.hasUndecided
+  }
+
+  #sendInit(init: MessageInit<Body>, args: SendArguments, mode: SendMode): Promise<SendResult | undefined> | undefined {
+    const body = bodyOf(init, this.context.config.serializer)
+    const draft = Draft.take()
+    try {
+      if (draft.read(init, body, this.#maxDraftBytes, Date.now())) return this.#sendDraft(draft, args, mode)
+    } finally {
+      draft.release()
+    }
+    return this.#sendMessage(new Message(init as MessageInit, body), args, mode, undefined)
+  }
+
+  #sendDraft(draft: Draft, args: SendArguments, mode: SendMode): Promise<SendResult | undefined> | undefined {
+    const { sender, table } = this.context
+    const { topic, orderingKey } = draft
+    checkSendTopic(topic)
+    if (mode !== 'oneway' && this.#accumulator?.accepts(draft, args) === true) {
+      const info = sender.routeOf(topic)
+      const mq = this.#queueOf(args, table.userTopic(topic))
+      const keyed = mq === undefined && orderingKey !== undefined
+      // If the route is unknown, an individual send looks it up.
+      if (info !== undefined || !keyed) {
+        return this.#accumulator.addDraft(draft, info, keyed ? info!.queueOfKey(orderingKey) : mq, args)
+      }
+    }
+    const plan = args.mq === undefined ? args : this.#plan(draft, args, undefined, undefined)
+    return sender.send(draft, plan, mode, args.callback)
   }
 
   #sendMessage(
-    given: Sendable<Body>,
+    given: Message,
     args: SendArguments,
     mode: SendMode,
     event: SendEvent | undefined
   ): Promise<SendResult | undefined> | undefined {
-    const { config, table, sender } = this.context
+    const { table, sender } = this.context
     const nowMs = Date.now()
-    let message = toMessage(given, config.serializer)
+    let message = given
     let keepsPriority: Promise<boolean> | undefined
     if (hasJobFields(message)) {
       message = this.jobFields.forMessage(message, args)
