@@ -59,6 +59,25 @@ describe('sends of one tick', () => {
     })
   }
 
+  it('do not fail with one whose body was transferred while it waited for its route', async () => {
+    await using server = await startServer()
+    await using producer = await startProducer(server, { sendMsgTimeout: 20_000 })
+    await warmUp(producer, ['A'])
+    const events: string[] = []
+    const watching = (async () => {
+      for await (const { type } of producer.status()) events.push(type)
+    })()
+    const body = new ArrayBuffer(8)
+    const failed = producer.send({ topic: 'New', body })
+    structuredClone(body, { transfer: [body] })
+    await assert.rejects(failed)
+    await producer.send({ topic: 'A', body: 'later', orderingKey: 'key' })
+    await producer.send({ topic: 'A', body: 'last', orderingKey: 'key' })
+    assert.ok(!events.includes('disconnect'), events.join())
+    await producer.shutdown()
+    await watching
+  })
+
   it('have their own permission and quota, and none waits for the quota of another', async () => {
     await using teams = await setUpTeams(['Orders', 'Slow', 'Secret'])
     const { admin } = teams

@@ -94,6 +94,11 @@ describe('a draft', () => {
     assert.equal(read(Object.defineProperty({ topic: 'T', body: 'body' }, 'tags', { value: 'hidden' })), undefined)
   })
 
+  it("does not read the caller's own fields", () => {
+    const row = Object.defineProperty({ topic: 'T', body: 'body' }, 'customer', { enumerable: true, get: assert.fail })
+    assert.notEqual(read(row), undefined)
+  })
+
   it('gives a copy that outlives its next use', () => {
     const draft = read({ topic: 'T', body: 'first', tags: 'one' })!
     const copy = draft.copy()

@@ -69,25 +69,23 @@ export class Draft implements SendContent {
    */
   read(init: MessageInit<unknown>, body: unknown, maxBodyBytes: number, nowMs: number): boolean {
     if (!isPlainObject(init) || !this.#readBody(body, maxBodyBytes)) return false
-    let tags, keys, orderingKey, properties, delayName, delay
-    let flag: unknown = 0
+    let tags, keys, orderingKey, properties, delayField
+    let flag: number | undefined
     let unseen = Object.getOwnPropertyNames(init).length
     for (const name in init) {
-      const value = init[name as keyof MessageInit]
       unseen--
-      if (name === 'topic' || name === 'body' || value === undefined) continue
-      else if (name === 'tags') tags = value
-      else if (name === 'keys') keys = value
-      else if (name === 'properties') properties = value
-      else if (name === 'orderingKey') orderingKey = value
-      else if (name === 'flag') flag = value
-      else if (DELAY_FIELDS.has(name) && delayName === undefined) {
-        delayName = DELAY_FIELDS.get(name)!
-        delay = name === 'deliverAt' ? Number(value) : value
-      } else if (!isCallersField(init, name)) return false
+      if (name === 'topic' || name === 'body') continue
+      else if (name === 'tags') tags = init[name]
+      else if (name === 'keys') keys = init[name]
+      else if (name === 'properties') properties = init[name]
+      else if (name === 'orderingKey') orderingKey = init[name]
+      else if (name === 'flag') flag = init[name]
+      else if (DELAY_FIELDS.has(name) && delayField === undefined) delayField = name as keyof MessageInit
+      // The caller's own fields are not read, because they may be getters.
+      else if (!isCallersField(init, name) && init[name as keyof MessageInit] !== undefined) return false
     }
     // The loop misses fields that are not enumerable.
-    if (unseen !== 0 || typeof flag !== 'number' || flag !== (flag | 0)) return false
+    if (unseen !== 0 || (flag !== undefined && !(typeof flag === 'number' && flag === (flag | 0)))) return false
     this.#idHead = uniqueIdHead(nowMs)
     this.#idCount = nextUniqueCount()
     const written = this.properties
@@ -95,15 +93,13 @@ export class Draft implements SendContent {
     if (tags !== undefined && !written.add(MessageConst.TAGS, tags)) return false
     if (keys !== undefined && !written.add(MessageConst.KEYS, keys)) return false
     if (orderingKey !== undefined && !written.add(MessageConst.SHARDING_KEY, orderingKey)) return false
-    if (delayName !== undefined && !(isDelay(delay) && written.add(delayName, String(delay)))) return false
+    if (!this.#addDelay(init, delayField)) return false
     if (properties !== undefined && !this.#addUserProperties(properties)) return false
     this.topic = init.topic
-    this.flag = flag
-    this.tags = tags as string | undefined
+    this.flag = flag ?? 0
+    this.tags = tags
     this.keys = keys as string | undefined
-    this.orderingKey = orderingKey as string | undefined
-    this.delayed = delayName !== undefined
-    this.timer = this.delayed && delayName !== MessageConst.DELAY
+    this.orderingKey = orderingKey
     this.bornTimestampMs = nowMs
     return true
   }
@@ -144,6 +140,15 @@ export class Draft implements SendContent {
     return this.body.length > 0 && this.body.length <= maxBytes
   }
 
+  #addDelay(init: MessageInit<unknown>, field: keyof MessageInit | undefined): boolean {
+    const given = field === undefined ? undefined : init[field]
+    this.delayed = given !== undefined
+    this.timer = this.delayed && field !== 'delayTimeLevel'
+    if (given === undefined) return true
+    const delay = field === 'deliverAt' ? Number(given) : (given as number)
+    return Number.isSafeInteger(delay) && delay > 0 && this.properties.add(DELAY_FIELDS.get(field!)!, String(delay))
+  }
+
   #addUserProperties(properties: unknown): boolean {
     if (typeof properties !== 'object' || properties === null || !isPlainObject(properties)) return false
     const record = properties as Readonly<Record<string, unknown>>
@@ -153,8 +158,4 @@ export class Draft implements SendContent {
     }
     return true
   }
-}
-
-function isDelay(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) > 0
 }

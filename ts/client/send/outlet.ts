@@ -64,6 +64,8 @@ export class Outlet {
     const batch = this.#open
     if (batch === undefined) return
     this.#open = undefined
+    // The send that opened it has failed while it was written, as with a body that was transferred meanwhile.
+    if (batch.count === 0) return this.release(batch.slab)
     this.#inFlight++
     batch.submit()
   }
