@@ -315,7 +315,12 @@ impl NativeChannels {
         let timeout = Duration::from_millis(timeout_ms.into());
         self.with_framer(template, Some(timeout), |framer| {
             injection_point("submit");
-            if may_share && entries.len() > 1 {
+            if let (1, Some(entry)) = (entries.len(), entries.clone().next()) {
+                let pending = Pending::Alone(PendingAlone::new(Target { token, entry: 0 }, &entry));
+                let write_head = |out: &mut Vec<u8>, opaque| framer.head_alone(out, opaque, &entry);
+                return channel.submit_with_body(pending, timeout, write_head, entry.body);
+            }
+            if may_share {
                 let pending = Pending::Shared(PendingShared::new(token, &entries));
                 let write_head = |out: &mut Vec<u8>, opaque| framer.shared(out, opaque, bytes);
                 return channel.submit_with_body(pending, timeout, write_head, bytes);

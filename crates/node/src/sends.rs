@@ -65,7 +65,13 @@ impl<'a> Framer<'a> {
         self.write(out, Head::request(entry.request_code(), opaque), entry)
     }
 
-    /// The same without a response.
+    /// The head of that request. The entry's body is not appended.
+    pub fn head_alone(&self, out: &mut Vec<u8>, opaque: i32, entry: &Entry<'_>) -> Result<(), FrameError> {
+        let head = Head::request(entry.request_code(), opaque);
+        self.begin(out, head, &entry.header(&self.common)).finish_before(entry.body)
+    }
+
+    /// Apache's request for one entry without a response.
     pub fn oneway(&self, out: &mut Vec<u8>, opaque: i32, entry: &Entry<'_>) -> Result<(), FrameError> {
         let head = Head { flag: FLAG_ONEWAY, ..Head::request(entry.request_code(), opaque) };
         self.write(out, head, entry)

@@ -1,18 +1,10 @@
 import { EntryBuffer } from '../../remoting/send-entries.js'
+import { Spares } from './spares.js'
 
 const SLAB_BYTES = 512 * 1024
 
-/**
- * Shared by all producers of this thread. A busy producer needs as many as it has in flight, and new ones cost it page
- * faults and garbage collections. The list is held weakly, so that an idle process gets the memory back.
- */
-let weakSpare = new WeakRef<Slab[]>([])
-
-function spare(): Slab[] {
-  let slabs = weakSpare.deref()
-  if (slabs === undefined) weakSpare = new WeakRef((slabs = []))
-  return slabs
-}
+/** Shared by all producers of this thread. */
+const spares = new Spares<Slab>()
 
 /** Reused memory for consecutive batches. An ordinary send is kept only here until it has ended, in case of a retry. */
 export class Slab extends EntryBuffer {
@@ -22,7 +14,7 @@ export class Slab extends EntryBuffer {
 
   /** A slab with this much room, which the caller holds. */
   static take(bytes: number): Slab {
-    const slab = bytes > SLAB_BYTES ? new Slab(bytes) : (spare().pop() ?? new Slab(SLAB_BYTES))
+    const slab = bytes > SLAB_BYTES ? new Slab(bytes) : (spares.take() ?? new Slab(SLAB_BYTES))
     slab.hold()
     return slab
   }
@@ -35,7 +27,7 @@ export class Slab extends EntryBuffer {
   release(): boolean {
     if (--this.#holders > 0) return false
     this.used = 0
-    if (this.bytes.length === SLAB_BYTES) spare().push(this)
+    if (this.bytes.length === SLAB_BYTES) spares.add(this)
     return true
   }
 

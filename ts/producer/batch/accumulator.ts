@@ -15,6 +15,7 @@ import type { ProducerConfig } from '../options.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { Draft } from '../../client/send/draft.js'
 import type { OpenBatch } from '../../client/send/line.js'
+import { Spares } from '../../client/send/spares.js'
 import type { ProducerContext } from '../send/context.js'
 import type { SendArguments } from '../send/arguments.js'
 import type { SendContent } from '../../client/send/types.js'
@@ -25,7 +26,6 @@ import { timers } from '../../timers.js'
 
 /** With this many batches of a lane in flight, a partial batch waits for one of them. */
 const MAX_IN_FLIGHT = 4
-const SPARE_ENCODERS = 8
 /**
  * A batch's properties hold the keys of all its messages. This limit keeps them, with the tags, within the maximum
  * size.
@@ -97,7 +97,7 @@ export class Accumulator {
   readonly #maxBodyBytes: number
   /** By the key of their queue, or by topic. */
   readonly #lanes = new Map<string, BatchLane[]>()
-  readonly #encoders: BatchEncoder[] = []
+  readonly #encoders = new Spares<BatchEncoder>()
   #scheduled: BatchLane[] = []
   #batchedBytes = 0
 
@@ -274,7 +274,7 @@ export class Accumulator {
       line.openBatch?.launch()
       line.openBatch = lane
     }
-    const encoder = this.#encoders.pop() ?? new BatchEncoder(this.#maxBytes)
+    const encoder = this.#encoders.take() ?? new BatchEncoder(this.#maxBytes)
     return (lane.open = new AccumulatedBatch(nowMs, encoder, orderingKey))
   }
 
@@ -368,7 +368,7 @@ export class Accumulator {
 
   #recycle(encoder: BatchEncoder): void {
     encoder.reset()
-    if (this.#encoders.length < SPARE_ENCODERS) this.#encoders.push(encoder)
+    this.#encoders.add(encoder)
   }
 
   #forget(lane: BatchLane): void {
