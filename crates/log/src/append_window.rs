@@ -1,5 +1,8 @@
-//! The part of a file that is being appended to. Its disk space is reserved and zero-filled in advance, and writes may
-//! go through a mapping to avoid a system call each.
+//! The part of a file that is being appended to. Its disk space is reserved, and for small appends it is zero-filled in
+//! advance, so that they can go through a mapping instead of a system call each.
+//!
+//! Space that nobody has prepared is written with a system call. For large appends that takes half the CPU time of
+//! zeros, mapping and copy together.
 //!
 //! Writing zeros is the cheapest way to populate the pages: the kernel handles them in large pieces, whereas faults on
 //! a mapping read, clear and reserve page by page.
@@ -88,7 +91,7 @@ enum Space {
 #[derive(Debug, Clone, Copy, Default)]
 struct Frontier {
     start: u64,
-    /// `start..ready_to` is reserved, and its pages are in place if the file is mapped.
+    /// `start..ready_to` is reserved. It is zero-filled, with its pages in place, or the writer has claimed it.
     ready_to: u64,
     /// Space up to here is reserved, but may not be zero-filled or paged in.
     reserved_to: u64,
@@ -198,7 +201,7 @@ impl Windows {
     }
 
     /// Prepares the next piece of space so that the writer, which is at `written_to`, does not wait for it. Works ahead
-    /// by as much as has been written, or `at_least`, within limits. A writer that catches up prepares its own space.
+    /// by as much as has been written, or `at_least`, within limits. A writer that catches up makes system calls.
     pub(crate) fn prepare_next(&self, target: Target<'_>, written_to: u64, at_least: u64) -> io::Result<Prepared> {
         self.release_behind(written_to);
         // Held to the end: the writer must not get ahead of the zeros, which would overwrite its data.
@@ -212,7 +215,7 @@ impl Windows {
         if frontier.ready_to >= written_to + ahead {
             return Ok(Prepared::Nothing);
         }
-        let advanced = shared.advance(target, frontier, frontier.ready_to, true)?;
+        let advanced = shared.prepare(target, frontier)?;
         Ok(if advanced { Prepared::Zeros } else { Prepared::Nothing })
     }
 
@@ -275,39 +278,44 @@ impl Shared {
     fn window_at(&mut self, target: Target<'_>, (from, to): (u64, u64)) -> io::Result<OpenWindow> {
         let frontier = match self.space {
             Space::Unsupported => return Ok(OpenWindow::Unsupported),
-            Space::Reserved(frontier) if (frontier.start..=frontier.ready_to).contains(&from) => Some(frontier),
-            Space::Reserved(_) | Space::Unknown => None,
-        };
-        let is_ready = frontier.is_some_and(|frontier| from < frontier.ready_to);
-        if !is_ready {
-            // No zeros are written if the file's contents are unknown. If every write is synced the writer skips them
-            // too, since they would also need a sync.
-            let zeros = frontier.is_some() && target.mapped;
-            let start = from - from % WriteMap::ALIGNMENT;
-            let frontier = frontier.unwrap_or(Frontier { start, ready_to: start, reserved_to: start });
-            if !self.advance(target, frontier, to, zeros)? {
-                return Ok(OpenWindow::Unsupported);
+            Space::Reserved(frontier) if (frontier.start..=frontier.ready_to).contains(&from) => frontier,
+            Space::Reserved(_) | Space::Unknown => {
+                let start = from - from % WriteMap::ALIGNMENT;
+                Frontier { start, ready_to: start, reserved_to: start }
             }
+        };
+        if from >= frontier.ready_to {
+            return self.claim(target, frontier, (from, to));
         }
-        let Space::Reserved(Frontier { start, ready_to, .. }) = self.space else { return Ok(OpenWindow::None) };
         let map = if let Mapping::Mapped(map) = &self.map { Some(Arc::clone(map)) } else { None };
-        Ok(OpenWindow::Some(Window { range: start..ready_to, map }))
+        Ok(OpenWindow::Some(Window { range: from..frontier.ready_to, map }))
     }
 
-    /// Prepares one more step past `frontier`, for a write that ends at `to`. Returns false if space cannot be
-    /// reserved.
-    fn advance(&mut self, target: Target<'_>, frontier: Frontier, to: u64, zeros: bool) -> io::Result<bool> {
+    /// Moves `frontier` past a write to space that is not prepared, so that no zeros are written over it.
+    fn claim(&mut self, target: Target<'_>, frontier: Frontier, (from, to): (u64, u64)) -> io::Result<OpenWindow> {
+        let Some(frontier) = frontier.reserved(target.file, target.file_bytes, to)? else {
+            self.space = Space::Unsupported;
+            return Ok(OpenWindow::Unsupported);
+        };
+        // A writer with a mapping takes no more than it needs, because the next write may find its space prepared.
+        let wanted = if target.mapped { to } else { frontier.ready_to.saturating_add(UNMAPPED_AHEAD_BYTES) };
+        let ready_to = wanted.min(frontier.reserved_to);
+        self.space = Space::Reserved(Frontier { ready_to, ..frontier });
+        Ok(OpenWindow::Some(Window { range: from..ready_to, map: None }))
+    }
+
+    /// Prepares one more step past `frontier`. Returns false if space cannot be reserved.
+    fn prepare(&mut self, target: Target<'_>, frontier: Frontier) -> io::Result<bool> {
         let Target { file, file_bytes, mapped } = target;
-        let Some(mut frontier) = frontier.reserved(file, file_bytes, to)? else {
+        let Some(mut frontier) = frontier.reserved(file, file_bytes, frontier.ready_to)? else {
             self.space = Space::Unsupported;
             return Ok(false);
         };
         // Syncs that come in between would each write some of the zeros and commit the journal for that.
-        let step = if zeros && mapped { ZEROS_BYTES } else { UNMAPPED_AHEAD_BYTES };
-        let end = frontier.reserved_to.min(frontier.ready_to.saturating_add(step));
-        if zeros {
-            file.write_zeros(frontier.ready_to, end - frontier.ready_to)?;
-        }
+        let step = if mapped { ZEROS_BYTES } else { UNMAPPED_AHEAD_BYTES };
+        // The kernel takes aligned steps in larger pieces.
+        let end = frontier.reserved_to.min((frontier.ready_to + 1).next_multiple_of(step));
+        file.write_zeros(frontier.ready_to, end - frontier.ready_to)?;
         if mapped {
             self.bring_in(file, frontier.ready_to - frontier.ready_to % WriteMap::ALIGNMENT..end)?;
         }
@@ -457,13 +465,22 @@ mod tests {
         for mapped in [false, true] {
             let mut file = Written::new(Windows::default(), mapped);
             assert_eq!(file.prepare(0, FILE_BYTES), Prepared::Nothing);
-            let window = WriteMap::ALIGNMENT..WriteMap::ALIGNMENT + FIRST_BYTES;
-            file.write(window.start + 1_024, 1_024);
-            assert_eq!(file.prepare(window.start + 2_048, FIRST_BYTES), Prepared::Zeros);
-            assert!(file.is(9, 0..window.start + 1_024) && file.is(9, window.start + 2_048..window.end));
-            assert!(file.is(7, window.start + 1_024..window.start + 2_048), "mapped {mapped}");
-            assert!(file.is(0, window.end..window.end + FIRST_BYTES), "mapped {mapped}");
+            let written = WriteMap::ALIGNMENT + 1_024..WriteMap::ALIGNMENT + 2_048;
+            let reserved_to = WriteMap::ALIGNMENT + FIRST_BYTES;
+            file.write(written.start, 1_024);
+            while file.prepare(written.end, 2 * FIRST_BYTES) == Prepared::Zeros {}
+            assert!(file.is(9, 0..written.start) && file.is(7, written.clone()), "mapped {mapped}");
+            // A writer without a mapping has claimed all that was reserved.
+            assert!(file.is(if mapped { 0 } else { 9 }, written.end..reserved_to), "mapped {mapped}");
+            assert!(file.is(0, reserved_to..reserved_to + FIRST_BYTES), "mapped {mapped}");
         }
+    }
+
+    #[test]
+    fn a_writer_writes_no_zeros_itself() {
+        let mut file = Written::new(Windows::untouched(), true);
+        (0..3).for_each(|index| file.write(index * 100_000, 100_000));
+        assert!(file.is(7, 0..300_000) && file.is(9, 300_000..FILE_BYTES));
     }
 
     #[test]
@@ -491,7 +508,7 @@ mod tests {
             let len = 2 * FIRST_BYTES + 1_024;
             file.write(1_024, len);
             let end = 1_024 + len;
-            assert_eq!(file.prepare(end, FIRST_BYTES), Prepared::Zeros);
+            while file.prepare(end, FIRST_BYTES) == Prepared::Zeros {}
             assert!(file.is(7, 0..end), "mapped {mapped}");
             let bytes = file.file.bytes.lock().clone();
             let zeros = bytes.iter().rposition(|byte| *byte == 0).unwrap() as u64;

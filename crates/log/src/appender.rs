@@ -16,8 +16,8 @@ pub enum Space {
     /// Space is reserved if the file system supports it, and [`SpaceAhead`] zero-fills and syncs it, which makes later
     /// syncs cheaper. For a log that is synced after each write.
     Reserved,
-    /// Space is reserved and written through a mapping, without a system call per append. Appends are cheaper and syncs
-    /// more expensive.
+    /// Space is reserved, and what [`SpaceAhead`] has prepared is written through a mapping, without a system call per
+    /// append. Small appends are cheaper and syncs more expensive.
     Mapped,
 }
 

@@ -19,6 +19,11 @@ impl SpaceAhead {
         self.log.files().segment_bytes()
     }
 
+    /// Whether the zeros are there to make syncs cheaper, which they do for appends of any size.
+    pub fn is_synced_after_each_write(&self) -> bool {
+        self.space == Space::Reserved
+    }
+
     /// Reserves the space after the part that is being written, in the next file too if that was created, and writes
     /// some of its zeros; true if there are more to be written.
     pub fn prepare(&self) -> Result<bool, LogError> {

@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use rocketmq_codec::message::properties::PROPERTY_SEPARATOR;
+use rocketmq_codec::message::properties::{PROPERTY_SEPARATOR, name};
 use rocketmq_codec::message::{
     MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, RecordError, RecordFields, RecordParts, body_crc, decode_record,
     encode_record, properties, sys_flag,
 };
 
 use crate::commit_log::BLANK_BYTES;
+use crate::keys::{IndexedFields, TopicHash};
 use crate::light::{self, names_light_queue};
 use crate::message::{Arrival, PutMessage, PutOutcome};
 use crate::tags::TagsCode;
@@ -22,7 +23,10 @@ const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
 pub struct PutBatch {
     pub(crate) bytes: Vec<u8>,
     pub(crate) entries: Vec<Entry>,
+    /// What the records are indexed by.
+    pub(crate) key_hashes: Vec<i32>,
     pub(crate) uses_disk_reserve: bool,
+    topics: TopicHash,
 }
 
 /// What the append needs to know of a record.
@@ -32,6 +36,8 @@ pub(crate) struct Entry {
     pub(crate) arrival: Arrival,
     pub(crate) record: Range<usize>,
     pub(crate) tags_code: TagsCode,
+    /// Its part of [`PutBatch::key_hashes`].
+    pub(crate) keys: Range<usize>,
     /// Prepared and rollback messages take no offset of the queue and get no unit.
     pub(crate) has_queue_offset: bool,
     /// Must lie in the same file as the record before it.
@@ -48,6 +54,7 @@ impl PutBatch {
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.entries.clear();
+        self.key_hashes.clear();
         self.uses_disk_reserve = false;
     }
 
@@ -113,7 +120,7 @@ impl PutBatch {
         self.bytes.truncate(end);
     }
 
-    /// Appends to the properties of each record what `more` writes, in stored form.
+    /// Appends to the properties of each record what `more` writes, in stored form. That must not be keys or tags.
     ///
     /// # Errors
     /// If that does not fit into a record. The batch must be cleared then.
@@ -181,10 +188,9 @@ impl PutBatch {
             return Err(PutError::ZeroInProperties { at });
         }
         let body_crc = body_crc(message.body);
-        let names = [properties::name::TAGS, properties::name::INNER_NUM, light::QUEUES];
-        let [tags, inner_num, light_queues] = properties::get_each(message.properties, names);
+        let names = [name::UNIQ_KEY, name::KEYS, name::TAGS, name::INNER_NUM, light::QUEUES];
+        let [unique_key, keys, tags, inner_num, light_queues] = properties::get_each(message.properties, names);
         check_kind(message, inner_num, light_queues)?;
-        let tags = TagsCode::of_tags(tags);
         let start = self.bytes.len();
         let fields = RecordFields {
             topic: message.queue.topic(),
@@ -207,6 +213,12 @@ impl PutBatch {
             self.bytes.truncate(start);
             return Err(error);
         }
+        let first_key = self.key_hashes.len();
+        if config.message_index_enable {
+            let [unique_key, list, tag] = [unique_key, keys, tags].map(|value| value.map(str::as_bytes));
+            let (topic, push) = (message.queue.topic().as_bytes(), |hash| self.key_hashes.push(hash));
+            IndexedFields { unique_key, list, tag }.each_hash(topic, message.sys_flag, &mut self.topics, push);
+        }
         self.entries.push(Entry {
             arrival: Arrival {
                 slot: message.queue.slot(),
@@ -217,7 +229,12 @@ impl PutBatch {
                 store_timestamp: 0,
             },
             record: start..start + size,
-            tags_code: tags.in_topic(message.queue.topic(), message.properties, &config.message_delay_levels),
+            keys: first_key..self.key_hashes.len(),
+            tags_code: TagsCode::of_tags(tags).in_topic(
+                message.queue.topic(),
+                message.properties,
+                &config.message_delay_levels,
+            ),
             has_queue_offset: has_queue_offset(message.sys_flag),
             joined: joined && start > 0,
         });

@@ -14,6 +14,7 @@ use rocketmq_log::{Appender, LogError, LogReader, with_causes};
 use crate::StoreError;
 use crate::batch::PutBatch;
 use crate::dispatch::{Claim, Dispatcher};
+use crate::handover::Handovers;
 use crate::health::{End, Health};
 use crate::message::{Arrival, PutTicket};
 use crate::slot::NextOffsets;
@@ -28,6 +29,7 @@ pub(crate) const MAPPED_READ_BYTES: u64 = 16 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct CommitLog {
     pub(crate) log: LogReader,
+    pub(crate) handovers: Arc<Handovers>,
     health: Arc<Health>,
     clock: Arc<dyn Clock>,
     append: Mutex<AppendState>,
@@ -54,7 +56,7 @@ impl CommitLog {
         let reader = log.reader().clone();
         let append = AppendState { log, offsets, rolls: Vec::new() };
         let last_store_timestamp = AtomicI64::new(last_store_timestamp);
-        Self { log: reader, health, clock, append: Mutex::new(append), last_store_timestamp }
+        Self { log: reader, handovers: Arc::default(), health, clock, append: Mutex::new(append), last_store_timestamp }
     }
 
     /// Store timestamp of a record below the log's end; no record published later has an earlier one.
@@ -110,7 +112,8 @@ impl CommitLog {
         state.log.publish();
         self.last_store_timestamp.store(store_timestamp, Ordering::Release);
         debug_assert_eq!(self.log.end(), end, "records are written where they were placed");
-        // Under the lock, so that units come in the order of records.
+        // Under the lock, so that keys, checksums and units come in the order of records.
+        self.handovers.add(start..end, batch);
         let claim = dispatcher.enqueue(batch.arrivals(), batch.len());
         Ok((PutTicket { end: end as i64, store_timestamp }, claim))
     }
@@ -163,7 +166,9 @@ impl CommitLog {
 
     /// See [`Appender::cut`].
     pub(crate) fn cut(&self, end: u64) -> Result<(), LogError> {
-        self.append.lock().log.cut(end)
+        let mut state = self.append.lock();
+        self.handovers.clear();
+        state.log.cut(end)
     }
 
     /// Assigns each record its position and patches it in. Returns the end of the last record.

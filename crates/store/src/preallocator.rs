@@ -13,6 +13,9 @@ use rocketmq_log::SpaceAhead;
 /// Space is reserved each time the log grows by this much (a fraction of the reservation) or by a quarter of a file.
 const STEP_BYTES: u64 = 1024 * 1024;
 
+/// From this size on, a system call for each append costs less than prepared space.
+const LARGE_APPEND_BYTES: u64 = 24 * 1024;
+
 /// How often the next file is checked while the current one fills, starting when one such fraction is full.
 const FILE_STEPS: u64 = 8;
 
@@ -29,6 +32,8 @@ pub(crate) struct Preallocator {
     next: AtomicU64,
     /// Log end after which the next file is checked again.
     file_wanted_at: AtomicU64,
+    /// Bytes of the appends since the last step that prepared space would have made cheaper.
+    small_bytes: AtomicU64,
     /// Reserves space, and writes zeros to it.
     space: Worker,
     /// Creates the next file and reserves its space, which takes a second where the disk is busy.
@@ -59,11 +64,14 @@ impl Preallocator {
             }
         })?;
         let (next, file_wanted_at) = (AtomicU64::new(step_bytes), AtomicU64::new(0));
-        Ok(Self { log, segment_bytes, step_bytes, next, file_wanted_at, space, file })
+        Ok(Self { log, segment_bytes, step_bytes, next, file_wanted_at, small_bytes: AtomicU64::new(0), space, file })
     }
 
-    /// The log ends at `end` now.
-    pub(crate) fn grown_to(&self, end: u64) {
+    /// The log ends at `end` now, after an append of so many bytes.
+    pub(crate) fn grown_to(&self, end: u64, bytes: u64) {
+        if bytes < LARGE_APPEND_BYTES || self.log.is_synced_after_each_write() {
+            self.small_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
         // Fast path for most puts, avoiding a division.
         if end < self.next.load(Ordering::Relaxed) {
             return;
@@ -76,7 +84,10 @@ impl Preallocator {
             return self.file.unparker().unpark();
         }
         let next = end - end % self.step_bytes + self.step_bytes;
-        if self.next.fetch_max(next, Ordering::Relaxed) < next {
+        if self.next.fetch_max(next, Ordering::Relaxed) >= next {
+            return;
+        }
+        if self.small_bytes.swap(0, Ordering::Relaxed) >= self.step_bytes / 2 {
             self.space.unparker().unpark();
         }
     }

@@ -28,7 +28,8 @@ use crate::disk::DiskUsage;
 use crate::dispatch::{ArrivalListener, Dispatcher};
 use crate::get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry};
 use crate::history::History;
-use crate::index::{IndexKey, QueryResult};
+use crate::index::QueryResult;
+use crate::keys::IndexKey;
 use crate::log_read::LogRead;
 use crate::message::PutTicket;
 use crate::preallocator::Preallocator;
@@ -136,7 +137,7 @@ impl MessageStore {
     pub fn put(&self, batch: &mut PutBatch) -> Result<PutTicket, StoreError> {
         let (ticket, claim) = self.commit_log.append(batch, &self.dispatcher)?;
         self.dispatcher.finish(claim, batch.arrivals());
-        self.ahead.grown_to(ticket.end as u64);
+        self.ahead.grown_to(ticket.end as u64, batch.byte_len() as u64);
         Ok(ticket)
     }
 

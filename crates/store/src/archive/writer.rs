@@ -10,7 +10,7 @@ use rocketmq_env::File;
 use super::format::{Description, Entry, Listed, Run, Stamp, Table, seal};
 use crate::StoreError;
 use crate::directory::io_at;
-use crate::index::KeyHashes;
+use crate::keys::KeyHashes;
 
 const BUFFER_BYTES: usize = 1024 * 1024;
 const MAX_RUN_RECORDS: u32 = 64 * 1024;

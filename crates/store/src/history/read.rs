@@ -7,7 +7,7 @@ use rocketmq_codec::message::RecordParts;
 use super::History;
 use crate::archive::Stamp;
 use crate::get::{Boundary, GetResult, GetStatus, QueueEntry};
-use crate::index::IndexKey;
+use crate::keys::IndexKey;
 use crate::queue::Queue;
 use crate::read::{self, Get};
 use crate::{SizeLimits, StoreError};

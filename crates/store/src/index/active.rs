@@ -12,8 +12,8 @@ use rocketmq_env::{Fs, OpenMode, prefetch};
 use rocketmq_log::{LogError, io_failed, sync_failed};
 
 use super::file::{IndexFile, Search};
-use super::keys::Entry;
 use super::layout::{Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
+use crate::keys::Entry;
 
 /// Maximum items buffered in memory; they are written together.
 const TAIL_ITEMS: usize = 65_536;

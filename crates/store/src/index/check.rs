@@ -11,9 +11,9 @@ use rocketmq_codec::message::RecordParts;
 use rocketmq_env::{Fs, OpenMode};
 
 use super::file::IndexFile;
-use super::keys::{Entry, TopicHash, push_entries};
 use super::layout::{Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
 use super::load::{self, CheckContext};
+use crate::keys::{Entry, TopicHash, push_entries};
 use crate::{StoreConfig, StoreError};
 
 /// Items, or slots, read together.

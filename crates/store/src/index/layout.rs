@@ -142,7 +142,7 @@ impl Header {
 /// One key of one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Item {
-    /// See [`key_hash`](super::keys::key_hash).
+    /// See [`key_hash`](crate::keys::key_hash).
     pub(super) hash: i32,
     /// Place of the message.
     pub(super) physical_offset: i64,

@@ -1,8 +1,9 @@
 //! Finding messages by key: index files beside the log, in Apache's format, and the thread that writes them.
 //! (`IndexService`)
 //!
-//! The indexer follows the writers through the commit log with its own cursor, so puts never wait for it: an index that
-//! cannot be written lags and catches up later. It polls every [`INTERVAL`], and a query first lets it catch up.
+//! The indexer follows the writers with its own position in the commit log, so puts never wait for it: an index that
+//! cannot be written lags, and reads the log later for the keys that were not handed over.
+//! It polls every [`INTERVAL`], and a query first lets it catch up.
 //!
 //! A file is synced when it is full, and then the checkpoint advances. After an unclean stop, files that the checkpoint
 //! does not cover are dropped and rebuilt from the log in the background. So is any file that is inconsistent with the
@@ -11,7 +12,6 @@
 mod active;
 mod check;
 mod file;
-mod keys;
 mod layout;
 mod load;
 mod scan;
@@ -32,14 +32,13 @@ use rocketmq_log::{LogError, LogReader, io_failed};
 
 use crate::checkpoint::StoreCheckpoint;
 use crate::commit_log::MAPPED_READ_BYTES;
+use crate::handover::Handovers;
 use crate::health::Health;
+use crate::keys::{Entry, IndexKey};
 use crate::{StoreConfig, StoreError};
 use active::ActiveFile;
 pub(crate) use check::{IndexCheck, IndexFault};
 use file::{IndexFile, Search};
-use keys::Entry;
-pub use keys::IndexKey;
-pub(crate) use keys::KeyHashes;
 use layout::Header;
 pub(crate) use layout::Layout;
 pub(crate) use load::{CheckContext, IndexFiles};
@@ -69,6 +68,7 @@ pub struct QueryResult {
 pub(crate) struct Index {
     clock: Arc<dyn Clock>,
     log: LogReader,
+    handovers: Arc<Handovers>,
     checkpoint: Arc<StoreCheckpoint>,
     health: Arc<Health>,
     max_count: usize,
@@ -101,7 +101,7 @@ impl Index {
     pub(crate) fn start(
         clock: Arc<dyn Clock>,
         config: &StoreConfig,
-        log: LogReader,
+        (log, handovers): (LogReader, Arc<Handovers>),
         checkpoint: Arc<StoreCheckpoint>,
         health: Arc<Health>,
         files: IndexFiles,
@@ -120,6 +120,7 @@ impl Index {
         let index = Arc::new(Self {
             clock,
             log,
+            handovers,
             checkpoint,
             health,
             max_count: config.max_msgs_num_batch,
@@ -278,7 +279,7 @@ impl Index {
         Ok(())
     }
 
-    /// Indexes about a thousand keys. Returns the offset up to which indexing is complete, if there may be more to
+    /// Indexes the keys that were handed over, or about a thousand from the log. Returns the offset up to which indexing is complete, if there may be more to
     /// index.
     fn step(&self) -> Result<Option<u64>, StoreError> {
         let mut state = self.state.lock();
@@ -288,7 +289,7 @@ impl Index {
         }
         let mut more = true;
         if state.pending.is_empty() {
-            more = state.scanner.scan(&self.log, &mut state.pending)?;
+            more = state.scanner.advance(&self.log, &self.handovers.keys, &mut state.pending)?;
             state.drop_resumed();
         }
         while !state.pending.is_empty() {

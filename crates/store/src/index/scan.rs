@@ -2,7 +2,8 @@
 
 use rocketmq_log::{LogError, LogReader};
 
-use super::keys::{Entry, TopicHash, push_entries};
+use crate::handover::Handover;
+use crate::keys::{Entry, TopicHash, push_entries};
 use crate::walk::walk;
 
 /// Maximum entries and bytes per scan.
@@ -22,7 +23,21 @@ impl Scanner {
         Self { at, topics: TopicHash::default() }
     }
 
-    /// Appends the entries of the next records. False when the end of the log is reached.
+    /// Puts the entries of the next records into `entries`, which is empty. False when the end of the log is reached.
+    pub(super) fn advance(
+        &mut self,
+        log: &LogReader,
+        handover: &Handover<Entry>,
+        entries: &mut Vec<Entry>,
+    ) -> Result<bool, LogError> {
+        if let Some(end) = handover.take(self.at, entries, |entry| entry.physical_offset as u64) {
+            self.at = end;
+            return Ok(end < log.end());
+        }
+        self.scan(log, entries)
+    }
+
+    /// The same, from the log alone.
     pub(super) fn scan(&mut self, log: &LogReader, entries: &mut Vec<Entry>) -> Result<bool, LogError> {
         walk(log, &mut self.at, SCAN_BYTES, |record| {
             push_entries(record, &mut self.topics, entries);

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use rocketmq_env::{FaultFs, Fs};
 
-use super::keys::key_hash;
 use super::*;
+use crate::keys::key_hash;
 
 const FILE: &str = include_str!("../../../testkit/golden/index.txt");
 const LAYOUT: Layout = Layout { slots: 5, items: 12 };

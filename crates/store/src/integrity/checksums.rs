@@ -5,7 +5,7 @@
 //! | of record | of entry | CRC-8 |
 //! ```
 //!
-//! They are beside the log, so that its bytes stay Apache's. The flush thread computes them before the records reach the disk.
+//! They are beside the log, so that its bytes stay Apache's. The flush thread writes them before the records reach the disk.
 //! `checksums.json` names the last record whose checksum is durable. If the log has another record there, a program that does not
 //! know these files has replaced its end, and all are discarded. A missing or damaged checksum accuses no record.
 
@@ -15,20 +15,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use rocketmq_codec::message::{RecordParts, properties};
-use rocketmq_codec::{i32_at, i64_at};
+use rocketmq_codec::i32_at;
+use rocketmq_codec::message::RecordParts;
 use rocketmq_env::Fs;
 use rocketmq_log::{Appender, Cursor, ListedFiles, LogError, LogReader, Segments, Space, with_causes};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::is_filler;
+use crate::checksum::{Checksum, PlacedChecksum};
 use crate::config_file::{ConfigFile, is_damage};
 use crate::directory::io_at;
 use crate::error::ignore_disk_full;
-use crate::record::{QUEUE_ID_AT, QUEUE_OFFSET_AT};
-use crate::tags::SCHEDULE_TOPIC;
-use crate::unit::Unit;
+use crate::handover::Handover;
 use crate::walk::walk;
 use crate::{StoreConfig, StoreError};
 
@@ -62,6 +61,8 @@ struct Writer {
     /// The last one that is known to be flushed.
     flushed: Option<Mark>,
     has_failed: bool,
+    /// Reused.
+    found: Vec<PlacedChecksum>,
 }
 
 /// Recognizes a record. Two of its three hashes still match after a bit has flipped, but hardly for another record in its place.
@@ -107,7 +108,7 @@ impl Checksums {
         Ok(Self {
             slots: slots.reader().clone(),
             start: start.into(),
-            writer: Mutex::new(Writer { slots, next, last, flushed: last, has_failed: false }),
+            writer: Mutex::new(Writer { slots, next, last, flushed: last, has_failed: false, found: Vec::new() }),
             file,
             saved: Mutex::new(saved),
         })
@@ -120,38 +121,51 @@ impl Checksums {
 
     /// Adds those of the new records. Called before each flush, so what the call before has added is on disk. A failure only leaves
     /// records without one until the next call.
-    pub(crate) fn extend(&self, log: &LogReader) {
+    pub(crate) fn extend(&self, log: &LogReader, handover: &Handover<PlacedChecksum>) {
         let writer = &mut *self.writer.lock();
         writer.flushed = writer.last;
-        let outcome =
-            (0..MAX_STEPS).try_for_each(|_| if writer.next < log.end() { self.step(writer, log) } else { Ok(()) });
+        let outcome = (0..MAX_STEPS)
+            .try_for_each(|_| if writer.next < log.end() { self.step(writer, log, handover) } else { Ok(()) });
         if let (Err(error), false) = (&outcome, writer.has_failed) {
             tracing::warn!(event = "checksums_behind", "new messages get no checksums for now: {}", with_causes(error));
         }
         writer.has_failed = outcome.is_err();
     }
 
-    fn step(&self, writer: &mut Writer, log: &LogReader) -> Result<(), LogError> {
+    fn step(&self, writer: &mut Writer, log: &LogReader, handover: &Handover<PlacedChecksum>) -> Result<(), LogError> {
         if writer.next < log.start() {
             // As in a new replica, whose log begins where its master's does.
             self.cut_to(writer, 0)?;
             self.cut_to(writer, log.start())?;
             self.start.store(slot_of(log.start()), Ordering::Release);
         }
-        let (base, mut at, mut bytes, mut last) = (self.slots.end(), writer.next, Vec::new(), None);
-        walk(log, &mut at, STEP_BYTES, |record| {
-            let position = record.physical_offset() as u64;
-            if let Some(before) = slot_of(position).checked_sub(base).filter(|_| !is_filler(record)) {
-                bytes.resize(before as usize, 0);
-                bytes.extend_from_slice(&Checksum::of(record).0.to_be_bytes());
-                last = Some((position, record.record.len()));
-            }
-            true
-        })?;
-        let mark = last.map(|(position, size)| Mark::at(log, position, size as u64)).transpose()?.flatten();
+        let mut found = std::mem::take(&mut writer.found);
+        let end = match handover.take(writer.next, &mut found, |placed| placed.position) {
+            Some(end) => end,
+            None => compute(log, writer.next, &mut found)?,
+        };
+        for part in found.chunk_by(|a, b| a.position / STEP_BYTES == b.position / STEP_BYTES) {
+            self.write(writer, log, part)?;
+        }
+        writer.next = end;
+        writer.found = found;
+        Ok(())
+    }
+
+    fn write(&self, writer: &mut Writer, log: &LogReader, checksums: &[PlacedChecksum]) -> Result<(), LogError> {
+        let (base, mut bytes, mut last) = (self.slots.end(), Vec::new(), None);
+        for placed in checksums {
+            let Some(before) = slot_of(placed.position).checked_sub(base) else { continue };
+            bytes.resize(before as usize, 0);
+            bytes.extend_from_slice(&placed.checksum.0.to_be_bytes());
+            last = Some(placed);
+        }
+        let Some(last) = last else { return Ok(()) };
+        let mark = Mark::at(log, last.position, last.size.into())?;
         writer.slots.append(&bytes)?;
         writer.slots.publish();
-        (writer.next, writer.last) = (at.min(log.end()), mark.or(writer.last));
+        writer.next = last.position + u64::from(last.size);
+        writer.last = mark.or(writer.last);
         Ok(())
     }
 
@@ -200,6 +214,18 @@ impl Checksums {
     }
 }
 
+/// Appends the checksums of the next records of the log to `found`. Returns where to continue.
+fn compute(log: &LogReader, from: u64, found: &mut Vec<PlacedChecksum>) -> Result<u64, LogError> {
+    let mut at = from;
+    walk(log, &mut at, STEP_BYTES, |record| {
+        if !is_filler(record) {
+            found.push(PlacedChecksum::new(record, Checksum::of(record)));
+        }
+        true
+    })?;
+    Ok(at.min(log.end()))
+}
+
 /// Removes the files that have the wrong size, or `all`.
 fn remove_unusable(fs: &dyn Fs, directory: &Path, file_bytes: u64, all: bool) -> Result<(), StoreError> {
     let ListedFiles { files, faults, .. } = ListedFiles::of(fs, directory, file_bytes)?;
@@ -235,60 +261,6 @@ impl Mark {
     }
 }
 
-/// The contents of a slot.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Checksum(u32);
-
-impl Checksum {
-    fn of(record: &RecordParts<'_>) -> Self {
-        let [tags] = properties::bytes_of_each(record.properties, [properties::name::TAGS]);
-        let tags_code = tags.map_or(0, |tags| properties::java_string_hash(&String::from_utf8_lossy(tags)).into());
-        let unit = Unit { physical_offset: record.physical_offset(), size: record.record.len() as i32, tags_code };
-        let (queue_id, offset) = (i32_at(record.record, QUEUE_ID_AT), i64_at(record.record, QUEUE_OFFSET_AT));
-        let entry = entry_hash(record.topic, queue_id.unwrap_or_default(), offset.unwrap_or_default(), unit);
-        let value = record_hash(record) << 8 | entry;
-        Self(value << 8 | crc8(value))
-    }
-
-    fn is_well_formed(self) -> bool {
-        self.0 & 0xFF == crc8(self.0 >> 8)
-    }
-
-    pub(super) fn matches_entry(self, topic: &str, queue_id: i32, offset: i64, unit: Unit) -> bool {
-        self.is_well_formed() && self.0 >> 8 & 0xFF == entry_hash(topic.as_bytes(), queue_id, offset, unit)
-    }
-}
-
-/// 16 bits.
-fn record_hash(record: &RecordParts<'_>) -> u32 {
-    let (head, rest) = record.record.split_at(record.body_offset);
-    let hash = XxHash3_64::oneshot(head) ^ XxHash3_64::oneshot(&rest[record.body.len()..]).rotate_left(1);
-    (hash >> 48) as u32
-}
-
-/// 8 bits, which change with every single bit of the unit.
-fn entry_hash(topic: &[u8], queue_id: i32, offset: i64, unit: Unit) -> u32 {
-    // There it is a time, which depends on the settings.
-    let tags_code = if topic == SCHEDULE_TOPIC.as_bytes() { 0 } else { unit.tags_code };
-    let place = (offset as u64 ^ (queue_id as u64) << 40).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56;
-    let bits = (unit.physical_offset ^ i64::from(unit.size) ^ tags_code) as u64 ^ place;
-    bits.to_le_bytes().into_iter().fold(0, |hash, byte| hash ^ u32::from(byte))
-}
-
-/// Of 24 bits. It shows any damage within one byte, and with it neither zeros nor ones are well formed.
-fn crc8(value: u32) -> u32 {
-    const TABLE: [u8; 256] = {
-        let (mut table, mut step) = ([0; 256], 0);
-        while step < 256 * 8 {
-            let crc = if step % 8 == 0 { (step / 8) as u8 } else { table[step / 8] };
-            table[step / 8] = crc << 1 ^ if crc < 0x80 { 0 } else { 0x07 };
-            step += 1;
-        }
-        table
-    };
-    value.to_be_bytes()[1..].iter().fold(0xA5, |crc: u8, byte| TABLE[usize::from(crc ^ byte)]).into()
-}
-
 /// Reads checksums.
 #[derive(Debug)]
 pub(crate) struct Slots<'c> {
@@ -316,7 +288,7 @@ impl Slots<'_> {
     /// Whether a record has a trustworthy checksum, and that is another.
     pub(crate) fn contradict(&mut self, record: &RecordParts<'_>) -> Result<bool, LogError> {
         let position = record.physical_offset() as u64;
-        let differs = self.at(position)?.is_some_and(|slot| slot.0 >> 16 != record_hash(record));
+        let differs = self.at(position)?.is_some_and(|slot| !slot.matches_record(record));
         Ok(differs && self.have_record_near(position)?)
     }
 

@@ -137,7 +137,7 @@ impl MessageStore {
                 self.append_records(at, &bytes[done..], &mut each)?
             };
         }
-        self.ahead.grown_to(self.commit_log.log.end());
+        self.ahead.grown_to(self.commit_log.log.end(), done as u64);
         Ok(done)
     }
 

@@ -144,7 +144,7 @@ impl MessageStore {
             before_flush: Box::new({
                 let (commit_log, history) = (Arc::clone(&commit_log), Arc::clone(&history));
                 move || {
-                    history.integrity.checksums.extend(&commit_log.log);
+                    history.integrity.checksums.extend(&commit_log.log, &commit_log.handovers.checksums);
                     commit_log.last_store_timestamp()
                 }
             }),
@@ -160,7 +160,7 @@ impl MessageStore {
         let index = Index::start(
             Arc::clone(&clock),
             &config,
-            log,
+            (log, Arc::clone(&commit_log.handovers)),
             Arc::clone(&checkpoint),
             health,
             index,

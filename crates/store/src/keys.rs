@@ -48,10 +48,10 @@ impl IndexKey<'_> {
 }
 
 /// What a message is indexed by.
-struct IndexedFields<'a> {
-    unique_key: Option<&'a [u8]>,
-    list: Option<&'a [u8]>,
-    tag: Option<&'a [u8]>,
+pub(crate) struct IndexedFields<'a> {
+    pub(crate) unique_key: Option<&'a [u8]>,
+    pub(crate) list: Option<&'a [u8]>,
+    pub(crate) tag: Option<&'a [u8]>,
 }
 
 impl<'a> IndexedFields<'a> {
@@ -63,6 +63,18 @@ impl<'a> IndexedFields<'a> {
 
     fn is_empty(&self) -> bool {
         self.unique_key.is_none() && self.list.is_none() && self.tag.is_none()
+    }
+
+    /// Passes on each hash that a message with this topic and sysFlag is indexed by. Invalid UTF-8 is hashed as in Java.
+    pub(crate) fn each_hash(&self, topic: &[u8], flags: i32, topics: &mut TopicHash, mut each: impl FnMut(i32)) {
+        if self.is_empty() || sys_flag::transaction_type(flags) == sys_flag::TRANSACTION_ROLLBACK {
+            return;
+        }
+        let topic_hash = topics.of(topic);
+        self.keys().for_each(|key| each(positive(java_bytes_hash_on(topic_hash, key))));
+        if let Some(tag) = self.tag {
+            each(positive(java_bytes_hash_on(java_string_hash_on(topic_hash, TAG_PREFIX), tag)));
+        }
     }
 
     /// The unique key, then the others.
@@ -81,17 +93,17 @@ const TAG_PREFIX: &str = "T#";
 
 /// One key of one message on its way into a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     /// See [`key_hash`].
-    pub(super) hash: i32,
+    pub(crate) hash: i32,
     /// Place of the message.
-    pub(super) physical_offset: i64,
+    pub(crate) physical_offset: i64,
     /// Its store timestamp.
-    pub(super) store_timestamp: i64,
+    pub(crate) store_timestamp: i64,
 }
 
 /// The hash a key of a topic is found by. (`IndexFile#indexKeyHashMethod`)
-pub(super) fn key_hash(topic: &str, key: &str) -> i32 {
+pub(crate) fn key_hash(topic: &str, key: &str) -> i32 {
     positive(java_string_hash_on(topic_hash(topic.as_bytes()), key))
 }
 
@@ -105,7 +117,7 @@ fn positive(hash: i32) -> i32 {
 
 /// Caches the last topic's hash, since adjacent records often share a topic.
 #[derive(Debug, Default)]
-pub(super) struct TopicHash {
+pub(crate) struct TopicHash {
     topic: Vec<u8>,
     hash: i32,
 }
@@ -135,20 +147,9 @@ impl KeyHashes {
     }
 }
 
-/// Appends the entries of a message to `entries`. Invalid UTF-8 is hashed as in Java.
-pub(super) fn push_entries(record: &RecordParts<'_>, topics: &mut TopicHash, entries: &mut Vec<Entry>) {
-    if sys_flag::transaction_type(record.sys_flag) == sys_flag::TRANSACTION_ROLLBACK {
-        return;
-    }
-    let named = IndexedFields::of(record.properties);
-    if named.is_empty() {
-        return;
-    }
-    let topic_hash = topics.of(record.topic);
+/// Appends the entries of a message to `entries`.
+pub(crate) fn push_entries(record: &RecordParts<'_>, topics: &mut TopicHash, entries: &mut Vec<Entry>) {
     let (physical_offset, store_timestamp) = (record.physical_offset(), record.store_timestamp());
-    let mut push = |hash: i32| entries.push(Entry { hash: positive(hash), physical_offset, store_timestamp });
-    named.keys().for_each(|key| push(java_bytes_hash_on(topic_hash, key)));
-    if let Some(tag) = named.tag {
-        push(java_bytes_hash_on(java_string_hash_on(topic_hash, TAG_PREFIX), tag));
-    }
+    let push = |hash| entries.push(Entry { hash, physical_offset, store_timestamp });
+    IndexedFields::of(record.properties).each_hash(record.topic, record.sys_flag, topics, push);
 }
