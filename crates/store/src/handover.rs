@@ -1,7 +1,7 @@
 //! What the indexer and the flush thread need of new records, passed on from the append that had them in the CPU's cache.
 //!
-//! It is only a shorter way. For whatever is missing here, they read the log: after a start, for the records that a
-//! slave has copied, and when they have fallen far behind.
+//! It is only a shorter way. For whatever is missing here, they read the log: after a start or a truncation, and
+//! when they have fallen far behind.
 
 use std::mem;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use rocketmq_codec::message::RecordParts;
 
 use crate::batch::PutBatch;
 use crate::checksum::{Checksum, PlacedChecksum};
-use crate::keys::{Entry, KeyHashes};
+use crate::keys::{Entry, KeyHashes, TopicHash, push_entries};
 
 /// About two seconds of checksums at full speed, or half a second of keys. They take 8 and 12 MiB.
 const MAX_ITEMS: usize = 512 * 1024;
@@ -41,6 +41,26 @@ impl Handovers {
                 debug_assert_eq!(checksum, Checksum::of(&record), "a walk through the log finds the same checksum");
                 debug_assert!(has_keys_of(&record, &batch.key_hashes[entry.keys.clone()]));
                 checksums.push(PlacedChecksum::new(&record, checksum));
+            }
+        });
+    }
+
+    /// The same for records that were copied from another log, with the tags codes of their units.
+    pub(crate) fn add_copied(&self, range: Range<u64>, records: &[(RecordParts<'_>, Option<i64>)], has_index: bool) {
+        if has_index {
+            let mut topics = TopicHash::default();
+            self.keys.add(range.clone(), |keys| {
+                records.iter().for_each(|(record, _)| push_entries(record, &mut topics, keys));
+            });
+        }
+        self.checksums.add(range, |checksums| {
+            for (record, tags_code) in records {
+                let checksum = match tags_code {
+                    Some(code) => Checksum::with_tags_code(record, *code),
+                    None => Checksum::of(record),
+                };
+                debug_assert_eq!(checksum, Checksum::of(record), "a walk through the log finds the same checksum");
+                checksums.push(PlacedChecksum::new(record, checksum));
             }
         });
     }

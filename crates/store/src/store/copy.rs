@@ -218,7 +218,26 @@ impl MessageStore {
             &arrivals,
             &self.dispatcher,
         )?;
+        self.hand_over(position as u64, &bytes[..done], &arrivals);
         Ok(done)
+    }
+
+    /// Gives the indexer and the flush thread what they need of whole records that were just appended at `position`.
+    fn hand_over(&self, position: u64, bytes: &[u8], arrivals: &[Arrival]) {
+        let mut records = Vec::with_capacity(arrivals.len());
+        let mut arrivals = arrivals.iter().peekable();
+        let mut rest = bytes;
+        while let Ok(record) = RecordParts::of(rest) {
+            rest = &rest[record.record.len()..];
+            // Not every record has a unit, and one in a light queue has several.
+            while arrivals.next_if(|arrival| arrival.physical_offset < record.physical_offset()).is_some() {}
+            let own = arrivals.next_if(|arrival| arrival.physical_offset == record.physical_offset());
+            if !is_filler(&record) {
+                records.push((record, own.map(|arrival| arrival.tags_code)));
+            }
+        }
+        let end = position + (bytes.len() - rest.len()) as u64;
+        self.commit_log.handovers.add_copied(position..end, &records, self.config.message_index_enable);
     }
 
     /// Lets each queue that has no message here continue at the given offset, as on a replica where its messages have expired. Takes

@@ -12,7 +12,7 @@ use crate::common::*;
 
 const EIO: i32 = 5;
 
-/// SYNC_FLUSH appends by calls, ASYNC_FLUSH through a mapping.
+/// SYNC_FLUSH appends by calls, and ASYNC_FLUSH also through a mapping.
 const FLUSHES: [FlushDiskType; 2] = [FlushDiskType::SyncFlush, FlushDiskType::AsyncFlush];
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -161,20 +161,14 @@ fn what_was_put_survives_the_process_without_a_flush() {
 }
 
 #[test]
-fn a_failed_reservation_or_mapping_stores_nothing_of_its_batch_and_the_next_put_succeeds() {
-    let (sync, mapped) = (FlushDiskType::SyncFlush, FlushDiskType::AsyncFlush);
-    for (operation, flush_disk_type) in [
-        (Operation::Allocate, sync),
-        (Operation::Allocate, mapped),
-        (Operation::MapForWriting, mapped),
-        (Operation::BringIn, mapped),
-    ] {
+fn a_failed_reservation_stores_nothing_of_its_batch_and_the_next_put_succeeds() {
+    for flush_disk_type in FLUSHES {
         for nth in 0..2 {
             let fs = FaultFs::new();
             let config = StoreConfig { flush_disk_type, ..small("/store") };
             let store = open_with(config, &fs, &Arc::new(VirtualClock::new(START_MS))).unwrap();
             // The first file, and one that is reached in the middle of a batch.
-            fail(&fs, operation, "commitlog", nth, 1);
+            fail(&fs, Operation::Allocate, "commitlog", nth, 1);
             let mut expected = Vec::new();
             for number in 0..8_u8 {
                 let mut batch = PutBatch::new();
@@ -190,13 +184,72 @@ fn a_failed_reservation_or_mapping_stores_nothing_of_its_batch_and_the_next_put_
                 }
             }
             // The thread that works ahead may have met it: then nobody noticed.
-            assert!(!fs.has_failures_left() && expected.len() >= 21, "{operation:?} {nth}: {}", expected.len());
+            assert!(!fs.has_failures_left() && expected.len() >= 21, "{flush_disk_type:?} {nth}: {}", expected.len());
             assert!(nth > 0 || expected.len() == 21, "the first put has nobody ahead of it");
             assert_eq!(read_all(&store, "Topic", 0), expected);
             fs.kill_process();
             drop(store);
-            assert_eq!(read_all(&store_on(&fs), "Topic", 0), expected, "{operation:?} {nth}");
+            assert_eq!(read_all(&store_on(&fs), "Topic", 0), expected, "{flush_disk_type:?} {nth}");
         }
+    }
+}
+
+/// Puts batches of this many messages until the log has about `mebibytes`. Returns their bodies.
+fn fill(store: &MessageStore, messages: usize, mebibytes: i64) -> Vec<Vec<u8>> {
+    let mut bodies = Vec::new();
+    let until = store.max_physical_offset() + (mebibytes << 20);
+    while store.max_physical_offset() < until {
+        let mut batch = PutBatch::new();
+        for _ in 0..messages {
+            let body = vec![bodies.len() as u8; 4_000];
+            push(&mut batch, store, "Topic", 0, &body, "");
+            bodies.push(body);
+        }
+        store.put(&mut batch).unwrap();
+    }
+    bodies
+}
+
+fn with_large_files(fs: &FaultFs) -> Arc<MessageStore> {
+    let config = StoreConfig {
+        flush_disk_type: FlushDiskType::AsyncFlush,
+        commit_log_segment_bytes: 64 << 20,
+        consume_queue_segment_bytes: 200_000,
+        max_message_bytes: 1 << 17,
+        ..small("/store")
+    };
+    open_with(config, fs, &Arc::new(VirtualClock::new(START_MS))).unwrap()
+}
+
+#[test]
+fn large_appends_get_no_prepared_space_and_small_ones_go_through_a_mapping() {
+    let fs = FaultFs::new();
+    let store = with_large_files(&fs);
+    let mut expected = fill(&store, 30, 3);
+    assert_eq!([Operation::BringIn, Operation::MappedWrite].map(|operation| fs.calls_of(operation)), [0, 0]);
+    while fs.calls_of(Operation::MappedWrite) == 0 {
+        assert!(store.max_physical_offset() < 60 << 20, "no space is prepared");
+        expected.extend(fill(&store, 1, 1));
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    expected.extend(fill(&store, 30, 1));
+    assert!(read_all(&store, "Topic", 0) == expected);
+}
+
+#[test]
+fn a_mapping_that_fails_fails_no_put() {
+    for operation in [Operation::MapForWriting, Operation::BringIn] {
+        let fs = FaultFs::new();
+        let store = with_large_files(&fs);
+        fail(&fs, operation, "commitlog", 0, 1);
+        let mut expected = Vec::new();
+        while fs.has_failures_left() {
+            assert!(store.max_physical_offset() < 60 << 20, "no space is prepared");
+            expected.extend(fill(&store, 1, 1));
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        expected.extend(fill(&store, 1, 1));
+        assert!(read_all(&store, "Topic", 0) == expected, "{operation:?}");
     }
 }
 
