@@ -50,31 +50,37 @@ pub(super) fn pull_message(mut call: Call<'_>) -> Handled {
                 let response = result.as_ref().map_or_else(|refusal| refusal.code, |pulled| pulled.code);
                 timer.record(&[(code, response, ResponseMode::Held)]);
             }
-            let mut frame = Vec::with_capacity(records.len() + 512);
-            if let Err(refusal) =
-                result.and_then(|pulled| write_pulled(&pulled, records, serialize_type, opaque, &mut frame))
-            {
-                refusal.write(&mut frame, serialize_type, opaque);
+            let mut head = Vec::with_capacity(512);
+            let written = result.and_then(|pulled| {
+                let frame = begin_response(&pulled, serialize_type, opaque, &mut head);
+                frame.finish_before(records).map_err(Refusal::system_error)
+            });
+            match written {
+                Ok(()) => connection.send_coalesced_parts([&head, records]),
+                Err(refusal) => {
+                    refusal.write(&mut head, serialize_type, opaque);
+                    connection.send_coalesced(&head);
+                }
             }
-            connection.send_coalesced(&frame);
         })
     };
     let pull_or_hold = if lite::pull::is_of_lite_topic(&pull) { lite::pull::pull_or_hold } else { hold::pull_or_hold };
     let pulled = pull_or_hold(core, pull, max_bytes, &mut session.records, later)?;
-    pulled.map_or(Ok(()), |pulled| write_pulled(&pulled, &session.records, serialize_type, opaque, out))
+    let Some(pulled) = pulled else { return Ok(()) };
+    let mut frame = begin_response(&pulled, serialize_type, opaque, out);
+    frame.begin_body().extend_from_slice(&session.records);
+    frame.finish().map_err(Refusal::system_error)
 }
 
-fn write_pulled(
+fn begin_response<'o>(
     pulled: &Pulled,
-    records: &[u8],
     serialize_type: SerializeType,
     opaque: i32,
-    out: &mut Vec<u8>,
-) -> Handled {
+    out: &'o mut Vec<u8>,
+) -> FrameWriter<'o> {
     let flag = if pulled.is_partial { FLAG_RESPONSE | FLAG_PARTIAL } else { FLAG_RESPONSE };
     let head = Head { flag, remark: Some(pulled.status), ..Head::response(pulled.code, opaque) };
     let mut frame = FrameWriter::begin(out, serialize_type, head);
     frame.header(&pulled.header);
-    frame.begin_body().extend_from_slice(records);
-    frame.finish().map_err(Refusal::system_error)
+    frame
 }

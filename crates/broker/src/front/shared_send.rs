@@ -1,7 +1,10 @@
 //! SEND_MESSAGES: the sends that share a frame. Each is authorized, counted and stored as if it had come alone.
 
+use std::borrow::Cow;
+
 use rocketmq_auth::Actions;
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::backlog::would_block;
 use rocketmq_broker_core::ops::traffic::ResponseMode;
@@ -26,11 +29,12 @@ pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
         Entries::new(request.body).map_err(|error| Refusal::new(response_code::MESSAGE_ILLEGAL, error.to_string()))?;
     let first = call.session.blocked_entry.take().unwrap_or(0);
     let is_measured = call.session.is_measured;
+    let mut permitted = Vec::new();
     for (index, entry) in (0..).zip(entries).skip(first.into()) {
         let (code, header) = (entry.request_code(), entry.header(&common));
         let to = ReplyTo { entry: Some(index), ..ReplyTo::of(request) };
-        let added =
-            check_permission(&call, &entry, &header).and_then(|()| add_send(&mut call, code, &header, entry.body, to));
+        let added = check_permission(&call, &entry, &header, &mut permitted)
+            .and_then(|()| add_send(&mut call, code, &header, entry.body, to));
         if would_block(&added) {
             call.session.blocked_entry = Some(index);
             return Ok(());
@@ -46,7 +50,13 @@ pub(super) fn send_messages(mut call: Call<'_>) -> Handled {
     Ok(())
 }
 
-fn check_permission(call: &Call<'_>, entry: &Entry<'_>, header: &SendMessageRequestHeaderV2<'_>) -> Handled {
+/// `permitted` has the sorted topics that this frame may send anything to.
+fn check_permission<'e>(
+    call: &Call<'_>,
+    entry: &Entry<'e>,
+    header: &SendMessageRequestHeaderV2<'_>,
+    permitted: &mut Vec<Cow<'e, str>>,
+) -> Handled {
     let Call { front, core, connection, request, user, .. } = call;
     let config = front.access.config();
     if !config.authentication_enabled || !config.authorizes(entry.request_code()) {
@@ -58,6 +68,7 @@ fn check_permission(call: &Call<'_>, entry: &Entry<'_>, header: &SendMessageRequ
     if user.is_super() {
         return Ok(());
     }
+    let Err(place) = permitted.binary_search(&entry.topic) else { return Ok(()) };
     visit_destination(
         core,
         &entry.topic,
@@ -68,7 +79,12 @@ fn check_permission(call: &Call<'_>, entry: &Entry<'_>, header: &SendMessageRequ
             authorize(user, resource, actions, connection.peer().ip())
                 .map_err(|denied| refusal(front, connection, request, denied))
         },
-    )
+    )?;
+    // A failed message also needs the permission for the topic that it names as its origin.
+    if !names::holds_failed_messages(&entry.topic) {
+        permitted.insert(place, entry.topic.clone());
+    }
+    Ok(())
 }
 
 /// Refuses the entries from `first` on. A refusal of the whole request would also cover those that are stored.

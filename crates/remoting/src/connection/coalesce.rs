@@ -33,10 +33,15 @@ pub fn coalescing(work: impl FnOnce()) {
 impl Connection {
     /// As [`send`](Connection::send), and in order with it, but inside [`coalescing`] the write may wait for the end of that.
     pub fn send_coalesced(self: &Arc<Self>, frames: &[u8]) {
+        self.send_coalesced_parts([frames, &[]]);
+    }
+
+    /// The same for a frame whose head and body lie in two places, so that a large body is not copied first.
+    pub fn send_coalesced_parts(self: &Arc<Self>, parts: [&[u8]; 2]) {
         UNWRITTEN.with_borrow_mut(|unwritten| {
-            let can_wait = self.is_open() && self.outbound_bytes() + frames.len() < FLUSH_BYTES;
-            let Some(unwritten) = unwritten.as_mut().filter(|_| can_wait) else { return self.send(frames) };
-            if let Err(error) = self.buffer(frames) {
+            let can_wait = self.is_open() && self.outbound_bytes() + parts[0].len() + parts[1].len() < FLUSH_BYTES;
+            let Some(unwritten) = unwritten.as_mut().filter(|_| can_wait) else { return self.send_parts(parts) };
+            if let Err(error) = self.buffer(parts) {
                 return self.write_failed(&error);
             }
             if !unwritten.iter().any(|known| Arc::ptr_eq(known, self)) {
@@ -48,12 +53,12 @@ impl Connection {
         });
     }
 
-    fn buffer(&self, frames: &[u8]) -> std::io::Result<()> {
+    fn buffer(&self, parts: [&[u8]; 2]) -> std::io::Result<()> {
         let outbound = &mut *self.outbound.lock();
         let before = outbound.bytes.len();
         match &mut outbound.tls {
-            Some(tls) => tls.encrypt(frames, &mut outbound.bytes)?,
-            None => outbound.bytes.extend_from_slice(frames),
+            Some(tls) => tls.encrypt_parts(parts, &mut outbound.bytes)?,
+            None => parts.iter().for_each(|part| outbound.bytes.extend_from_slice(part)),
         }
         self.count_queued(outbound.bytes.len() - before);
         Ok(())

@@ -325,7 +325,7 @@ impl Connection {
 
     /// The same through TLS. Records are encrypted in the order in which they go to the socket, hence under the lock.
     fn send_encrypted(&self, parts: [&[u8]; 2]) {
-        self.after_write(self.encrypt_and_write(|tls, out| parts.iter().try_for_each(|part| tls.encrypt(part, out))));
+        self.after_write(self.encrypt_and_write(|tls, out| tls.encrypt_parts(parts, out)));
     }
 
     /// Hands the rest of a partial write to the event loop.

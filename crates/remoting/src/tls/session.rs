@@ -80,7 +80,16 @@ impl TlsSession {
 
     /// Appends `plain` to `out`, encrypted.
     pub(crate) fn encrypt(&mut self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
-        self.connection.writer().write_all(plain)?;
+        self.encrypt_parts([plain, &[]], out)
+    }
+
+    /// The same for bytes that lie in two places. They share their records.
+    pub(crate) fn encrypt_parts(&mut self, parts: [&[u8]; 2], out: &mut Vec<u8>) -> io::Result<()> {
+        let taken = self.connection.writer().write_vectored(&parts.map(io::IoSlice::new))?;
+        // The session has no limit on its buffer, so it takes everything.
+        if taken < parts[0].len() + parts[1].len() {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
         self.take_output(out)
     }
 

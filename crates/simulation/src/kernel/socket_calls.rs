@@ -78,6 +78,16 @@ replace! {
         sent.map(|()| length as isize)
     }
 
+    fn writev(fd: Fd, parts: *const libc::iovec, count: c_int) -> isize [fd >= FIRST_FD] {
+        let mut bytes = Vec::new();
+        for part in slice::from_raw_parts(parts, count as usize) {
+            bytes.extend_from_slice(slice::from_raw_parts(part.iov_base.cast(), part.iov_len));
+        }
+        let sent = with(|kernel| kernel.send(fd, &bytes));
+        preempt();
+        sent.map(|()| bytes.len() as isize)
+    }
+
     fn recv(fd: Fd, buffer: *mut u8, length: usize, flags: c_int) -> isize {
         let received = with(|kernel| kernel.receive(fd, length, flags & libc::MSG_PEEK != 0));
         received.inspect(|bytes| buffer.copy_from(bytes.as_ptr(), bytes.len())).map(|bytes| bytes.len() as isize)
