@@ -317,12 +317,14 @@ impl NativeChannels {
             injection_point("submit");
             if let (1, Some(entry)) = (entries.len(), entries.clone().next()) {
                 let pending = Pending::Alone(PendingAlone::new(Target { token, entry: 0 }, &entry));
-                let write_head = |out: &mut Vec<u8>, opaque| framer.head_alone(out, opaque, &entry);
+                let write_head =
+                    |out: &mut Vec<u8>, opaque, binding| framer.bound_to(binding).head_alone(out, opaque, &entry);
                 return channel.submit_with_body(pending, timeout, write_head, entry.body);
             }
             if may_share {
                 let pending = Pending::Shared(PendingShared::new(token, &entries));
-                let write_head = |out: &mut Vec<u8>, opaque| framer.shared(out, opaque, bytes);
+                let write_head =
+                    |out: &mut Vec<u8>, opaque, binding| framer.bound_to(binding).shared(out, opaque, bytes);
                 return channel.submit_with_body(pending, timeout, write_head, bytes);
             }
             channel.submit(|submission| {

@@ -10,6 +10,7 @@ use rocketmq_codec::{
     Command, EncodeHeader, FLAG_ONEWAY, FrameError, FrameWriter, Head, SerializeType, Signer, language_code,
     request_code, response_code,
 };
+use rocketmq_remoting::ChannelBinding;
 
 use crate::completions::{Completions, Sent, Target};
 
@@ -34,6 +35,8 @@ pub struct Framer<'a> {
     namespace: Option<&'a str>,
     serialize_type: SerializeType,
     signer: Option<&'a Signer>,
+    /// With one, the user is proved for that TLS session, and the frames are not signed.
+    binding: Option<ChannelBinding>,
 }
 
 impl<'a> Framer<'a> {
@@ -52,7 +55,13 @@ impl<'a> Framer<'a> {
             broker_name: Some(template.broker_name.as_str().into()),
             timeout: timeout.filter(|timeout| *timeout < AMPLE_TIMEOUT).map(|timeout| timeout.as_millis() as i64),
         };
-        Self { common, namespace: template.namespace_v2.as_deref(), serialize_type, signer }
+        Self { common, namespace: template.namespace_v2.as_deref(), serialize_type, signer, binding: None }
+    }
+
+    /// For a frame that can only leave on the connection with this binding. Not for one-way sends: a replica forwards
+    /// those to its master, which needs their signature.
+    pub fn bound_to(&self, binding: Option<ChannelBinding>) -> Self {
+        Self { common: self.common.clone(), binding, ..*self }
     }
 
     /// The head of one frame for all entries. They are its body, and are not appended.
@@ -85,8 +94,10 @@ impl<'a> Framer<'a> {
 
     fn begin<'o>(&'o self, out: &'o mut Vec<u8>, head: Head<'static>, header: &impl EncodeHeader) -> FrameWriter<'o> {
         let mut frame = FrameWriter::begin(out, self.serialize_type, Head { language: language_code::NODE_JS, ..head });
-        if let Some(signer) = self.signer {
-            frame.sign_with(signer);
+        match (self.signer, &self.binding) {
+            (Some(signer), Some(binding)) => signer.write_proof(&mut frame, binding.as_bytes()),
+            (Some(signer), None) => frame.sign_with(signer),
+            (None, _) => {}
         }
         frame.header(header);
         if let Some(namespace) = self.namespace {

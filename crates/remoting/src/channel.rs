@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::response_code::GO_AWAY;
 use rocketmq_codec::{Command, FrameError};
 use rocketmq_env::panics::injection_point;
@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use crate::burst::Burst;
 use crate::channel_handler::{ChannelHandler, Failure, FailureKind};
 use crate::channels::Shared;
-use crate::connection::{Connection, PEER_CLOSED_UNHEARD, Service};
+use crate::connection::{ChannelBinding, Connection, PEER_CLOSED_UNHEARD, Service};
 use crate::identity::{Accepted, NameCheck};
 use crate::pending::{Entry, PendingTable};
 use crate::resolver::Dialed;
@@ -74,6 +74,13 @@ enum Phase {
     Open(Arc<Connection>),
 }
 
+impl Phase {
+    fn shared_binding(&self) -> Option<ChannelBinding> {
+        let Self::Open(connection) = self else { return None };
+        connection.shared_binding().copied()
+    }
+}
+
 /// Requests being added to a channel. What was added is sent, usually in one write, when the submission ends.
 ///
 /// Their frames are written without the channel's lock, which each response needs as well.
@@ -123,13 +130,18 @@ impl<H: ChannelHandler> Submission<'_, H> {
     }
 
     fn opaque(&mut self) -> i32 {
+        self.reserve_opaque();
+        self.collected.opaques.pop().unwrap_or_default()
+    }
+
+    /// Afterwards the next request does not take the channel's lock.
+    fn reserve_opaque(&mut self) {
         let Collected { requests, opaques, .. } = &mut self.collected;
         if opaques.is_empty() {
             // A single request reserves one opaque; larger submissions reserve them in batches.
             let count = requests.len().clamp(1, 64);
             self.channel.state.lock().pending.reserve(count, opaques);
         }
-        opaques.pop().unwrap_or_default()
     }
 }
 
@@ -156,28 +168,44 @@ impl<H: ChannelHandler> Channel<H> {
     pub fn submit(self: &Arc<Self>, fill: impl FnOnce(&mut Submission<'_, H>)) {
         let mut submission = self.begin_submission();
         fill(&mut submission);
-        self.end_submission(submission, &[]);
+        self.end_submission(self.state.lock(), submission, &[]);
     }
 
     /// Sends one request whose frame is what `write_head` appends and then `body`. That is copied only as far as the
     /// socket does not take it now.
+    ///
+    /// If `write_head` gets a binding, the server has offered it, and the frame leaves on that connection or not at all.
+    /// It must be quick then, because the channel is locked.
     pub fn submit_with_body(
         self: &Arc<Self>,
         pending: H::Pending,
         timeout: Duration,
-        write_head: impl FnOnce(&mut Vec<u8>, i32) -> Result<(), FrameError>,
+        write_head: impl FnOnce(&mut Vec<u8>, i32, Option<ChannelBinding>) -> Result<(), FrameError>,
         body: &[u8],
     ) {
         let mut submission = self.begin_submission();
-        submission.request(pending, timeout, write_head);
+        submission.reserve_opaque();
+        let mut state = self.state.lock();
+        let binding = state.phase.shared_binding();
+        let add = || submission.request(pending, timeout, |out, opaque| write_head(out, opaque, binding));
+        match binding {
+            // The lock keeps the connection from being replaced before it has the frame.
+            Some(_) => add(),
+            None => MutexGuard::unlocked(&mut state, add),
+        }
         let body = if submission.refused.is_empty() { body } else { &[] };
-        self.end_submission(submission, body);
+        self.end_submission(state, submission, body);
     }
 
     /// `last_body` completes the last frame.
-    fn end_submission(self: &Arc<Self>, submission: Submission<'_, H>, last_body: &[u8]) {
+    fn end_submission(
+        self: &Arc<Self>,
+        state: MutexGuard<'_, State<H::Pending>>,
+        submission: Submission<'_, H>,
+        last_body: &[u8],
+    ) {
         let Submission { mut collected, mut refused, earliest_ms, .. } = submission;
-        let closed = self.send(&mut collected, last_body, &mut refused);
+        let closed = self.send(state, &mut collected, last_body, &mut refused);
         self.keep(collected);
         self.shared.sweep_no_later_than(earliest_ms);
         self.refuse(refused, closed);
@@ -243,12 +271,12 @@ impl<H: ChannelHandler> Channel<H> {
     /// Registers the requests as pending and sends them. If the client is closed, rejects them and returns true.
     fn send(
         self: &Arc<Self>,
+        mut guard: MutexGuard<'_, State<H::Pending>>,
         collected: &mut Collected<H::Pending>,
         last_body: &[u8],
         refused: &mut Vec<(H::Pending, Option<FrameError>)>,
     ) -> bool {
         let Collected { frames, requests, .. } = collected;
-        let mut guard = self.state.lock();
         let state = &mut *guard;
         // Checked under the lock, which closing the client takes afterwards to fail pending requests.
         if self.shared.closed.load(Ordering::Acquire) {
@@ -566,6 +594,7 @@ impl<H: ChannelHandler> Service for ChannelService<H> {
             {
                 continue;
             }
+            connection.note_offered_binding(&command);
             if command.code == GO_AWAY {
                 // The peer is about to shut down (`NettyRemotingClient.java#invokeImpl`).
                 self.channel.leave_connection(connection, "the peer asked for another connection (GO_AWAY)");

@@ -43,7 +43,7 @@ pub use channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKind};
 pub use channels::Channels;
 pub use client::{Client, OwnedCommand};
 pub use close::CloseKind;
-pub use connection::{Connection, Limits, Service, Trust, coalescing};
+pub use connection::{ChannelBinding, Connection, Limits, Service, Trust, coalescing};
 pub use event_loops::EventLoops;
 pub use http2_stream::Http2Stream;
 pub use identity::Identity;

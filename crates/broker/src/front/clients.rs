@@ -30,7 +30,13 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     // A whitelist that lets an unsigned client send has the codes of Apache's requests.
     let shared_sends = Some(user.is_some() || !front.access.config().authentication_enabled);
     let response = HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change, shared_sends };
-    acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| frame.header(&response))
+    let binding = user.and(call.connection.channel_binding()).copied();
+    acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| {
+        frame.header(&response);
+        if let Some(binding) = binding {
+            binding.offer(frame);
+        }
+    })
 }
 
 pub(super) fn unregister_client(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {

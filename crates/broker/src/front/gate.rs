@@ -4,9 +4,9 @@ use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::ops::access::authorize;
 use rocketmq_broker_core::ops::verdict::check_role;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
-use rocketmq_codec::{Refusal, request_code};
-use rocketmq_remoting::Trust;
+use rocketmq_codec::{Command, Refusal, Signer, request_code};
 use rocketmq_remoting::reply::Handled;
+use rocketmq_remoting::{Connection, Trust};
 
 use super::context::{Call, name_of};
 use super::denial::refusal;
@@ -29,7 +29,11 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     }
     let (users, peer) = (front.access.users(), connection.peer());
     let refuse = |denied| refusal(front, connection, request, denied);
-    let user = users.authenticate(request.access_key(), |key| key.verify(request));
+    // The master could not check a proof, which is for the session with this node.
+    let is_local_send = forwarding.is_none() && row.is_some_and(|row| row.class == Class::Send);
+    let user = users.authenticate(request.access_key(), |key| {
+        is_local_send && has_session_proof(connection, request, key) || key.verify(request)
+    });
     match &user {
         Ok(user) => connection.authenticated_as(user.name()),
         Err(_) if config.authentication_whitelist.contains(&request.code) => connection.raise_trust(Trust::Anonymous),
@@ -64,6 +68,12 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
         caller.line(resources, text)
     });
     Ok(())
+}
+
+/// Checked for each request against the user's current key, so the connection has nothing that a change could outdate.
+fn has_session_proof(connection: &Connection, request: &Command<'_>, key: &Signer) -> bool {
+    let Some(proof) = request.session_proof() else { return false };
+    connection.channel_binding().is_some_and(|binding| key.verify_proof(proof, binding.as_bytes()))
 }
 
 fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {

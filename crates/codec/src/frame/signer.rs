@@ -7,6 +7,12 @@
 //! A broker rebuilds the signed content from the ext fields it has read, so what is signed here are the fields of the
 //! finished frame as `RemotingCommand.java#decode` will see them: an empty value of a binary header is null there, and
 //! `StringBuilder#append` turns it into the text `null`.
+//!
+//! An extension replaces the signature where TLS already protects the content from end to end:
+//!
+//! ```text
+//! SessionProof  base64(HMAC-SHA1(secret key, PROOF_LABEL, then the channel binding of the TLS session))
+//! ```
 
 use std::fmt;
 
@@ -15,12 +21,16 @@ use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
 use sha1::Sha1;
 
-use super::{Command, SerializeType};
+use super::{Command, FrameWriter, SerializeType};
 use crate::bytes::Reader;
 
 const ACCESS_KEY: &str = "AccessKey";
 const SECURITY_TOKEN: &str = "SecurityToken";
 const SIGNATURE: &str = "Signature";
+const SESSION_PROOF: &str = "SessionProof";
+
+/// Neither a user's name nor a gRPC header can have a NUL, so nothing else that a client signs begins like this.
+const PROOF_LABEL: &[u8] = b"\0SessionProof\0";
 
 /// Base64 of the 20 bytes of an HMAC-SHA1.
 const SIGNATURE_BYTES: usize = 28;
@@ -38,9 +48,14 @@ impl Command<'_> {
         self.ext.get(ACCESS_KEY)
     }
 
+    /// What the request has instead of a signature, for [`Signer::verify_proof`].
+    pub fn session_proof(&self) -> Option<&str> {
+        self.ext.get(SESSION_PROOF)
+    }
+
     /// The header fields without the sender's credentials, which a recipient could replay.
     pub fn unsigned_fields(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.ext.iter().filter(|(name, _)| ![ACCESS_KEY, SECURITY_TOKEN, SIGNATURE].contains(name))
+        self.ext.iter().filter(|(name, _)| ![ACCESS_KEY, SECURITY_TOKEN, SIGNATURE, SESSION_PROOF].contains(name))
     }
 }
 
@@ -88,6 +103,23 @@ impl Signer {
             update(&mut mac, name, value);
         }
         mac.update(request.body);
+        mac.verify_slice(claimed.get(..length).unwrap_or_default()).is_ok()
+    }
+
+    /// Names the user in a frame that is not signed. The frame is valid only in the TLS session that has this channel
+    /// binding.
+    pub fn write_proof(&self, frame: &mut FrameWriter<'_>, binding: &[u8]) {
+        let proof = finish(self.mac.clone().chain_update(PROOF_LABEL), binding);
+        frame.ext_str(ACCESS_KEY, &self.access_key);
+        // Cannot fail: base64 is ASCII.
+        frame.ext_str(SESSION_PROOF, str::from_utf8(&proof).unwrap_or_default());
+    }
+
+    /// Whether `proof` was made with this secret key for this channel binding. Compared in constant time.
+    pub fn verify_proof(&self, proof: &str, binding: &[u8]) -> bool {
+        let mut claimed = [0; SIGNATURE_BYTES];
+        let Ok(length) = STANDARD.decode_slice(proof, &mut claimed) else { return false };
+        let mac = self.mac.clone().chain_update(PROOF_LABEL).chain_update(binding);
         mac.verify_slice(claimed.get(..length).unwrap_or_default()).is_ok()
     }
 

@@ -1,6 +1,7 @@
 //! One TCP connection, the same for both ends: bursts in, coalesced writes out.
 
 mod accepted;
+mod binding;
 mod coalesce;
 mod drive;
 mod share;
@@ -27,6 +28,7 @@ use crate::input::KEEP_BYTES;
 use crate::pool::Slot;
 use crate::tls::TlsSession;
 pub use accepted::Trust;
+pub use binding::ChannelBinding;
 pub use coalesce::coalescing;
 
 /// Per-connection limits.
@@ -135,6 +137,9 @@ pub struct Connection {
     slot: OnceLock<Slot>,
     /// On an accepted connection it is set when the first byte arrives.
     encrypted: AtomicBool,
+    binding: OnceLock<Option<ChannelBinding>>,
+    /// The server has named the same binding.
+    is_binding_shared: AtomicBool,
     /// A [`Trust`], or 0.
     trust: AtomicU8,
     outbound: Mutex<Outbound>,
@@ -168,6 +173,8 @@ impl Connection {
             local: stream.local_addr()?,
             slot: OnceLock::new(),
             encrypted: AtomicBool::new(tls.is_some()),
+            binding: OnceLock::new(),
+            is_binding_shared: AtomicBool::new(false),
             trust: AtomicU8::new(0),
             outbound: Mutex::new(Outbound {
                 stream: Some(Arc::new(stream)),

@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use rustls::{ClientConnection, Connection, Error, ServerConfig, ServerConnection};
+use rustls::{ClientConnection, Connection, Error, ProtocolVersion, ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
 
 use super::client::TlsClient;
@@ -66,6 +66,14 @@ impl TlsSession {
 
     pub(crate) fn is_handshaking(&self) -> bool {
         self.connection.is_handshaking()
+    }
+
+    /// The `tls-exporter` value of RFC 9266. Before TLS 1.3, a peer in the middle may give two sessions the same one.
+    pub(crate) fn channel_binding(&self) -> Option<[u8; 32]> {
+        if self.connection.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
+            return None;
+        }
+        self.connection.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None).ok()
     }
 
     /// Whether the session has records of its own to send, such as its part of the handshake.
