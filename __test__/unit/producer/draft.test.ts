@@ -15,7 +15,17 @@ const mostly = (usual: fc.Arbitrary<unknown>, ...odd: unknown[]) =>
   fc.oneof({ arbitrary: usual, weight: 12 }, { arbitrary: fc.constantFrom(undefined, null, ...odd), weight: 1 })
 const text = mostly(
   fc.constantFrom('a', 'a b', 'größe', '订单', '😀', '\ud800', '~\u007f', 'x'.repeat(300)),
-  ...['', ' ', ' a', 'a\u0001b', 'a\u0002', 'ä\u0002', '\ta', 'ä'.repeat(70), 'x'.repeat(40_000), 7, ['a', 'b']]
+  '',
+  ' ',
+  ' a',
+  'a\u0001b',
+  'a\u0002',
+  'ä\u0002',
+  '\ta',
+  'ä'.repeat(70),
+  'x'.repeat(40_000),
+  7,
+  ['a', 'b']
 )
 const delay = mostly(fc.integer({ min: 1, max: 1e6 }), 0, -1, 1.5, '5', NaN, new Date(1.8e12))
 const names = fc.constantFrom('tenant', 'region', 'größe', 'tenant', 'region', 'TAGS', '__SHARDINGKEY', ' ')
