@@ -1,9 +1,6 @@
 /**
  * Three nodes on this machine: what forwarding costs, how CPU is shared with one replica group and with three, and idle memory.
- *
- * `node build/benches/cluster.js [rounds: 3] [seconds to measure: 3]`; Linux only.
  */
-import './optimized-addon.js'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'
@@ -17,8 +14,11 @@ import type { NodeProcess } from '../__test__/long/failover/processes.js'
 import { Producer, encodeFrame } from '../ts/index.js'
 import { RequestCode } from '../ts/remoting/request-code.js'
 import { cpuSeconds, memoryOf } from './e2e/process-usage.js'
+import { roundsOption, secondsOption } from './runner/options.js'
+import type { Run } from './runner/run.js'
+import type { Figures, Scenario } from './runner/scenario.js'
+import { tablesByFigure } from './runner/tables.js'
 
-const [rounds = 3, seconds = 3] = process.argv.slice(2).map(Number)
 const [topic, body, IN_FLIGHT] = ['Load', Buffer.alloc(1024, 'x'), 256]
 const FILES = { mappedFileSizeCommitLog: 2 ** 30 }
 
@@ -83,15 +83,18 @@ async function inParallel(isOver: () => boolean, send: () => Promise<unknown>): 
   return count
 }
 
-async function measure(name: string, { nodes }: ProcessCluster, load: Load): Promise<void> {
+async function measure({ nodes }: ProcessCluster, load: Load, seconds: number): Promise<Figures> {
   const [before, start] = [nodes.map(({ pid }) => cpuSeconds(pid)), performance.now()]
   const count = await load(() => performance.now() - start > seconds * 1000)
   const rate = Math.round(count / ((performance.now() - start) / 1000))
-  const micros = nodes.map(({ pid }, index) => (((cpuSeconds(pid) - before[index]!) / count) * 1e6).toFixed(1))
-  console.log(`${name.padEnd(22)}${String(rate).padStart(8)} a second, CPU of the nodes ${micros.join(', ')} µs each`)
+  const figures: Record<string, number> = { 'Messages a second': rate }
+  for (const [index, { pid }] of nodes.entries()) {
+    figures[`CPU of node ${index + 1}, µs`] = ((cpuSeconds(pid) - before[index]!) / count) * 1e6
+  }
+  return figures
 }
 
-async function prepare(cluster: ProcessCluster, groups: number): Promise<Producer> {
+async function prepare(run: Run, cluster: ProcessCluster, groups: number): Promise<Producer> {
   await until('each master is on its node', async () => {
     const masters = (await cluster.admin.replicas.list()).map(({ master }) => master?.address)
     const ports = cluster.nodes.map(({ plan }, index) => `127.0.0.1:${plan.port + 10 * index}`)
@@ -99,30 +102,42 @@ async function prepare(cluster: ProcessCluster, groups: number): Promise<Produce
   })
   await cluster.createTopic(topic)
   await sleep(3_000)
-  console.log(
-    `idle with ${groups}: ${cluster.nodes.map(({ pid }) => Math.round(memoryOf(pid).residentMb)).join(', ')} MB`
+  run.note(
+    `Idle, replica groups ${groups}: ${cluster.nodes.map(({ pid }) => Math.round(memoryOf(pid).residentMb)).join(', ')} MB`
   )
   const producer = new Producer({ namesrvAddr: cluster.network.nameServerAddress, producerGroup: 'load' })
   await producer.start()
   return producer
 }
 
-async function main(): Promise<void> {
+async function compare(run: Run): Promise<void> {
   await using one = await ProcessCluster.start(1, FILES)
   await one.master()
   await one.handOver(one.nodes[0]!)
   await using three = await ProcessCluster.start(3, FILES)
-  await using toOne = await prepare(one, 1)
-  await using toThree = await prepare(three, 3)
+  await using toOne = await prepare(run, one, 1)
+  await using toThree = await prepare(run, three, 3)
   const [master, slave] = one.nodes as [NodeProcess, NodeProcess]
-  for (let round = 0; round < rounds; round++) {
-    await measure('remoting, direct', one, remoting(master))
-    await measure('remoting, forwarded', one, remoting(slave))
-    await measure('gRPC, direct', one, grpc(master))
-    await measure('gRPC, forwarded', one, grpc(slave))
-    await measure('our client, 1 group', one, isOver => inParallel(isOver, () => toOne.send({ topic, body })))
-    await measure('our client, 3 groups', three, isOver => inParallel(isOver, () => toThree.send({ topic, body })))
-  }
+  const row = (name: string, nodes: ProcessCluster, load: Load) => ({
+    name,
+    measure: () => measure(nodes, load, run.options.number('seconds'))
+  })
+  await run.measure({
+    systems: [{ title: 'ours', start: () => undefined }],
+    measurements: [
+      row('remoting, direct', one, remoting(master)),
+      row('remoting, forwarded', one, remoting(slave)),
+      row('gRPC, direct', one, grpc(master)),
+      row('gRPC, forwarded', one, grpc(slave)),
+      row('our client, 1 group', one, isOver => inParallel(isOver, () => toOne.send({ topic, body }))),
+      row('our client, 3 groups', three, isOver => inParallel(isOver, () => toThree.send({ topic, body })))
+    ]
+  })
 }
 
-void main()
+export const clusterScenario: Scenario = {
+  summary: "Forwarded sends, and the nodes' CPU with one replica group and with three",
+  options: { rounds: roundsOption(), seconds: secondsOption(3) },
+  run: compare,
+  report: tablesByFigure
+}

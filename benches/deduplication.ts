@@ -1,9 +1,4 @@
-/**
- * Sends of 1 KiB with and without an id on every message, beside NATS JetStream, and the broker's memory for many ids.
- *
- * `node build/benches/deduplication.js [rounds: 3] [messages of a round: 500000] [ids for the memory: 10000000]`; Linux only, NATS needs Go or nats-server.
- */
-import './optimized-addon.js'
+/** Sends of 1 KiB with and without an id on every message, beside NATS JetStream, and the broker's memory for many ids. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'
@@ -11,9 +6,12 @@ import { Admin, Producer } from '../ts/index.js'
 import { cpuSeconds, memoryOf } from './e2e/process-usage.js'
 import { sendAll } from './features/send-all.js'
 import { MeasuredBroker } from './features/servers.js'
+import { roundsOption } from './runner/options.js'
+import type { Run } from './runner/run.js'
+import type { Figures, Scenario, System } from './runner/scenario.js'
+import { tablesByFigure } from './runner/tables.js'
 import { installNats, startNats } from './workloads/systems.js'
 
-const [rounds = 3, count = 500_000, idCount = 10_000_000] = process.argv.slice(2).map(Number)
 const [topic, body, IN_FLIGHT] = ['Load', Buffer.alloc(1024, 'x'), 1_024]
 
 /** What is used of the package `nats`. */
@@ -36,11 +34,16 @@ async function producerOn(broker: MeasuredBroker): Promise<Producer> {
   return producer
 }
 
-async function report(name: string, pid: number, messages: number, run: () => Promise<number>): Promise<void> {
+interface Target {
+  readonly pid: number
+  readonly messages: number
+  send(id?: string): Promise<unknown>
+}
+
+async function measure({ pid, messages, send }: Target, withIds: boolean): Promise<Figures> {
   const before = cpuSeconds(pid)
-  const rate = await run()
-  const cpu = ((cpuSeconds(pid) - before) / messages) * 1e6
-  console.log(`${name.padEnd(16)}${rate.toFixed(0).padStart(8)} a second, ${cpu.toFixed(1)} µs of the server's CPU`)
+  const rate = await inParallel(messages, () => send(withIds ? randomUUID() : undefined))
+  return { 'Messages a second': rate, 'Server CPU a message, µs': ((cpuSeconds(pid) - before) / messages) * 1e6 }
 }
 
 async function inParallel(messages: number, send: () => Promise<unknown>): Promise<number> {
@@ -54,9 +57,9 @@ async function inParallel(messages: number, send: () => Promise<unknown>): Promi
 }
 
 /** JetStream with one stream, or undefined if NATS cannot be installed. */
-async function jetStream() {
+async function jetStream(run: Run) {
   const installed = await installNats()
-  console.log(typeof installed === 'string' ? installed : installed.version)
+  run.note(typeof installed === 'string' ? installed : installed.version)
   if (typeof installed === 'string') return undefined
   const server = await startNats()
   const connection = await (createRequire(__filename)(server.client) as Nats).connect({ servers: server.address })
@@ -71,31 +74,34 @@ async function jetStream() {
   }
 }
 
-async function rates(): Promise<void> {
-  await using nats = await jetStream()
+async function rates(run: Run): Promise<void> {
+  await using nats = await jetStream(run)
   await using broker = await MeasuredBroker.start('ours', {})
   await using producer = await producerOn(broker)
-  const fewer = count / 5
-  for (let round = 0; round < rounds; round++) {
-    await report('ours', broker.pid, count, () => inParallel(count, () => producer.send({ topic, body })))
-    await report('ours, with ids', broker.pid, count, () =>
-      inParallel(count, () => producer.send({ topic, body, deduplicationId: randomUUID() }))
-    )
-    if (nats === undefined) continue
-    await report('NATS', nats.pid, fewer, () => inParallel(fewer, () => nats.stream.publish(topic, body)))
-    await report('NATS, with ids', nats.pid, fewer, () =>
-      inParallel(fewer, () => nats.stream.publish(topic, body, { msgID: randomUUID() }))
-    )
+  const messages = run.options.count('messages')
+  const send = (deduplicationId?: string) => producer.send({ topic, body, deduplicationId })
+  const systems: System<Target>[] = [{ title: 'ours', start: () => ({ pid: broker.pid, messages, send }) }]
+  if (nats !== undefined) {
+    const publish = (msgID?: string) => nats.stream.publish(topic, body, msgID === undefined ? undefined : { msgID })
+    systems.push({ title: 'NATS', start: () => ({ pid: nats.pid, messages: messages / 5, send: publish }) })
   }
+  await run.measure({
+    systems,
+    measurements: [
+      { name: 'without ids', measure: target => measure(target, false) },
+      { name: 'with ids', measure: target => measure(target, true) }
+    ]
+  })
 }
 
 const message = (id: number) => ({ topic, body: 'x', deduplicationId: `order-${id}` })
 
-async function memory(): Promise<void> {
+async function memory(run: Run): Promise<void> {
+  const idCount = run.options.count('ids')
   await using broker = await MeasuredBroker.start('ours', {})
   await using producer = await producerOn(broker)
   const show = (what: string): void =>
-    console.log(`${what}: ${memoryOf(broker.pid).anonymousMb.toFixed(0)} MB anonymous`)
+    run.note(`Memory, ${what}: ${memoryOf(broker.pid).anonymousMb.toFixed(0)} MB anonymous`)
   await sendAll(idCount / 10, ended => producer.send({ topic, body: 'x' }, ended))
   show('no ids')
   let sent = 0
@@ -108,9 +114,16 @@ async function memory(): Promise<void> {
   for (let id = 0; id < idCount; id += idCount / 1_000) assert.ok((await producer.send(message(id))).duplicate)
 }
 
-rates()
-  .then(memory)
-  .catch((error: unknown) => {
-    console.error(error)
-    process.exitCode = 1
-  })
+export const deduplication: Scenario = {
+  summary: 'Sends with ids beside NATS JetStream, and the memory for many ids',
+  options: {
+    rounds: roundsOption(),
+    messages: { help: 'of each measurement; NATS gets a fifth', default: 500_000, quick: 10_000 },
+    ids: { help: 'for the memory; a multiple of 1,000', default: 10_000_000, quick: 20_000 }
+  },
+  async run(run) {
+    await rates(run)
+    await memory(run)
+  },
+  report: tablesByFigure
+}

@@ -1,55 +1,26 @@
 /**
  * A quiet team's latency alone, beside another team's flood, and beside that flood at a quarter of its rate. The broker and the flood
  * have processes of their own.
- *
- * `node build/benches/quotas.js [rounds: 5] [seconds: 5]`; needs 8 GiB in TMPDIR
  */
-import './optimized-addon.js'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { TemporaryDirectory } from '../__test__/interop/helpers/owned.js'
-import { Admin, Producer, startServer } from '../ts/index.js'
+import { Admin, type Producer } from '../ts/index.js'
+import { BODY, keyOf, startProducer } from './quotas-process.js'
+import { roundsOption, secondsOption } from './runner/options.js'
+import type { Run } from './runner/run.js'
+import type { Scenario } from './runner/scenario.js'
+import { tablesByFigure } from './runner/tables.js'
 
-const BODY = Buffer.alloc(1024, 'x')
-const FLOOD_IN_FLIGHT = 1_024
+const P99 = 'p99 of the quiet team, ms'
+const FLOOD_RATE = 'Sends a second of the flood'
 const QUIET_EVERY_MS = 2
 /** Longer than the burst of a quota. */
 const WARM_UP_MS = 2_000
 
-const keyOf = (user: string) => ({ accessKey: user, secretKey: `secret-of-${user}` })
-
-async function startProducer(namesrvAddr: string, user: string): Promise<Producer> {
-  const producer = new Producer({ namesrvAddr, producerGroup: user, credentials: keyOf(user), sendMsgTimeout: 30_000 })
-  await producer.start()
-  return producer
-}
-
-async function serve(): Promise<void> {
-  // A server without a directory has small log files.
-  using directory = new TemporaryDirectory()
-  await using server = await startServer({ dataDir: directory.path, auth: { admin: keyOf('root') } })
-  process.send!(server.nameServerAddress)
-  await once(process, 'disconnect')
-}
-
-/** Responds to each message with its rate since the last one. */
-async function flood(namesrvAddr: string): Promise<void> {
-  await using producer = await startProducer(namesrvAddr, 'loud')
-  let [sent, since] = [0, performance.now()]
-  process.on('message', () => {
-    process.send!((sent * 1000) / (performance.now() - since))
-    ;[sent, since] = [0, performance.now()]
-  })
-  const sendOn = async (): Promise<void> => {
-    for (; process.connected; sent++) await producer.send({ topic: 'loud', body: BODY })
-  }
-  process.send!('ready')
-  await Promise.all(Array.from({ length: FLOOD_IN_FLIGHT }, sendOn))
-}
-
 async function startChild(...role: string[]): Promise<[ChildProcess & AsyncDisposable, string]> {
-  const child = fork(__filename, role)
+  const child = fork(join(__dirname, 'quotas-process.js'), role)
   const stop = async (): Promise<void> => void (child.disconnect(), await once(child, 'exit'))
   return [Object.assign(child, { [Symbol.asyncDispose]: stop }), (await once(child, 'message'))[0]]
 }
@@ -68,11 +39,8 @@ async function quietP99(producer: Producer, seconds: number): Promise<number> {
   return percentile(await Promise.all(sends), 0.99)
 }
 
-const line = (name: string, [alone, free, freeRate, held, heldRate]: readonly number[]): string =>
-  `${name}: p99 alone ${alone!.toFixed(2)} ms, beside ${Math.round(freeRate!)} sends/s ${free!.toFixed(2)} ms, ` +
-  `beside ${Math.round(heldRate!)} sends/s under a quota ${held!.toFixed(2)} ms`
-
-async function compare(rounds: number, seconds: number): Promise<void> {
+async function compare(run: Run): Promise<void> {
+  const seconds = run.options.number('seconds')
   const [server, namesrvAddr] = await startChild('serve')
   await using _ = server
   await using admin = new Admin({ namesrvAddr, credentials: keyOf('root') })
@@ -84,29 +52,33 @@ async function compare(rounds: number, seconds: number): Promise<void> {
   }
   await using quiet = await startProducer(namesrvAddr, 'quiet')
   await quietP99(quiet, 2)
-  const beside = async (sendMessagesPerSecond: number | null): Promise<[p99: number, rate: number]> => {
+  const beside = async (sendMessagesPerSecond: number | null) => {
     await admin.quotas.set({ user: 'loud' }, { sendMessagesPerSecond })
     await using loud = (await startChild('flood', namesrvAddr))[0]
     const rate = async (): Promise<number> => (loud.send('rate'), (await once(loud, 'message'))[0])
     await pause(WARM_UP_MS)
     await rate()
-    return [await quietP99(quiet, seconds), await rate()]
+    return { [P99]: await quietP99(quiet, seconds), [FLOOD_RATE]: await rate() }
   }
-  const rows: number[][] = []
-  for (let round = 1; round <= rounds; round++) {
-    const [alone, free] = [await quietP99(quiet, seconds), await beside(null)]
-    rows.push([alone, ...free, ...(await beside(Math.round(free[1] / 4)))])
-    console.log(line(`round ${round}`, rows.at(-1)!))
+  let freeRate = 0
+  const besideFreeFlood = async () => {
+    const figures = await beside(null)
+    freeRate = figures[FLOOD_RATE]
+    return figures
   }
-  const median = (column: number): number =>
-    percentile(
-      rows.map(row => row[column]!),
-      0.5
-    )
-  console.log(line('median', [0, 1, 2, 3, 4].map(median)))
+  await run.measure({
+    systems: [{ title: 'ours', start: () => undefined }],
+    measurements: [
+      { name: 'alone', measure: async () => ({ [P99]: await quietP99(quiet, seconds) }) },
+      { name: 'beside a flood', measure: besideFreeFlood },
+      { name: 'beside a flood with a quota', measure: () => beside(Math.round(freeRate / 4)) }
+    ]
+  })
 }
 
-const [first = '5', second = '5'] = process.argv.slice(2)
-if (first === 'serve') void serve()
-else if (first === 'flood') void flood(second)
-else void compare(Number(first), Number(second))
+export const quotas: Scenario = {
+  summary: "A quiet team's p99 beside a flood, with and without a quota; needs 8 GiB of disk",
+  options: { rounds: roundsOption(5), seconds: secondsOption(5) },
+  run: compare,
+  report: tablesByFigure
+}

@@ -1,9 +1,6 @@
 /**
  * Sends per second with one synchronous copy, ours beside Apache's, and how fast a new slave copies a log.
- *
- * `node build/benches/replication.js [GiB to copy: 2] [seconds to measure: 10]`; needs twice that space in TMPDIR.
  */
-import './optimized-addon.js'
 import assert from 'node:assert/strict'
 import { createReadStream, createWriteStream, readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,8 +9,11 @@ import { TemporaryDirectory } from '../__test__/interop/helpers/owned.js'
 import { type Kind, ReplicaGroup, TOPIC, logEnd } from '../__test__/interop/helpers/replicas.js'
 import { until } from '../__test__/interop/helpers/until.js'
 import { Producer } from '../ts/index.js'
+import { roundsOption, secondsOption, warmupOption } from './runner/options.js'
+import type { Run } from './runner/run.js'
+import type { Figures, Scenario } from './runner/scenario.js'
+import { tablesByFigure } from './runner/tables.js'
 
-const [gibibytes = 2, seconds = 10] = process.argv.slice(2).map(Number)
 const [MIB, GIB] = [2 ** 20, 2 ** 30]
 const FILES = { mappedFileSizeCommitLog: GIB, maxHashSlotNum: 5_000_000, maxIndexNum: 20_000_000 }
 const SLAVE = { ...FILES, brokerRole: 'SLAVE', brokerId: 1 }
@@ -39,20 +39,22 @@ async function load(group: ReplicaGroup, bytes: number, isDone: (count: number) 
   return count
 }
 
-async function sendsPerSecond(kind: Kind, warmUpSeconds: number): Promise<number> {
+async function measureSends(run: Run, kind: Kind): Promise<Figures> {
   await using group = await ReplicaGroup.withFixedRoles()
   const master = await group.start(kind, 'a', { ...FILES, brokerRole: 'SYNC_MASTER', inSyncReplicas: 2 }, JVM)
   await group.start(kind, 'b', SLAVE, JVM)
   await group.untilLeads(master, 1)
-  const during = (duration: number): Promise<number> => {
-    const end = performance.now() + duration * 1000
-    return load(group, 128, () => performance.now() >= end)
+  const rate = async (seconds: number): Promise<number> => {
+    const end = performance.now() + seconds * 1000
+    return (await load(group, 128, () => performance.now() >= end)) / seconds
   }
-  await during(warmUpSeconds)
-  return Math.round((await during(seconds)) / seconds)
+  const seconds = run.options.number('seconds')
+  await (kind === 'ours' ? rate(seconds / 3) : run.warmUp("Apache's brokers", rate))
+  return { 'Sends a second': await rate(seconds) }
 }
 
-async function compareCopies(): Promise<void> {
+async function compareCopies(run: Run): Promise<void> {
+  const gibibytes = run.options.number('copy')
   await using group = await ReplicaGroup.withFixedRoles()
   const master = await group.start('ours', 'a', { ...FILES, brokerRole: 'ASYNC_MASTER' })
   await load(group, 16_384, count => count * 16_384 >= gibibytes * GIB)
@@ -60,7 +62,7 @@ async function compareCopies(): Promise<void> {
   const timed = async (what: string, copy: () => Promise<void>): Promise<void> => {
     const start = performance.now()
     await copy()
-    console.log(`${what}: ${Math.round(end / MIB / ((performance.now() - start) / 1000))} MiB/s`)
+    run.note(`${what}: ${Math.round(end / MIB / ((performance.now() - start) / 1000))} MiB/s`)
   }
   {
     using target = new TemporaryDirectory()
@@ -80,10 +82,23 @@ async function compareCopies(): Promise<void> {
   })
 }
 
-async function main(): Promise<void> {
-  console.log(`ours: ${await sendsPerSecond('ours', seconds / 3)} sends/s`)
-  console.log(`Apache: ${await sendsPerSecond('apache', seconds * 3)} sends/s`)
-  await compareCopies()
+export const replication: Scenario = {
+  summary: "One synchronous replica beside Apache's, and how fast a new slave copies a log",
+  options: {
+    rounds: roundsOption(1),
+    seconds: secondsOption(10),
+    warmup: warmupOption(60),
+    copy: { help: 'GiB of the log; it needs twice that on disk', default: 2, quick: 0.05 }
+  },
+  async run(run) {
+    await run.measure<Kind>({
+      systems: [
+        { title: 'ours', start: () => 'ours' },
+        { title: "Apache's brokers", start: () => 'apache' }
+      ],
+      measurements: [{ name: '64 in flight', measure: kind => measureSends(run, kind) }]
+    })
+    await compareCopies(run)
+  },
+  report: tablesByFigure
 }
-
-void main()

@@ -1,10 +1,8 @@
 /**
  * How fast a consumer reads the backlog of a small topic from the commit log, and then from the archive.
  *
- * `node build/benches/retention.js [messages: 100000] [KiB of another topic after each: 16]`; needs their product in TMPDIR. Before
- * each read the files are dropped from the page cache with GNU `dd`, so it needs Linux, and a TMPDIR on a disk.
+ * Before each read the files are dropped from the page cache with GNU `dd`, so it needs a TMPDIR on a disk.
  */
-import './optimized-addon.js'
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
@@ -12,16 +10,18 @@ import { join } from 'node:path'
 import { TemporaryDirectory } from '../__test__/interop/helpers/owned.js'
 import { until } from '../__test__/interop/helpers/until.js'
 import { Admin, Producer, PushConsumer, type Server, VirtualClock, startServer } from '../ts/index.js'
+import { roundsOption } from './runner/options.js'
+import type { Run } from './runner/run.js'
+import type { Scenario } from './runner/scenario.js'
+import { tablesByFigure } from './runner/tables.js'
 
-const [messages = 100_000, otherKibibytes = 16] = process.argv.slice(2).map(Number)
 const [KIB, MIB] = [2 ** 10, 2 ** 20]
-const ROUNDS = 3
 
 function start(dataDir: string, config: object = {}, clock?: VirtualClock): Promise<Server> {
   return startServer({ dataDir, clock, config: { mappedFileSizeCommitLog: 64 * MIB, ...config } })
 }
 
-async function fill(dataDir: string): Promise<void> {
+async function fill(dataDir: string, messages: number, otherKibibytes: number): Promise<void> {
   await using server = await start(dataDir)
   const namesrvAddr = server.nameServerAddress
   await using admin = new Admin({ namesrvAddr })
@@ -46,7 +46,7 @@ async function fill(dataDir: string): Promise<void> {
   for (let mebibytes = 0; mebibytes < 64; mebibytes++) await producer.send({ topic: 'Other', body: Buffer.alloc(MIB) })
 }
 
-async function archive(dataDir: string): Promise<void> {
+async function archive(run: Run, dataDir: string): Promise<void> {
   const clock = new VirtualClock()
   await using server = await start(dataDir, { commitLogMaxBytes: 1, deleteCommitLogFilesInterval: 0 }, clock)
   await using admin = new Admin({ namesrvAddr: server.nameServerAddress, onError: () => undefined })
@@ -59,8 +59,8 @@ async function archive(dataDir: string): Promise<void> {
     Number(readdirSync(join(dataDir, 'commitlog')).toSorted()[0]) > last
   )
   await until('the log is deleted', isDone, { timeoutMs: 3_600_000, everyMs: 10 })
-  console.log(
-    `copied and deleted ${Math.round(last / MIB)} MiB of log in ${((performance.now() - began) / 1000).toFixed(1)} s`
+  run.note(
+    `Copied and deleted ${Math.round(last / MIB)} MiB of log in ${((performance.now() - began) / 1000).toFixed(1)} s`
   )
 }
 
@@ -72,7 +72,7 @@ function dropFromCache(dataDir: string): void {
 }
 
 /** From the first message to the last, with a new group. */
-async function readOnce(dataDir: string, consumerGroup: string): Promise<number> {
+async function readOnce(dataDir: string, consumerGroup: string, messages: number): Promise<number> {
   // Before the start, because mapped pages stay in the cache.
   dropFromCache(dataDir)
   await using server = await start(dataDir)
@@ -95,20 +95,31 @@ async function readOnce(dataDir: string, consumerGroup: string): Promise<number>
   return Math.round(messages / ((lastAt - firstAt) / 1000))
 }
 
-async function medianRate(dataDir: string, from: string): Promise<number> {
-  const rates = []
-  for (let round = 0; round < ROUNDS; round++) rates.push(await readOnce(dataDir, `${from}-${round}`))
-  console.log(`from the ${from}: ${rates.join(', ')} messages/s`)
-  return rates.toSorted((a, b) => a - b)[ROUNDS >> 1]!
-}
-
-async function main(): Promise<void> {
+async function compare(run: Run): Promise<void> {
   using directory = new TemporaryDirectory()
-  await fill(directory.path)
-  const ofLog = await medianRate(directory.path, 'log')
-  await archive(directory.path)
-  const ofArchive = await medianRate(directory.path, 'archive')
-  console.log(`the archive is read at ${(ofArchive / ofLog).toFixed(2)} times the rate of the log`)
+  const messages = run.options.count('messages')
+  let groups = 0
+  const measure = async (dataDir: string) => ({
+    'Messages a second': await readOnce(dataDir, `reader-${++groups}`, messages)
+  })
+  const readFrom = (title: string) =>
+    run.measure({
+      systems: [{ title, start: () => directory.path }],
+      measurements: [{ name: 'cold backlog', measure }]
+    })
+  await fill(directory.path, messages, run.options.count('other'))
+  await readFrom('log')
+  await archive(run, directory.path)
+  await readFrom('archive')
 }
 
-void main()
+export const retention: Scenario = {
+  summary: "A small topic's backlog from a cold log and from the archive",
+  options: {
+    rounds: roundsOption(),
+    messages: { help: 'of the small topic', default: 100_000, quick: 5_000 },
+    other: { help: 'KiB of another topic after each', default: 16 }
+  },
+  run: compare,
+  report: tablesByFigure
+}

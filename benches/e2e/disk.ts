@@ -104,7 +104,7 @@ async function processedTo(brokerPort: number): Promise<number> {
 export async function checkBacklog(
   { brokerPort, side }: BenchServer,
   topic: string,
-  options: BenchOptions
+  options: Pick<BenchOptions, 'backlog'>
 ): Promise<void> {
   let left = 0
   for (const queueId of ['0', '1', '2', '3']) {

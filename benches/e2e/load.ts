@@ -140,6 +140,12 @@ export class Load implements AsyncDisposable {
     return new Load(new LineProcess('node-rdkafka', process.execPath, [program, packageDirectory, brokers, ...access]))
   }
 
+  /** The client of the limit: limit/client.ts. It has only `prepare` and `saturate`. */
+  static limit(port: number): Load {
+    const program = join(__dirname, 'limit', 'client.js')
+    return new Load(new LineProcess('the client of the limit', process.execPath, [program, String(port)]))
+  }
+
   /** The ids of its processes: the client, and the proxy if there is one. */
   get pids(): number[] {
     return this.proxy === undefined ? [this.process.pid] : [this.process.pid, this.proxy.pid]

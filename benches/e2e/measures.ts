@@ -12,6 +12,10 @@ export interface Pair {
   readonly load: Load
 }
 
+export function pidsOf({ load, server }: Pair): number[] {
+  return [...load.pids, ...server.pids]
+}
+
 /** The numbers of one pair in one round, by name; a name's unit is its last word. */
 export type Numbers = Record<string, number>
 
@@ -47,7 +51,7 @@ const SEND_MEASURES: readonly SendMeasure[] = [
 ]
 
 /** The ways of sending that are measured. */
-export function sendMeasures({ sends }: BenchOptions): readonly SendMeasure[] {
+export function sendMeasures({ sends }: Pick<BenchOptions, 'sends'>): readonly SendMeasure[] {
   const chosen = SEND_MEASURES.filter(({ name }) => name.includes(sends))
   if (chosen.length > 0) return chosen
   throw new Error(`--sends: none of ${SEND_MEASURES.map(({ name }) => name).join(', ')} has ${sends} in its name`)
@@ -96,7 +100,11 @@ export async function measureSend(pair: Pair, measure: SendMeasure, seconds: num
 }
 
 /** Drains the backlog as a group nobody used before. */
-export async function measureDrain(pair: Pair, group: string, options: BenchOptions): Promise<Numbers> {
+export async function measureDrain(
+  pair: Pair,
+  group: string,
+  options: Pick<BenchOptions, 'backlog'>
+): Promise<Numbers> {
   const work = () => pair.load.drain({ topic: BACKLOG_TOPIC, group, count: options.backlog })
   const { outcome, numbers } = await perMessage(pair, work, drained => drained.messages, 'drain')
   numbers['drain per s'] = outcome.messages / outcome.seconds

@@ -1,11 +1,14 @@
 /**
- * `node --expose-gc build/benches/e2e/memory.js [messages] [single|auto|batch]`: sends ten million messages to our broker in a
- * process of its own and shows, after each million, what the client holds when its garbage is collected. Fails when
- * that grew from the second million to the last.
+ * Sends to our broker in a process of its own, and shows after each tenth what the client holds once its garbage is
+ * collected. Fails if that grew from the second tenth to the last.
  */
-import '../optimized-addon.js'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { NativeServer } from '../../__test__/interop/helpers/native-server.js'
 import { Producer } from '../../ts/index.js'
+import type { Run } from '../runner/run.js'
+import type { Scenario } from '../runner/scenario.js'
+import { tablesByFigure } from '../runner/tables.js'
 
 const IN_FLIGHT = 1_024
 const BODY = Buffer.alloc(16, 'm')
@@ -21,8 +24,10 @@ interface Held {
 }
 
 async function heldNow(): Promise<Held> {
+  setFlagsFromString('--expose-gc')
+  const collectGarbage = runInNewContext('gc') as () => void
   for (let round = 0; round < 3; round++) {
-    globalThis.gc!()
+    collectGarbage()
     await new Promise(resolve => setImmediate(resolve))
   }
   const { heapUsed, external, rss } = process.memoryUsage()
@@ -39,10 +44,9 @@ async function sendMany(producer: Producer, count: number, batchSize: number): P
   await Promise.all(Array.from({ length: IN_FLIGHT / batchSize }, sender))
 }
 
-async function main(): Promise<void> {
-  if (globalThis.gc === undefined) throw new Error('run it with node --expose-gc')
-  const total = Number(process.argv[2] ?? 10_000_000)
-  const grouping = process.argv[3] ?? 'single'
+async function watch(run: Run): Promise<void> {
+  const total = run.options.count('messages')
+  const [grouping] = run.options.list('grouping', ['single', 'auto', 'batch'])
   await using server = await NativeServer.start()
   await using producer = new Producer({
     namesrvAddr: `127.0.0.1:${server.nameServerPort}`,
@@ -52,17 +56,31 @@ async function main(): Promise<void> {
   await producer.start()
   const part = total / 10
   const held: Held[] = []
-  for (let done = 1; done <= 10; done++) {
+  const measure = async () => {
     await sendMany(producer, part, grouping === 'batch' ? 32 : 1)
     const now = await heldNow()
     held.push(now)
-    const { heapMb, externalMb, residentMb } = now
-    const figures = `heap ${heapMb.toFixed(1)} MB, external ${externalMb.toFixed(1)} MB, resident ${residentMb.toFixed(0)} MB`
-    process.stdout.write(`${(done * part).toLocaleString('en-US')} sent ${grouping}: ${figures}\n`)
+    return { 'Heap, MB': now.heapMb, 'External, MB': now.externalMb, 'Resident, MB': now.residentMb }
   }
+  await run.measure({
+    systems: [{ title: 'producer', start: () => undefined }],
+    measurements: Array.from({ length: 10 }, (_, done) => ({
+      name: `${((done + 1) * part).toLocaleString('en')} sent`,
+      measure
+    })),
+    rounds: 1
+  })
   const [early, late] = [held[1]!, held.at(-1)!]
   if (late.heapMb - early.heapMb > HEAP_NOISE_MB) throw new Error('the heap grew')
   if (late.residentMb - early.residentMb > RESIDENT_NOISE_MB) throw new Error('the resident memory grew')
 }
 
-void main()
+export const memory: Scenario = {
+  summary: "A producer's memory over millions of sends; fails if it grows",
+  options: {
+    messages: { help: 'to send', default: 10_000_000, quick: 200_000 },
+    grouping: { help: 'single, auto or batch', default: 'single' }
+  },
+  run: watch,
+  report: tablesByFigure
+}

@@ -1,6 +1,7 @@
 /** The run as text, within 120 columns. */
 import type { Client } from './load.js'
-import { type Results, middle, toApachesPair } from './results.js'
+import { SIDES } from './options.js'
+import { type Results, middle, ofBroker, pairTitle, toApachesPair } from './results.js'
 import type { Side } from './servers.js'
 import { targetsOf } from './targets.js'
 
@@ -69,8 +70,8 @@ function row(label: string, cells: readonly string[]): string {
   return label.padEnd(38) + cells.map(cell => cell.padStart(15)).join('')
 }
 
-function isMeasured({ pairs }: Results, name: string): boolean {
-  return pairs.some(({ rounds }) => rounds.some(round => round[name] !== undefined))
+function isMeasured({ samples }: Results, name: string): boolean {
+  return samples.some(({ value }) => value[name] !== undefined)
 }
 
 function pairTable(results: Results): string[] {
@@ -102,10 +103,15 @@ function nodejsTable(results: Results): string[] {
   ]
 }
 
-function serverTable({ servers }: Results): string[] {
+function serverTable(results: Results): string[] {
   return [
     row('broker', ['ours', "Apache's"]),
-    ...SERVER_ROWS.map(([label, name]) => row(label, [number(servers.ours?.[name]), number(servers.apache?.[name])]))
+    ...SERVER_ROWS.map(([label, name]) =>
+      row(
+        label,
+        SIDES.map(side => number(ofBroker(results, side, name)))
+      )
+    )
   ]
 }
 
@@ -117,25 +123,19 @@ function targetTable(results: Results): string[] {
 }
 
 /** A rate without its failures would be half the truth. */
-function failures({ pairs }: Results): string[] {
-  return pairs.flatMap(({ client, server, rounds }) => {
-    const names = Object.keys(rounds[0] ?? {}).filter(name => name.endsWith(' failed'))
-    const failed = rounds.reduce((sum, round) => sum + names.reduce((all, name) => all + (round[name] ?? 0), 0), 0)
-    return failed === 0 ? [] : [`FAILED  ${failed} sends of the client of ${client} on the broker of ${server}`]
+function failures({ samples }: Results): string[] {
+  return samples.flatMap(({ measurement, system, value }) => {
+    const failed = value[`${measurement} failed`]
+    return failed ? [`FAILED  ${failed} sends, ${system}, ${measurement}`] : []
   })
 }
 
 /** The tables of a run; the goals only when everything was measured. */
 export function report(results: Results): string {
-  const { options, machine } = results
-  const title =
-    `${options.rounds} rounds of ${options.seconds} s, ${options.bodyBytes}-byte bodies, one acknowledged message a ` +
-    `request where nothing else is said, ${machine.cpus} cores`
-  const all = COLUMNS.every(([c, s]) => results.pairs.some(({ client, server }) => client === c && server === s))
-  const goals = all && options.sends === '' ? ['', ...targetTable(results)] : []
+  const hasAllPairs = COLUMNS.every(([client, server]) => results.systems.includes(pairTitle(client, server)))
+  const goals = hasAllPairs && results.options['sends'] === '' ? ['', ...targetTable(results)] : []
   return [
-    '',
-    title,
+    'One acknowledged message a request, unless a row says otherwise',
     '',
     ...pairTable(results),
     ...nodejsTable(results),

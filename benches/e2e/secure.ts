@@ -1,14 +1,17 @@
-/** `npm run bench -- --secure`: each maker's client on its own broker, plain and with TLS and signatures, interleaved. */
+/** Each maker's client on its own broker, plain and with TLS and signatures, interleaved. */
 import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/apache-server.js'
 import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
 import { tlsFixture, tlsFlags } from '../../__test__/interop/helpers/secured-flags.js'
 import { Admin } from '../../ts/index.js'
+import type { Run } from '../runner/run.js'
+import type { Scenario, System } from '../runner/scenario.js'
+import { tablesByMeasurement } from '../runner/tables.js'
 import { warmMemory } from '../warm-memory.js'
 import { checkRoom, gibOfMeasure } from './disk.js'
 import { Load } from './load.js'
-import { type Numbers, type Pair, measureSend, sendMeasures } from './measures.js'
-import type { BenchOptions } from './options.js'
-import { alone } from './paused.js'
+import { type Pair, type SendMeasure, measureSend, pidsOf, sendMeasures } from './measures.js'
+import { SEND_OPTIONS, SIDES } from './options.js'
+import { rateOf } from './real/saturate.js'
 import {
   type BenchServer,
   type Side,
@@ -18,7 +21,6 @@ import {
   apacheServer,
   startNative
 } from './servers.js'
-import { median } from './statistics.js'
 
 const TOPIC = 'Load'
 const ADMIN = { accessKey: 'admin', secretKey: 'admin-secret' }
@@ -26,11 +28,6 @@ const ADMIN = { accessKey: 'admin', secretKey: 'admin-secret' }
 const SENDER = { accessKey: 'sender', secretKey: 'sender-secret' }
 const ACL = aclWith(ADMIN)
 const CERTIFICATE = { 'tls.server.certPath': tlsFixture('server.pem'), 'tls.server.keyPath': tlsFixture('server.key') }
-
-interface Contender extends Pair {
-  readonly name: string
-  readonly rounds: Numbers[]
-}
 
 async function startServer(side: Side, isSecure: boolean, directory: TemporaryDirectory): Promise<BenchServer> {
   if (side === 'ours') return startNative(isSecure ? { ...ACL, ...CERTIFICATE } : {})
@@ -64,43 +61,42 @@ async function startLoad(server: BenchServer, isSecure: boolean, bodyBytes: numb
   )
 }
 
-/** Measures the first way of sending that `--sends` selects, by default 64 waiting senders. Returns the report. */
-export async function benchSecure(options: BenchOptions, owned: AsyncDisposable[]): Promise<string> {
-  using directory = new TemporaryDirectory()
-  const measure = sendMeasures({ ...options, sends: options.sends || 'send 64' })[0]!
-  checkRoom(gibOfMeasure({ seconds: options.seconds * options.rounds }))
-  const contenders: Contender[] = []
-  for (const side of options.brokers) {
-    for (const isSecure of side === 'ours' ? [false, true] : [true]) {
+function systemOf(run: Run, side: Side, isSecure: boolean, measure: SendMeasure): System<Pair> {
+  const title = `${side}, ${isSecure ? 'TLS and signatures' : 'plain'}`
+  return {
+    title,
+    async start(owned) {
+      const directory = new TemporaryDirectory()
+      owned.push({ [Symbol.asyncDispose]: async () => directory[Symbol.dispose]() })
       const server = await startServer(side, isSecure, directory)
       owned.push(server)
-      const load = await startLoad(server, isSecure, options.bodyBytes)
+      const load = await startLoad(server, isSecure, run.options.number('bytes'))
       owned.push(load)
-      contenders.push({
-        name: `${side}, ${isSecure ? 'TLS and signatures' : 'plain'}`,
-        client: side,
-        server,
-        load,
-        rounds: []
-      })
       // One sender connects first, so that 64 do not wait for a cold handshake.
       await load.send({ ...measure, inFlight: 1 }, 0.5)
-      await load.send(measure, side === 'ours' ? 2 : options.warmupSeconds)
-    }
+      const window = async (seconds: number) => rateOf(await load.send(measure, seconds))
+      await (side === 'ours' ? window(2) : run.warmUp(title, window))
+      return { client: side, server, load }
+    },
+    pausedPids: pidsOf
   }
-  for (let round = 0; round < options.rounds; round++) {
-    for (const contender of contenders) {
-      warmMemory()
-      contender.rounds.push(await alone(contender, contenders, () => measureSend(contender, measure, options.seconds)))
-    }
-  }
-  return contenders.map(contender => reportLine(contender, measure.name)).join('')
 }
 
-function reportLine({ name, rounds }: Contender, measure: string): string {
-  const values = (figure: string): number[] => rounds.map(round => round[`${measure} ${figure}`]!)
-  const rates = values('per s').map(Math.round)
-  const [client, broker] = ['client', 'broker'].map(part => median(values(`${part} cpu us`)).toFixed(1))
-  const failed = values('failed').reduce((sum, count) => sum + count)
-  return `${name}: ${median(rates)} msg/s (${rates.join(', ')}); CPU per message: client ${client} us, broker ${broker} us; ${failed} failed\n`
+export const secure: Scenario = {
+  summary: "Each maker's pair with TLS and signatures, and ours without",
+  options: { ...SEND_OPTIONS, sends: { help: 'the first way of sending with this in its name', default: 'send 64' } },
+  async run(run) {
+    const seconds = run.options.number('seconds')
+    const send = sendMeasures({ sends: run.options.text('sends') })[0]!
+    checkRoom(gibOfMeasure({ seconds: seconds * run.options.number('rounds') }))
+    const sides = run.options.list('brokers', SIDES)
+    const systems = sides.map(side => systemOf(run, side, true, send))
+    if (sides.includes('ours')) systems.push(systemOf(run, 'ours', false, send))
+    const measure = (pair: Pair) => {
+      warmMemory()
+      return measureSend(pair, send, seconds)
+    }
+    await run.measure({ systems, measurements: [{ name: send.name, measure }] })
+  },
+  report: tablesByMeasurement
 }

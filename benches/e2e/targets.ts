@@ -1,4 +1,4 @@
-import { type Results, toApachesPair } from './results.js'
+import { type Results, ofBroker, toApachesPair } from './results.js'
 import type { Side } from './servers.js'
 
 /** A goal and how far it was reached. */
@@ -38,7 +38,7 @@ function third(results: Results, what: string, name: string): Target {
 /** The goals of the project, each against what this run measured. Ratios are to Apache's client on Apache's broker. */
 export function targetsOf(results: Results): Target[] {
   const both = ['ours', 'ours'] as const
-  const ofApaches = (name: string) => (results.servers.ours?.[name] ?? NaN) / (results.servers.apache?.[name] ?? NaN)
+  const ofApaches = (name: string) => ofBroker(results, 'ours', name) / ofBroker(results, 'apache', name)
   const onApaches = ['ours', 'apache'] as const
   const crossed = Object.entries({ ...RATES, 'drain per s': 'drain' }).flatMap(([name, words]) => [
     ratio(results, `our client on Apache's broker, ${words}`, ['ours', 'apache'], name, 1),

@@ -5,7 +5,8 @@ import { updateTopic } from '../../__test__/interop/helpers/topics.js'
 import { until } from '../../__test__/interop/helpers/until.js'
 import { Load } from '../e2e/load.js'
 import type { Side } from '../e2e/servers.js'
-import { median } from '../e2e/statistics.js'
+import type { Run } from '../runner/run.js'
+import { median } from '../runner/statistics.js'
 import type { Figures } from './figures.js'
 import { MeasuredBroker } from './servers.js'
 
@@ -17,16 +18,19 @@ const GROUPS = 100
 const QUEUES_OF_GROUP = 64
 
 /** A backlog read with a listener of 32, message by message, and in the order of its queues. */
-export async function measureDrains(side: Side, count: number): Promise<Figures> {
+export async function measureDrains(run: Run, side: Side, count: number): Promise<Figures> {
   await using broker = await MeasuredBroker.start(side, {})
   await using load = await Load.start(side, broker.nameServer, TOPIC, BODY_BYTES)
   await load.fill(TOPIC, Math.max(count, WARM_UP_MESSAGES))
   const ways = { '32 at once': { batch: 32 }, 'one by one': { batch: 1 }, orderly: { batch: 32, orderly: true } }
   const figures: Figures = {}
+  let groups = 0
   for (const [name, way] of Object.entries(ways)) {
-    await load.drain({ topic: TOPIC, group: `warm_up_${way.batch}_${name.length}`, count: WARM_UP_MESSAGES, ...way })
-    const { messages, seconds } = await load.drain({ topic: TOPIC, group: name.replaceAll(' ', '_'), count, ...way })
-    figures[`${name} per s`] = messages / seconds
+    const rate = async (messages: number) =>
+      messages / (await load.drain({ topic: TOPIC, group: `drain_${++groups}`, count: messages, ...way })).seconds
+    const window = () => rate(WARM_UP_MESSAGES)
+    await (side === 'ours' ? window() : run.warmUp(`${side} (${name})`, window))
+    figures[`${name} per s`] = await rate(count)
   }
   return figures
 }

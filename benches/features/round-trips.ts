@@ -1,16 +1,16 @@
 /** What takes a producer more than one request: transactions, and requests that a consumer replies to. */
 import { createReplyMessage, getReplyToClient, Producer, PushConsumer, TransactionProducer } from '../../ts/index.js'
 import type { Side } from '../e2e/servers.js'
-import { median } from '../e2e/statistics.js'
+import type { Run } from '../runner/run.js'
+import { median } from '../runner/statistics.js'
 import type { Figures } from './figures.js'
 import { MeasuredBroker } from './servers.js'
 
-const WARM_UP_MS = 5_000
 const TOPIC = 'RoundTrips'
 const BODY = Buffer.alloc(128, 'x')
 
 /** Transactions that commit, 64 at a time. */
-export async function measureTransactions(side: Side, seconds: number): Promise<Figures> {
+export async function measureTransactions(run: Run, side: Side): Promise<Figures> {
   await using broker = await MeasuredBroker.start(side, {})
   await using producer = new TransactionProducer({
     namesrvAddr: broker.nameServer,
@@ -19,13 +19,13 @@ export async function measureTransactions(side: Side, seconds: number): Promise<
     transactionListener: { checkLocalTransaction: () => 'COMMIT_MESSAGE' }
   })
   await producer.start()
-  return await roundTrips(64, seconds, async () => {
+  return await roundTrips(run, `${side} (transactions)`, 64, async () => {
     await producer.sendMessageInTransaction({ topic: TOPIC, body: BODY }, () => 'COMMIT_MESSAGE')
   })
 }
 
 /** Requests whose replies come from a consumer of this process: `atOnce` at a time. */
-export async function measureRequests(side: Side, seconds: number, atOnce: number): Promise<Figures> {
+export async function measureRequests(run: Run, side: Side, atOnce: number): Promise<Figures> {
   await using broker = await MeasuredBroker.start(side, {})
   const namesrvAddr = broker.nameServer
   await using producer = new Producer({ namesrvAddr, producerGroup: 'requests', sendMsgTimeout: 10_000 })
@@ -43,13 +43,13 @@ export async function measureRequests(side: Side, seconds: number, atOnce: numbe
     }
   })
   await consumer.start()
-  return await roundTrips(atOnce, seconds, async () => {
+  return await roundTrips(run, `${side} (${atOnce} requests)`, atOnce, async () => {
     await producer.request({ topic: TOPIC, body: BODY }, 10_000)
   })
 }
 
 /** So many callers, each of which waits for the end of its call before the next. */
-async function roundTrips(callers: number, seconds: number, call: () => Promise<void>): Promise<Figures> {
+async function roundTrips(run: Run, what: string, callers: number, call: () => Promise<void>): Promise<Figures> {
   const takeUntil = async (end: number) => {
     const times: number[] = []
     const caller = async () => {
@@ -63,8 +63,8 @@ async function roundTrips(callers: number, seconds: number, call: () => Promise<
     await Promise.all(Array.from({ length: callers }, caller))
     return times
   }
-  await takeUntil(performance.now() + WARM_UP_MS)
+  await run.warmUp(what, async seconds => (await takeUntil(performance.now() + seconds * 1_000)).length / seconds)
   const startedAt = performance.now()
-  const times = await takeUntil(startedAt + seconds * 1_000)
+  const times = await takeUntil(startedAt + run.options.number('seconds') * 1_000)
   return { 'per s': (times.length / (performance.now() - startedAt)) * 1_000, 'median ms': median(times) }
 }

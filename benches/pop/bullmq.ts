@@ -38,7 +38,6 @@ export async function bullmq({ jobs, workers, bodyBytes }: Workload): Promise<Co
   const queue = new Queue('jobs', { connection })
   const job = { name: 'job', data: 'x'.repeat(bodyBytes), opts: { removeOnComplete: true } }
   return {
-    name: 'BullMQ, Redis',
     async drain() {
       for (let added = 0; added < jobs; added += ADD_BATCH) {
         await queue.addBulk(Array.from({ length: Math.min(ADD_BATCH, jobs - added) }, () => job))

@@ -9,7 +9,6 @@ export interface Workload {
 
 /** A job queue with its server. */
 export interface Contender extends AsyncDisposable {
-  readonly name: string
   /** Works through a backlog with handlers that do nothing, and returns the seconds from the first job to the last. */
   drain(): Promise<number>
 }

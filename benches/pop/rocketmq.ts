@@ -31,7 +31,6 @@ export async function ourPair(workload: Workload): Promise<Contender> {
   const namesrvAddr = await fill(server, workload)
   let groups = 0
   return {
-    name: 'our client, our broker',
     async drain() {
       await using consumer = new PushConsumer({
         namesrvAddr,
@@ -62,7 +61,6 @@ export async function javaPair(workload: Workload): Promise<Contender> {
   const lines = createInterface(java.stdout)[Symbol.asyncIterator]()
   let groups = 0
   return {
-    name: "Java client, Apache's broker",
     async drain() {
       const consumerGroup = `workers${groups++}`
       const mode = Buffer.from(JSON.stringify({ topic: TOPIC, consumerGroup, mode: 'POP', popShareQueueNum: 0 }))

@@ -1,5 +1,5 @@
 /** Draws p99 latency against the offered rate, on logarithmic axes. */
-import { median } from '../e2e/statistics.js'
+import { median } from '../runner/statistics.js'
 import type { SystemResults } from './report.js'
 import { type SystemName, TITLES } from './systems.js'
 import { P99_LIMIT_MS, SWEEP_RATES } from './workloads.js'

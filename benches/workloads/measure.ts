@@ -4,9 +4,10 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { cpuSeconds } from '../e2e/process-usage.js'
+import type { Run } from '../runner/run.js'
 import type { Offered } from './load.js'
 import type { WorkloadOptions } from './options.js'
-import type { System } from './systems.js'
+import { type System, TITLES } from './systems.js'
 import { BASE, P99_LIMIT_MS, RANDOM_BODY, SWEEP_RATES, type Workload } from './workloads.js'
 
 /** One workload on one system. */
@@ -45,7 +46,7 @@ async function offer({ server, load }: System, topics: string[], { body, rate }:
   const pauses = monitorEventLoopDelay({ resolution: 5 })
   const [clientBefore, serverBefore] = [cpuSeconds(load.pid), cpuSeconds(serverPid)]
   pauses.enable()
-  const offered = await load.offer(topics, body, rate, rate * seconds)
+  const offered = await load.offer(topics, body, rate, Math.round(rate * seconds))
   pauses.disable()
   return {
     ...offered,
@@ -57,9 +58,17 @@ async function offer({ server, load }: System, topics: string[], { body, rate }:
 }
 
 /** Warms up the JIT compilers, and leaves the backlog. */
-export async function warmUp(system: System, options: WorkloadOptions): Promise<void> {
+export async function warmUp(run: Run<unknown>, system: System, options: WorkloadOptions): Promise<void> {
   const { server, load } = system
-  await prepare(system, { ...BASE, rate: 5_000 }, options.warmupSeconds)
+  const workload = { ...BASE, rate: 5_000 }
+  const topics = await prepare(system, workload, 1)
+  // The offered rate is fixed, so what must settle is the number of deliveries for a second of CPU time.
+  const window = async (seconds: number) => {
+    const { clientUs, serverUs } = await offer(system, topics, workload, seconds)
+    return 1e6 / (clientUs + serverUs)
+  }
+  const hasJvm = system.name === 'apache' || system.name === 'mixed'
+  await (hasJvm ? run.warmUp(`${TITLES[system.name]}, by CPU time`, window) : window(2))
   await load.subscribe([], [])
   if (server.logDirectory === undefined) return
   await server.createTopics([BACKLOG_TOPIC], BASE.queues, load)

@@ -1,5 +1,5 @@
 /** The results of a run, and their tables in Markdown. */
-import { figure, markdownTable } from '../markdown-table.js'
+import { figure, markdownTable } from '../runner/markdown-table.js'
 import { type Measured, isSustained } from './measure.js'
 import { type SystemName, TITLES } from './systems.js'
 import { P99_LIMIT_MS, WORKLOADS } from './workloads.js'

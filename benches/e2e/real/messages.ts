@@ -44,3 +44,12 @@ export const tagOf = (n: number): string => TAGS[n % TAGS.length]!
 export const keyOf = (n: number): string => `order-${n}`
 export const customerOf = (n: number): string => `customer-${n % 5_000}`
 export const tenantOf = (n: number): string => `t${n % 50}`
+export const propertiesOf = (n: number) => ({ tenant: tenantOf(n), region: 'eu-west', version: '3' })
+
+/** The bytes that an application hands over for a typical message: its body, and its key, tag and properties as text. */
+export function bytesOfMessage(request: RowRequest): number {
+  const n = 100_000
+  const bodyBytes = bodiesOf(request)(n).length
+  if (request.row.shape === 'bare') return bodyBytes
+  return bodyBytes + [keyOf(n), tagOf(n), ...Object.entries(propertiesOf(n)).flat()].join('').length
+}

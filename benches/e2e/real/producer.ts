@@ -1,20 +1,26 @@
 /** Our client as the sender of a row; RealProducer.java is the same for Apache's. */
 import { type MessageInit, Producer, TransactionProducer } from '../../../ts/index.js'
 import type { Connection } from '../connection.js'
-import { type RowRequest, bodiesOf, customerOf, keyOf, tagOf, tenantOf } from './messages.js'
-import type { Row } from './rows.js'
+import { type RowRequest, bodiesOf, customerOf, keyOf, propertiesOf, tagOf } from './messages.js'
+import { type Row, topicsOf } from './rows.js'
 import type { Sender } from './saturate.js'
 
 const HOUR_MS = 3_600_000
 
-const propertiesOf = (n: number) => ({ tenant: tenantOf(n), region: 'eu-west', version: '3' })
 const commit = () => 'COMMIT_MESSAGE' as const
 
 /** Every shape but `spread` is one literal, because V8 treats an object that was spread differently. */
 function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => MessageInit> {
   const { topic } = request
   const bodyOf = bodiesOf(request)
-  const event = (n: number) => ({ topic, body: bodyOf(n), tags: tagOf(n), keys: keyOf(n), properties: propertiesOf(n) })
+  const topics = topicsOf(request.row)
+  const event = (n: number) => ({
+    topic: topics[n % topics.length]!,
+    body: bodyOf(n),
+    tags: tagOf(n),
+    keys: keyOf(n),
+    properties: propertiesOf(n)
+  })
   return {
     bare: n => ({ topic, body: bodyOf(n) }),
     event,

@@ -3,7 +3,7 @@
 /** Sends in flight, unless a row has its own number. */
 export const IN_FLIGHT = 1_024
 
-/** The topic of all rows. It has four queues, or partitions. */
+/** The topic of all rows that have only one. It has four queues, or partitions. */
 export const REAL_TOPIC = 'Real'
 
 /** What is sent, and by what kind of producer. Load processes get it as JSON. */
@@ -13,6 +13,8 @@ export interface Row {
   readonly shape: 'bare' | 'event' | 'ordered' | 'spread' | 'timer'
   readonly autoBatch?: true
   readonly inFlight?: number
+  /** The number of topics, which get messages in turn. Only our client has this. */
+  readonly topics?: number
   /** The producer's `batchMaxBytes`. */
   readonly batchBytes?: number
   readonly openTelemetry?: true
@@ -29,6 +31,8 @@ export interface Row {
 /** The usual message of an application. */
 export const EVENT: Row = { name: 'key, tags and properties', shape: 'event', kafkaCall: 1 }
 
+export const AUTO_BATCH: Row = { name: 'with autoBatch', shape: 'event', autoBatch: true, kafkaCall: 32 }
+
 /** A producer that is tuned for throughput. */
 export const LARGE_BATCHES: Row = {
   name: 'batches of 256 KiB, 8,192 in flight',
@@ -43,7 +47,10 @@ export const LARGE_BATCHES: Row = {
 export const ROWS: readonly Row[] = [
   { name: 'bare buffer', shape: 'bare', kafkaCall: 1 },
   EVENT,
-  { name: 'with autoBatch', shape: 'event', autoBatch: true, kafkaCall: 32 },
+  { name: '8,192 in flight', shape: 'event', inFlight: 8_192, kafkaCall: 1 },
+  { name: 'ordering key', shape: 'ordered', kafkaCall: 1 },
+  { name: '50 topics', shape: 'event', topics: 50, notInJava: true },
+  AUTO_BATCH,
   LARGE_BATCHES,
   { name: 'ordering key, autoBatch', shape: 'ordered', autoBatch: true, kafkaCall: 32 },
   { name: 'object spread', shape: 'spread', notInJava: true, kafkaCall: 1 },
@@ -60,9 +67,27 @@ export function isReadLater({ transaction, shape }: Row): boolean {
   return transaction === true || shape === 'timer'
 }
 
-/** The rows with `text` in their names. @throws Error if there is none */
-export function rowsWith(text: string): Row[] {
-  const chosen = ROWS.filter(({ name }) => name.includes(text))
+export function topicsOf({ topics }: Row): string[] {
+  if (topics === undefined) return [REAL_TOPIC]
+  return Array.from({ length: topics }, (_, index) => `${REAL_TOPIC}${index}`)
+}
+
+/** The row with this name, or else all that have it as a part of their names. */
+function rowsNamed(part: string): Row[] {
+  const exact = ROWS.find(({ name }) => name === part)
+  if (exact !== undefined) return [exact]
+  const chosen = ROWS.filter(({ name }) => name.includes(part))
   if (chosen.length > 0) return chosen
-  throw new Error(`--rows: none of ${ROWS.map(({ name }) => name).join('; ')} has ${text} in its name`)
+  throw new Error(`--rows: none of ${ROWS.map(({ name }) => name).join('; ')} has ${part} in its name`)
+}
+
+/** The rows that `text` selects, in parts separated by `;`. An empty text selects all. @throws Error if a part selects none */
+export function rowsWith(text: string): readonly Row[] {
+  const parts = text
+    .split(';')
+    .map(part => part.trim())
+    .filter(part => part !== '')
+  if (parts.length === 0) return ROWS
+  const chosen = new Set(parts.flatMap(rowsNamed))
+  return ROWS.filter(row => chosen.has(row))
 }

@@ -1,5 +1,6 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Run } from '../../runner/run.js'
 
 /** The outcome of sending as fast as acknowledgements come. */
 export interface Saturation {
@@ -9,6 +10,13 @@ export interface Saturation {
   /** Of clients in Node.js only. It includes the 1 ms between two samples. */
   readonly loopDelayP99Ms?: number
   readonly firstError?: string | undefined
+}
+
+export const rateOf = ({ acked, seconds }: Pick<Saturation, 'acked' | 'seconds'>): number => acked / seconds
+
+/** A rate without its failures would be half the truth. */
+export function noteFailures(run: Run, what: string, { failed, firstError = '' }: Saturation): void {
+  if (failed > 0) run.note(`FAILED: ${failed} sends, ${what}. ${firstError.split('\n')[0]}`)
 }
 
 /** A client that is ready to send a row. */

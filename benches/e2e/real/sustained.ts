@@ -3,13 +3,15 @@ import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { figure, markdownTable } from '../../runner/markdown-table.js'
+import { progress } from '../../runner/progress.js'
+import type { Scenario } from '../../runner/scenario.js'
 import { checkRoom } from '../disk.js'
 import type { Load } from '../load.js'
 import { memoryOf } from '../process-usage.js'
-import { progress } from '../progress.js'
 import { type BenchServer, createTopic, startNative } from '../servers.js'
 import { requestFor } from './messages.js'
-import { EVENT, REAL_TOPIC } from './rows.js'
+import { EVENT, IN_FLIGHT, REAL_TOPIC } from './rows.js'
 import { ourLoad } from './systems.js'
 
 const GIB = 1024 ** 3
@@ -23,7 +25,7 @@ const SECONDS_BETWEEN_SAMPLES = 10
 const MAX_LAG = 200_000
 
 /** One minute of the run. Memory, disk use, delay and lag are the highest of its samples. */
-export interface Minute {
+interface Minute {
   seconds: number
   /** The part of them in which the producer waited for the consumer. */
   waitedSeconds: number
@@ -43,7 +45,7 @@ export interface Minute {
 }
 
 /** All that a sustained run measured. */
-export interface Sustained {
+interface Sustained {
   readonly minutes: Minute[]
   /** Acknowledged messages that never reached the consumer, as when retention overtakes it. */
   readonly missed: number
@@ -58,7 +60,7 @@ function merge(minute: Partial<Minute>, sample: Partial<Minute>): void {
   }
 }
 
-function diskMb(directory: string): number {
+function usedMb(directory: string): number {
   // `du` fails if retention deletes a file under it, and still prints the total.
   return Number.parseInt(execFileSync('sh', ['-c', 'du -sm "$0" 2>/dev/null; true', directory], { encoding: 'utf8' }))
 }
@@ -72,7 +74,7 @@ function usageOf({ pid, storeDirectory }: BenchServer, producer: Load, consumer:
     brokerAnonymousMb: broker.anonymousMb,
     producerResidentMb: memoryOf(producer.pids[0]!).residentMb,
     consumerResidentMb: memoryOf(consumer.pids[0]!).residentMb,
-    diskMb: diskMb(storeDirectory),
+    diskMb: usedMb(storeDirectory),
     deletedMb: Math.min(...offsets) / 1024 ** 2
   }
 }
@@ -108,7 +110,7 @@ async function sendFor(seconds: number, producer: Load, consumer: Load, total: {
 }
 
 /** Runs broker, producer and consumer in three processes. */
-export async function sustain(minuteCount: number): Promise<Sustained> {
+async function sustain(minuteCount: number): Promise<Sustained> {
   checkRoom(STORE_GIB)
   await using server = await startNative(RETENTION)
   await createTopic(server, REAL_TOPIC)
@@ -136,4 +138,42 @@ export async function sustain(minuteCount: number): Promise<Sustained> {
     )
   }
   return { minutes, missed: Math.max(0, total.acked - (await finalCount(consumer, total.acked))) }
+}
+
+const MINUTE_COLUMNS: Record<string, (minute: Minute) => number> = {
+  'sent/s': ({ acked, seconds }) => acked / seconds,
+  'consumed/s': ({ consumed, seconds }) => consumed / seconds,
+  lag: ({ lag }) => lag,
+  'producer waited, %': ({ waitedSeconds, seconds }) => (waitedSeconds / seconds) * 100,
+  'worst loop p99, ms': ({ loopDelayP99Ms }) => loopDelayP99Ms,
+  broker: ({ brokerResidentMb }) => brokerResidentMb,
+  'of it anonymous': ({ brokerAnonymousMb }) => brokerAnonymousMb,
+  producer: ({ producerResidentMb }) => producerResidentMb,
+  consumer: ({ consumerResidentMb }) => consumerResidentMb,
+  disk: ({ diskMb }) => diskMb,
+  'log deleted': ({ deletedMb }) => deletedMb
+}
+
+/** A line for each minute. */
+function sustainedReport({ minutes, missed }: Sustained): string {
+  const values = Object.values(MINUTE_COLUMNS)
+  const rows = minutes.map((minute, index) => [String(index + 1), ...values.map(value => figure([value(minute)]))])
+  const sum = (key: keyof Minute) => minutes.reduce((all, minute) => all + minute[key], 0).toLocaleString('en')
+  return [
+    `${EVENT.name}, ${IN_FLIGHT} in flight. Resident memory and disk use are in MiB, the highest of each minute.\n`,
+    markdownTable(['Minute', ...Object.keys(MINUTE_COLUMNS)], rows),
+    `${sum('acked')} acknowledged, ${sum('failed')} failed, ${missed.toLocaleString('en')} never consumed\n`
+  ].join('\n')
+}
+
+export const sustained: Scenario<Sustained> = {
+  summary: 'Minutes of real messages with a live consumer and retention, in 4 GiB of disk',
+  options: { minutes: { help: 'of the run', default: 10, quick: 0.5 } },
+  run: run =>
+    run.measure({
+      systems: [{ title: 'ours', start: () => run.options.number('minutes') }],
+      measurements: [{ name: 'sustained', measure: sustain }],
+      rounds: 1
+    }),
+  report: ({ samples }) => sustainedReport(samples[0]!.value)
 }

@@ -2,6 +2,7 @@
 import { PEER_VERSION, peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
 import { ProcessCluster } from '../../../__test__/interop/helpers/process-cluster.js'
 import { freeLog } from '../disk.js'
+import { hasLimit, startLimit } from '../limit/system.js'
 import { Load } from '../load.js'
 import { type BenchServer, createTopic, startApache, startNative, untilRouted } from '../servers.js'
 import { installKafka, installNodeClient, startKafka } from './kafka.js'
@@ -10,6 +11,7 @@ import { REAL_TOPIC, type Row } from './rows.js'
 /** The systems by their names on the command line, with their titles. */
 export const TITLES = {
   ours: 'ours',
+  limit: 'the limit',
   mixed: "ours on Apache's broker",
   apache: "Apache's pair",
   kafka: 'Kafka, Node.js',
@@ -27,14 +29,17 @@ export interface Server extends AsyncDisposable {
   readonly pausedPids: readonly number[]
   /** Lends `work` a load process. */
   withLoad<T>(work: (load: Load) => Promise<T>): Promise<T>
+  /** For the rows with many topics. */
+  createTopics?(topics: readonly string[]): Promise<void>
   /** Gives back the disk space of what was sent. */
   free?(): Promise<unknown>
 }
 
 /** A system that is installed. */
-export interface System {
+export interface Installed {
   readonly versions: string
-  readonly hasJvm: boolean
+  /** `jvm` if its server or its client is one. */
+  readonly kind: 'native' | 'jvm' | 'limit'
   has(row: Row): boolean
   start(): Promise<Server>
 }
@@ -61,6 +66,10 @@ function eachInNew(start: () => Load | Promise<Load>): Server['withLoad'] {
 /** A load process with our client. */
 export const ourLoad = (nameServer: string): Promise<Load> => Load.start('ours', nameServer, REAL_TOPIC, 1)
 
+async function createTopics(server: Parameters<typeof createTopic>[0], topics: readonly string[]): Promise<void> {
+  await Promise.all(topics.map(topic => createTopic(server, topic)))
+}
+
 async function withOurClient(server: BenchServer): Promise<Server> {
   await createTopic(server, REAL_TOPIC)
   return {
@@ -74,6 +83,7 @@ async function withOurClient(server: BenchServer): Promise<Server> {
       await untilRouted(server, REAL_TOPIC)
       return ourLoad(`127.0.0.1:${server.nameServerPort}`)
     }),
+    createTopics: topics => createTopics(server, topics),
     free: () => freeLog(server, REAL_TOPIC, { backlog: 0, bodyBytes: 0 }),
     [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]()
   }
@@ -101,9 +111,12 @@ async function startApachesPair(): Promise<Server> {
 
 async function startReplicated(): Promise<Server> {
   const cluster = await ProcessCluster.start(1, CLUSTER_SETTINGS)
-  try {
+  const createOnMaster = async (topics: readonly string[]) => {
     const { plan } = await cluster.master()
-    await createTopic({ side: 'ours', brokerPort: plan.port, nameServerPort: plan.nameServerPort }, REAL_TOPIC)
+    await createTopics({ side: 'ours', brokerPort: plan.port, nameServerPort: plan.nameServerPort }, topics)
+  }
+  try {
+    await createOnMaster([REAL_TOPIC])
   } catch (error) {
     await cluster[Symbol.asyncDispose]()
     throw error
@@ -112,6 +125,7 @@ async function startReplicated(): Promise<Server> {
     pids: cluster.nodes.map(({ pid }) => pid),
     // A pause would cause an election.
     pausedPids: [],
+    createTopics: createOnMaster,
     withLoad: eachInNew(() => ourLoad(cluster.network.nameServerAddress)),
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose]()
   }
@@ -121,20 +135,21 @@ const startMixed = async () => withOurClient(await startApache())
 const everyRow = () => true
 
 /** Each installs what its system needs, or rejects. */
-export const INSTALL: Record<SystemName, () => Promise<System>> = {
+export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
   ours: async () => ({
     versions: NODE,
-    hasJvm: false,
+    kind: 'native',
     has: everyRow,
     start: async () => withOurClient(await startNative({ traceTopicEnable: true }))
   }),
+  limit: async () => ({ versions: NODE, kind: 'limit', has: hasLimit, start: startLimit }),
   async mixed() {
     await peerClassPath()
-    return { versions: `${NODE}, ${APACHE}`, hasJvm: true, has: everyRow, start: startMixed }
+    return { versions: `${NODE}, ${APACHE}`, kind: 'jvm', has: everyRow, start: startMixed }
   },
   async apache() {
     await peerClassPath()
-    return { versions: APACHE, hasJvm: true, has: row => !row.notInJava, start: startApachesPair }
+    return { versions: APACHE, kind: 'jvm', has: row => !row.notInJava, start: startApachesPair }
   },
   async kafka() {
     const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]
@@ -143,7 +158,7 @@ export const INSTALL: Record<SystemName, () => Promise<System>> = {
       const withLoad = eachInNew(() => Load.kafka(client.node, client.directory, server.address))
       return { ...server, pausedPids: server.pids, withLoad }
     }
-    return { versions: `${version}, ${client.version}`, hasJvm: true, has: row => row.kafkaCall !== undefined, start }
+    return { versions: `${version}, ${client.version}`, kind: 'jvm', has: row => row.kafkaCall !== undefined, start }
   },
   async 'kafka-java'() {
     const { classPath, version } = await installKafka()
@@ -151,7 +166,7 @@ export const INSTALL: Record<SystemName, () => Promise<System>> = {
       const server = await startKafka(classPath)
       return withJvm(server, Load.kafkaJava(classPath, server.address))
     }
-    return { versions: version, hasJvm: true, has: row => row.kafkaCall !== undefined && !row.notInJava, start }
+    return { versions: version, kind: 'jvm', has: row => row.kafkaCall !== undefined && !row.notInJava, start }
   },
-  replicated: async () => ({ versions: NODE, hasJvm: false, has: everyRow, start: startReplicated })
+  replicated: async () => ({ versions: NODE, kind: 'native', has: everyRow, start: startReplicated })
 }

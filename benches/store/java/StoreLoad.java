@@ -36,11 +36,11 @@ public final class StoreLoad {
         config.setStorePathRootDir(arguments[0]);
         config.setStorePathCommitLog(arguments[0] + "/commitlog");
         config.setFlushDiskType(mode.startsWith("putSync") ? FlushDiskType.SYNC_FLUSH : FlushDiskType.ASYNC_FLUSH);
-        config.setHaListenPort(0);
         config.setTimerWheelEnable(false);
         BrokerConfig brokerConfig = new BrokerConfig();
         DefaultMessageStore store = new DefaultMessageStore(config, new BrokerStatsManager(brokerConfig), null,
             brokerConfig, new ConcurrentHashMap<>());
+        NoReplication.install(store);
         long started = System.nanoTime();
         if (!store.load()) {
             throw new IllegalStateException("the store cannot be loaded");

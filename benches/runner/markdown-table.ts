@@ -1,9 +1,10 @@
-import { median } from './e2e/statistics.js'
+import { median } from './statistics.js'
 
 /** The median of the values that exist, for a cell; empty if there is none. */
 export function figure(values: readonly (number | undefined)[]): string {
   const value = median(values.filter(each => each !== undefined))
   if (Number.isNaN(value)) return ''
+  if (value > 0 && value < 1) return value.toPrecision(2)
   return value < 10 && !Number.isInteger(value) ? value.toFixed(1) : Math.round(value).toLocaleString('en')
 }
 

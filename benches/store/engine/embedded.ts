@@ -1,14 +1,10 @@
-/**
- * `node build/benches/store/embedded.js [messages] [--json]`: the message store from JavaScript, on one thread. Rates, and CPU
- * time of all threads of the process for each message; the rates alone as one line with `--json`.
- */
+/** The message store from JavaScript, on one thread. Prints its rates as one JSON line. Arguments: MESSAGES. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type MessageExt, MessageStore, type StoreMessage } from '../../ts/index.js'
+import { type MessageExt, MessageStore, type StoreMessage } from '../../../ts/index.js'
 
 const MESSAGES = Number(process.argv[2] ?? 1_000_000)
-const AS_JSON = process.argv.includes('--json')
 const BATCH = 32
 const TOPIC = 'Bench'
 const BODY = Buffer.alloc(128, 'x')
@@ -17,17 +13,10 @@ function message(index: number): StoreMessage {
   return { topic: TOPIC, queueId: index & 3, body: BODY, keys: `key-${index}` }
 }
 
-async function measure(name: string, count: number, run: () => void | Promise<void>): Promise<number> {
-  const cpu = process.cpuUsage()
+async function measure(count: number, run: () => void | Promise<void>): Promise<number> {
   const start = performance.now()
   await run()
-  const ms = performance.now() - start
-  const { user, system } = process.cpuUsage(cpu)
-  const perSecond = Math.round((count / ms) * 1_000)
-  const cpuUs = ((user + system) / count).toFixed(3)
-  const rate = perSecond.toLocaleString('en-US')
-  if (!AS_JSON) console.log(`${name.padEnd(34)}${rate.padStart(12)} msg/s${cpuUs.padStart(10)} us of CPU each`)
-  return perSecond
+  return Math.round((count / (performance.now() - start)) * 1_000)
 }
 
 async function putBatches(store: MessageStore, count: number): Promise<void> {
@@ -69,17 +58,12 @@ async function main(): Promise<void> {
     await using store = await MessageStore.open({ directory })
     await putBatches(store, 100_000)
     await putSingly(store, 100_000)
-    const batches = await measure(`put, batches of ${BATCH}`, MESSAGES, () => putBatches(store, MESSAGES))
-    const singly = await measure('put, one by one', MESSAGES, () => putSingly(store, MESSAGES))
+    const batches = await measure(MESSAGES, () => putBatches(store, MESSAGES))
+    const singly = await measure(MESSAGES, () => putSingly(store, MESSAGES))
     getAll(store)
     const stored = 2 * (MESSAGES + 100_000)
-    const gets = await measure(`get of ${BATCH}, fields read`, stored, () => void getAll(store))
-    let iterated = 0
-    await measure('async iteration over a queue', stored / 4, async () => {
-      for await (const each of store.queue(TOPIC, 0)) iterated += each.bodyLength > 0 ? 1 : 0
-    })
-    if (iterated !== stored / 4) throw new Error(`${iterated} of ${stored / 4} messages came`)
-    if (AS_JSON) console.log(JSON.stringify({ putBatches: batches, putSingly: singly, getAll: gets }))
+    const gets = await measure(stored, () => void getAll(store))
+    console.log(JSON.stringify({ putBatches: batches, putSingly: singly, getAll: gets }))
   } finally {
     rmSync(directory, { recursive: true })
   }

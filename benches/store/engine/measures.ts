@@ -2,9 +2,13 @@
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { warmMemory } from '../warm-memory.js'
-import type { StoreBenchOptions } from './options.js'
+import { warmMemory } from '../../warm-memory.js'
 import { apaches, embedded, manyQueuesFromJavaScript, ours, queuesBench } from './programs.js'
+
+interface StoreBenchOptions {
+  readonly seconds: number
+  readonly warmupSeconds: number
+}
 
 /** Figures of one round, by name. */
 export type Figures = Record<string, number>
@@ -106,27 +110,23 @@ export async function fromJavaScript(): Promise<Figures> {
 }
 
 /** Opening a large store after an unclean stop: with its checkpoint as it was left, and with one that tells nothing. */
-export function restarts({ restartMib, rounds }: StoreBenchOptions): Promise<Figures[]> {
+export function restarts(restartMib: number): Promise<Figures> {
   return inDirectory(async at => {
     await ours(at, 'fill', 1_024, restartMib)
     const checkpoint = join(at, 'checkpoint')
     const left = join(at, 'checkpoint.left')
     copyFileSync(checkpoint, left)
-    const results: Figures[] = []
-    for (let round = 0; round < rounds; round++) {
-      const opened = async (side: typeof ours, forget: boolean) => {
-        warmMemory()
-        if (forget) rmSync(checkpoint, { force: true })
-        else copyFileSync(left, checkpoint)
-        return (await side(at, 'open')).openSeconds
-      }
-      results.push({
-        'restart apache': await opened(apaches, false),
-        restart: await opened(ours, false),
-        'restart, no checkpoint, apache': await opened(apaches, true),
-        'restart, no checkpoint': await opened(ours, true)
-      })
+    const opened = async (side: typeof ours, forget: boolean) => {
+      warmMemory()
+      if (forget) rmSync(checkpoint, { force: true })
+      else copyFileSync(left, checkpoint)
+      return (await side(at, 'open')).openSeconds
     }
-    return results
+    return {
+      'restart apache': await opened(apaches, false),
+      restart: await opened(ours, false),
+      'restart, no checkpoint, apache': await opened(apaches, true),
+      'restart, no checkpoint': await opened(ours, true)
+    }
   })
 }

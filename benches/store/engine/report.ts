@@ -1,15 +1,7 @@
 /** The run as text, within 120 columns. */
-import { median } from '../e2e/statistics.js'
+import type { Results } from '../../runner/scenario.js'
+import { median } from '../../runner/statistics.js'
 import type { Figures } from './measures.js'
-import type { StoreBenchOptions } from './options.js'
-
-/** All that a run measured; this is the JSON that is written. */
-export interface StoreResults {
-  readonly startedAt: string
-  readonly machine: { readonly cpus: number; readonly cpu: string; readonly node: string }
-  readonly options: StoreBenchOptions
-  readonly rounds: readonly Figures[]
-}
 
 /** A figure of ours, what it is compared with, and the multiple that is the goal; or a goal in figures. */
 interface Row {
@@ -96,8 +88,9 @@ function line(row: Row, rounds: readonly Figures[]): string {
 }
 
 /** The table of a run. */
-export function report({ options, machine, rounds }: StoreResults): string {
-  const title = `${options.rounds} rounds of ${options.seconds} s, messages a second, medians, ${machine.cpus} cores`
+export function report({ samples }: Results<Figures>): string {
+  const rounds: Figures[] = []
+  for (const { round, value } of samples) rounds[round - 1] = { ...rounds[round - 1], ...value }
   const head = `${''.padEnd(46)}${'ours'.padStart(14)}${'beside it'.padStart(14)}${'ratio'.padStart(10)}${'goal'.padStart(14)}`
-  return ['', title, '', head, ...ROWS.map(row => line(row, rounds)), ''].join('\n')
+  return [head, ...ROWS.map(row => line(row, rounds)), ''].join('\n')
 }

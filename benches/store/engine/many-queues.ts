@@ -1,9 +1,9 @@
 /**
- * `node build/benches/store/many-queues.js DIRECTORY TOPICS MESSAGES BATCH`: puts from JavaScript to four queues and to those of
+ * Arguments: DIRECTORY TOPICS MESSAGES BATCH. Puts from JavaScript to four queues and to those of
  * TOPICS topics, in short turns, so that whatever else the machine does meets both. The queues' files should be there already.
  * One JSON line: puts a second of each.
  */
-import { MessageStore, type StoreMessage } from '../../ts/index.js'
+import { MessageStore, type StoreMessage } from '../../../ts/index.js'
 
 const [directory = '', ...numbers] = process.argv.slice(2)
 const [topics = 0, messages = 0, batch = 0] = numbers.map(Number)

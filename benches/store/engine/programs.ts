@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { PEER_JVM_FLAGS, peerClassPath } from '../../__test__/interop/helpers/java-peer.js'
-import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
+import { PEER_JVM_FLAGS, peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
+import { repositoryRoot } from '../../../__test__/interop/helpers/repository.js'
 
 const run = promisify(execFile)
 
@@ -21,7 +21,7 @@ export interface QueuesFigures {
   readonly toFourPerSecond: number
 }
 
-/** What embedded.ts prints with `--json`: messages a second. */
+/** What embedded.ts prints: messages a second. */
 export interface EmbeddedFigures {
   readonly putBatches: number
   readonly putSingly: number
@@ -67,5 +67,5 @@ export async function apaches(...args: readonly (string | number)[]): Promise<St
 
 /** Our store from JavaScript: embedded.ts. */
 export function embedded(messages: number): Promise<EmbeddedFigures> {
-  return lastLine(process.execPath, [join(__dirname, 'embedded.js'), String(messages), '--json'])
+  return lastLine(process.execPath, [join(__dirname, 'embedded.js'), String(messages)])
 }

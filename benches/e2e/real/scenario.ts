@@ -1,0 +1,145 @@
+/** Real messages on each system in turn, row by row. */
+import { setTimeout as pause } from 'node:timers/promises'
+import { barChart } from '../../runner/bar-chart.js'
+import { roundsOption, secondsOption, warmupOption } from '../../runner/options.js'
+import type { Run } from '../../runner/run.js'
+import type { Figures, Scenario, System } from '../../runner/scenario.js'
+import { tablesByFigure } from '../../runner/tables.js'
+import { warmMemory } from '../../warm-memory.js'
+import { checkRoom, gibOfMeasure } from '../disk.js'
+import { cpuSecondsOfAll } from '../process-usage.js'
+import { requestFor } from './messages.js'
+import { AUTO_BATCH, EVENT, type Row, isReadLater, rowsWith, topicsOf } from './rows.js'
+import { noteFailures, rateOf } from './saturate.js'
+import { INSTALL, type Installed, type Server, type SystemName, TITLES } from './systems.js'
+
+const RATE = 'Messages a second'
+/** Unmeasured sends before each row, in which V8 compiles the client and a JVM the code that is special to the row. */
+const LEAD_IN_SECONDS = { native: 1, jvm: 2, limit: 0.2 }
+/** The page cache that a second of sends takes at most. */
+const WARM_GIB_A_SECOND = { native: 0.3, jvm: 0.3, limit: 1.2 }
+/** The files of a system, and what it keeps of each second: the rows that are not freed, on up to three nodes. */
+const GIB_AT_START = 2
+const GIB_A_SECOND = 0.5
+/** A server is at rest when it uses less than this share of a core. */
+const AT_REST = 0.3
+/** A JVM stays warm from round to round, unless it would be measured for longer than this: Kafka's log is never freed. */
+const MOST_SECONDS_ON_ONE_SERVER = 90
+
+const NOTES: Partial<Record<SystemName, string>> = {
+  limit: 'The bytes of body, key, tag and properties from a socket to a file, acknowledged, with no protocol.',
+  apache: 'Each transaction in flight has a thread.',
+  kafka:
+    'acks=all. The rows with batches or 8 KiB are calls of 32 or 256 messages, which are compressed together; zlib is gzip.',
+  'kafka-java': 'acks=all. In every row it makes batches of up to 256 KiB, and compresses those; zlib is gzip.',
+  replicated: 'One replica group. The CPU of the server is that of all nodes.'
+}
+
+interface Started {
+  readonly title: string
+  readonly installed: Installed
+  readonly server: Server
+}
+
+/** Waits up to 5 s for the work that a row has left behind, such as commits. */
+async function settle({ pids }: Server): Promise<void> {
+  for (let tries = 0; tries < 20; tries++) {
+    const before = cpuSecondsOfAll(pids)
+    await pause(250)
+    if (cpuSecondsOfAll(pids) - before < AT_REST * 0.25) return
+  }
+}
+
+async function measure(run: Run, { title, installed, server }: Started, row: Row): Promise<Figures | undefined> {
+  if (!installed.has(row)) return undefined
+  const seconds = run.options.number('seconds')
+  const leadIn = Math.min(LEAD_IN_SECONDS[installed.kind], seconds)
+  checkRoom(gibOfMeasure({ seconds }))
+  if (row.topics !== undefined) await server.createTopics?.(topicsOf(row))
+  const figures = await server.withLoad(async load => {
+    await load.prepare(requestFor(row))
+    if (!run.options.quick) warmMemory((leadIn + seconds) * WARM_GIB_A_SECOND[installed.kind])
+    await load.saturate(leadIn)
+    const before = { client: cpuSecondsOfAll(load.pids), server: cpuSecondsOfAll(server.pids) }
+    const sent = await load.saturate(seconds)
+    noteFailures(run, `${title}, ${row.name}`, sent)
+    return {
+      [RATE]: rateOf(sent),
+      'Client CPU a message, µs': ((cpuSecondsOfAll(load.pids) - before.client) / sent.acked) * 1e6,
+      'Server CPU a message, µs': ((cpuSecondsOfAll(server.pids) - before.server) / sent.acked) * 1e6,
+      'Event loop delay, p99 in ms': sent.loopDelayP99Ms
+    }
+  })
+  await (isReadLater(row) ? settle(server) : server.free?.())
+  return figures
+}
+
+/** Lets the JVMs compile what single sends need, and batched ones if they are measured. */
+async function warmUp(run: Run, { title, server }: Started, rows: readonly Row[]): Promise<void> {
+  const warmUpRows = rows.some(row => row.autoBatch) ? [EVENT, AUTO_BATCH] : [EVENT]
+  await server.withLoad(async load => {
+    for (const row of warmUpRows) {
+      await load.prepare(requestFor(row))
+      await run.warmUp(`${title} (${row.name})`, async seconds => {
+        checkRoom(gibOfMeasure({ seconds }))
+        return rateOf(await load.saturate(seconds))
+      })
+    }
+  })
+  await server.free?.()
+}
+
+async function compare(run: Run): Promise<void> {
+  const { options } = run
+  const rows = rowsWith(options.text('rows'))
+  const names = options.list('systems', Object.keys(TITLES) as SystemName[])
+  const seconds = options.number('seconds')
+  checkRoom(gibOfMeasure({ seconds }) + names.length * (GIB_AT_START + seconds * GIB_A_SECOND))
+  const secondsOfSends = options.number('rounds') * rows.length * (LEAD_IN_SECONDS.jvm + seconds)
+  // A round must not inherit the timers of the one before.
+  const keepsJvms = !rows.some(isReadLater) && secondsOfSends <= MOST_SECONDS_ON_ONE_SERVER
+
+  const systems: System<Started>[] = []
+  for (const name of names) {
+    const title = TITLES[name]
+    const installed = await run.install(title, INSTALL[name])
+    if (installed === undefined) continue
+    run.note(`${title}: ${installed.versions}. ${NOTES[name] ?? ''}`.trimEnd())
+    systems.push({
+      title,
+      restarts: installed.kind !== 'jvm' || !keepsJvms,
+      async start(owned) {
+        const started = { title, installed, server: await installed.start() }
+        owned.push(started.server)
+        if (installed.kind === 'jvm') await warmUp(run, started, rows)
+        return started
+      },
+      pausedPids: ({ server }) => server.pausedPids
+    })
+  }
+  const measurements = rows.map(row => ({ name: row.name, measure: (started: Started) => measure(run, started, row) }))
+  await run.measure({ systems, measurements })
+}
+
+function scenario(summary: string, systems: string): Scenario {
+  return {
+    summary,
+    options: {
+      rounds: roundsOption(),
+      seconds: secondsOption(2),
+      warmup: warmupOption(40),
+      rows: { help: 'names of rows, or parts of names, separated by ;', default: '' },
+      systems: { help: `some of ${Object.keys(TITLES).join(', ')}`, default: systems }
+    },
+    run: compare,
+    report: tablesByFigure,
+    chart: results => barChart(results, RATE, 'Acknowledged messages a second', TITLES.limit)
+  }
+}
+
+export const real = scenario(
+  "Real messages beside Kafka, Apache's pair and the limit; 1 KiB and 1,024 in flight unless a row says otherwise",
+  'ours,limit,kafka-java,kafka,mixed,apache'
+)
+
+export const replicated = scenario('The rows of real on one node and on three', 'ours,replicated')

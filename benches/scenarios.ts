@@ -1,0 +1,46 @@
+import { clusterScenario } from './cluster.js'
+import { deduplication } from './deduplication.js'
+import { drain } from './e2e/drain.js'
+import { memory } from './e2e/memory.js'
+import { pairs } from './e2e/pairs.js'
+import { production } from './e2e/production/scenario.js'
+import { real, replicated } from './e2e/real/scenario.js'
+import { sustained } from './e2e/real/sustained.js'
+import { secure } from './e2e/secure.js'
+import { features } from './features/scenario.js'
+import { grpc } from './grpc.js'
+import { lite } from './lite/scenario.js'
+import { micro } from './micro/scenario.js'
+import { pop } from './pop/scenario.js'
+import { quotas } from './quotas.js'
+import { replication } from './replication.js'
+import { retention } from './retention.js'
+import type { Scenario } from './runner/scenario.js'
+import { storeEngine } from './store/engine/scenario.js'
+import { store } from './store/scenario.js'
+import { workloads } from './workloads/scenario.js'
+
+/** By their names on the command line. */
+export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
+  real,
+  production,
+  replicated,
+  drain,
+  store,
+  pairs,
+  secure,
+  sustained,
+  workloads,
+  pop,
+  grpc,
+  features,
+  'store-engine': storeEngine,
+  micro,
+  replication,
+  cluster: clusterScenario,
+  deduplication,
+  lite,
+  retention,
+  quotas,
+  memory
+}
