@@ -58,6 +58,7 @@ export class Run<Value = Figures> {
 
   /** Runs the rounds of a series, and stops its systems. */
   async measure<Started>({ systems, measurements, rounds }: Series<Started, Value>): Promise<void> {
+    if (measurements.length === 0) throw new Error('the options select no measurement')
     const lastRound = rounds ?? this.options.count('rounds')
     const running = new Map<System<Started>, Started>()
     const ownedBySeries: AsyncDisposable[] = []

@@ -19,6 +19,8 @@ export interface Cluster {
   readonly pids: readonly number[]
   /** Starts a process with the cluster's own client, which connects with TLS as {@link USER}. */
   load(): Promise<Load>
+  /** Gives back the disk space of what the consumer has read. */
+  free?(): Promise<unknown>
 }
 
 /** A system that is installed. */

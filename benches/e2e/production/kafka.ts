@@ -54,6 +54,7 @@ export async function startKafkas(
   await admin.setUp({ topic: REAL_TOPIC, group: GROUP, user: USER.accessKey })
   return {
     pids: nodes.map(({ pid }) => pid),
+    free: () => Promise.all(nodes.map(node => node.free())),
     load: async () => client(brokers, [tlsFixture('ca.pem'), ...USER_KEYS])
   }
 }

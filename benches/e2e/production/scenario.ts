@@ -112,6 +112,7 @@ async function measure(run: Run, title: string, running: Running): Promise<Figur
   const sent = await deliver(running, seconds)
   const [servers, producer, consumer] = cpu().map((now, at) => ((now - before[at]!) / sent.acked) * 1e6)
   noteFailures(run, title, sent)
+  await running.cluster.free?.()
   return {
     'Messages a second': rateOf(sent),
     'CPU of all servers, µs': servers,
@@ -139,7 +140,9 @@ function systemOf(run: Run, { title, system }: Contender, flush: Flush): System<
       const running = await startWithClients(system, flush, owned)
       const window = async (seconds: number) => {
         checkRoom(gibOfMeasure({ seconds }))
-        return rateOf(await deliver(running, seconds))
+        const sent = await deliver(running, seconds)
+        await running.cluster.free?.()
+        return rateOf(sent)
       }
       await run.warmUp(what, window, WARM_UP_WINDOW_SECONDS)
       const pids = [...running.cluster.pids, ...running.producer.pids, ...running.consumer.pids]

@@ -1,6 +1,7 @@
 /** Kafka as a rival: its nodes in KRaft mode, and `@platformatic/kafka`. Its Java client is kafka/KafkaLoad.java. */
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { connect } from 'node:net'
 import { delimiter, dirname, join } from 'node:path'
 import { ownClassPath } from '../../../__test__/interop/helpers/java-peer.js'
@@ -11,12 +12,26 @@ import { type BrokerProperties, writeProperties } from '../../../__test__/intero
 import { until } from '../../../__test__/interop/helpers/until.js'
 import { installPackages } from '../../install-packages.js'
 import { nodeOfAtLeast } from '../../install-programs.js'
+import { REAL_TOPIC } from './rows.js'
 
 const CLIENT = '@platformatic/kafka@2.15.0'
 /** As in kafka-server-start.sh. */
 const HEAP = ['-Xms1g', '-Xmx1g', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20', '-XX:InitiatingHeapOccupancyPercent=35']
 /** The node is paused while others are measured. Its controller would fence its broker after 9 s of that. */
 const SURVIVES_PAUSES = { 'broker.session.timeout.ms': 3_600_000 }
+
+/** A fetch at the end of a segment scans it from the last entry of its index, so this much must stay readable. */
+const KEPT_BYTES = 8 * 1024 * 1024
+
+/** Punches holes into the topic's segments. Call it only once all replicas and consumers have read them. */
+function freeSegments(logDirectory: string): void {
+  const paths = readdirSync(logDirectory, { recursive: true, encoding: 'utf8' })
+  for (const path of paths.filter(each => each.startsWith(`${REAL_TOPIC}-`) && each.endsWith('.log'))) {
+    const file = join(logDirectory, path)
+    const bytes = statSync(file).size - KEPT_BYTES
+    if (bytes > 0) execFileSync('fallocate', ['--punch-hole', `--length=${bytes}`, file])
+  }
+}
 
 /** Installs the broker and its Java client into .cache on first use. */
 export async function installKafka(): Promise<{ classPath: string; version: string }> {
@@ -38,7 +53,7 @@ export async function startKafkaNode(
   ports: readonly number[],
   properties: BrokerProperties,
   owned: AsyncDisposable[]
-): Promise<{ pid: number; address: string }> {
+): Promise<{ pid: number; address: string; free(): Promise<void> }> {
   const home = new TemporaryDirectory()
   const address = `127.0.0.1:${port}`
   const config = writeProperties(join(home.path, 'server.properties'), {
@@ -62,12 +77,12 @@ export async function startKafkaNode(
   }
   await until('Kafka listens', () => !node.running || listens(), { timeoutMs: 120_000 })
   if (!node.running) throw new Error(`Kafka left:\n${node.output}`)
-  return { pid: node.pid, address }
+  return { pid: node.pid, address, free: async () => freeSegments(join(home.path, 'log')) }
 }
 
 /** Starts a single node with default settings. */
 export async function startKafka(classPath: string) {
   const [port, owned] = [await freePort(), [] as AsyncDisposable[]]
-  const { pid, address } = await startKafkaNode(classPath, port, [port], {}, owned)
-  return { pids: [pid], address, [Symbol.asyncDispose]: async () => owned[0]![Symbol.asyncDispose]() }
+  const { pid, address, free } = await startKafkaNode(classPath, port, [port], {}, owned)
+  return { pids: [pid], address, free, [Symbol.asyncDispose]: async () => owned[0]![Symbol.asyncDispose]() }
 }

@@ -23,8 +23,6 @@ const GIB_AT_START = 2
 const GIB_A_SECOND = 0.5
 /** A server is at rest when it uses less than this share of a core. */
 const AT_REST = 0.3
-/** A JVM stays warm from round to round, unless it would be measured for longer than this: Kafka's log is never freed. */
-const MOST_SECONDS_ON_ONE_SERVER = 90
 
 const NOTES: Partial<Record<SystemName, string>> = {
   limit: 'The bytes of body, key, tag and properties from a socket to a file, acknowledged, with no protocol.',
@@ -82,11 +80,12 @@ async function warmUp(run: Run, { title, server }: Started, rows: readonly Row[]
       await load.prepare(requestFor(row))
       await run.warmUp(`${title} (${row.name})`, async seconds => {
         checkRoom(gibOfMeasure({ seconds }))
-        return rateOf(await load.saturate(seconds))
+        const sent = await load.saturate(seconds)
+        await server.free?.()
+        return rateOf(sent)
       })
     }
   })
-  await server.free?.()
 }
 
 async function compare(run: Run): Promise<void> {
@@ -95,9 +94,8 @@ async function compare(run: Run): Promise<void> {
   const names = options.list('systems', Object.keys(TITLES) as SystemName[])
   const seconds = options.number('seconds')
   checkRoom(gibOfMeasure({ seconds }) + names.length * (GIB_AT_START + seconds * GIB_A_SECOND))
-  const secondsOfSends = options.number('rounds') * rows.length * (LEAD_IN_SECONDS.jvm + seconds)
-  // A round must not inherit the timers of the one before.
-  const keepsJvms = !rows.some(isReadLater) && secondsOfSends <= MOST_SECONDS_ON_ONE_SERVER
+  // A JVM stays warm from round to round, unless a round would inherit the timers of the one before.
+  const keepsJvms = !rows.some(isReadLater)
 
   const systems: System<Started>[] = []
   for (const name of names) {

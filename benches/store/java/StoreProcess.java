@@ -182,7 +182,7 @@ public final class StoreProcess {
         return messages;
     }
 
-    private long countOf(String topic) {
+    private long countOf(String topic) throws Exception {
         long count = 0;
         for (int queueId = 0; queueId < QUEUES; queueId++) {
             count += store.getMaxOffsetInQueue(topic, queueId);

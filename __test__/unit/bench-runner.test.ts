@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { rowsWith } from '../../benches/e2e/real/rows.js'
+import { readCommand } from '../../benches/runner/command-line.js'
+import { Options, roundsOption } from '../../benches/runner/options.js'
+import { Run } from '../../benches/runner/run.js'
+import type { System } from '../../benches/runner/scenario.js'
+import { tablesByFigure } from '../../benches/runner/tables.js'
+import { isSteady, warmUntilSteady } from '../../benches/runner/warm-up.js'
+import { SCENARIOS } from '../../benches/scenarios.js'
+
+function runsOf(...args: string[]) {
+  const command = readCommand(args, SCENARIOS)
+  assert.ok(command.kind === 'run')
+  return command.runs
+}
+
+const namesOf = (...args: string[]) => runsOf(...args).map(({ name }) => name)
+const rowNames = (text: string) => rowsWith(text).map(({ name }) => name)
+
+test('a scenario is chosen by its name, by its flag, or by default', () => {
+  assert.deepEqual(namesOf('store'), ['store'])
+  assert.deepEqual(namesOf('--real', '--production', '--clusters', 'ours'), ['real', 'production'])
+  assert.deepEqual(namesOf(), ['pairs', 'real', 'production'])
+  assert.deepEqual(namesOf('--brokers', 'ours'), ['pairs'])
+})
+
+test('a given option wins over --quick, and may be a plain argument', () => {
+  const { options } = runsOf('grpc', '4', '--quick')[0]!
+  assert.deepEqual(options.values, { rounds: 1, seconds: 4, warmup: 3 })
+})
+
+test('a mistyped command line is refused before anything starts', () => {
+  assert.throws(() => runsOf('reel'), /no scenario reel/)
+  assert.throws(() => runsOf('store', '--rows', 'LZ4'), /no option of store/)
+  assert.throws(() => runsOf('real', '--seconds', '0'), /above 0/)
+})
+
+test('--rows takes several parts, and a whole name selects only that row', () => {
+  assert.deepEqual(rowNames('LZ4; ordering key;8,192 in flight'), ['8,192 in flight', 'ordering key', '8 KiB, LZ4'])
+  assert.throws(() => rowNames('LZ4;nothing'), /nothing/)
+})
+
+test('a rate is steady after two windows within 5 % of the one before', () => {
+  assert.ok(isSteady([10, 100, 104, 101]))
+  assert.ok(!isSteady([100, 100]))
+  assert.ok(!isSteady([100, 110, 110]))
+  assert.ok(!isSteady([100, 100, 90]))
+})
+
+test('a warm-up reports a rate that never became steady', async () => {
+  let rate = 1
+  assert.match(await warmUntilSteady(async () => (rate *= 2), 1, 0), /^NOT STEADY/)
+  assert.match(await warmUntilSteady(async () => 5, 1, 60), /^steady/)
+})
+
+test('rounds are interleaved, and only a system that restarts is stopped between them', async () => {
+  const events: string[] = []
+  const system = (title: string, restarts: boolean): System<string> => ({
+    title,
+    restarts,
+    start(owned) {
+      events.push(`start ${title}`)
+      owned.push({ [Symbol.asyncDispose]: async () => void events.push(`stop ${title}`) })
+      return title
+    }
+  })
+  const measure = async (title: string) => {
+    events.push(title)
+    return { rate: title === 'a' ? 30 : 20 }
+  }
+  const run = new Run('test', new Options({ rounds: roundsOption(2) }, {}, false))
+  await run.measure({ systems: [system('a', true), system('b', false)], measurements: [{ name: 'send', measure }] })
+  assert.deepEqual(events, ['start b', 'start a', 'a', 'b', 'stop a', 'start a', 'a', 'b', 'stop a', 'stop b'])
+  assert.match(tablesByFigure(run.results), /send +\| +30 \| +20 \| +1\.50/)
+})
