@@ -1,4 +1,4 @@
-/** Sends of 1 KiB with and without an id on every message, beside NATS JetStream, and the broker's memory for many ids. */
+/** Sends of 1 KiB with and without ids, beside NATS JetStream, and the broker's memory for many ids. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'

@@ -14,7 +14,7 @@ export function isSteady(rates: readonly number[]): boolean {
   return Math.abs(second / first - 1) <= TOLERANCE && Math.abs(third / second - 1) <= TOLERANCE
 }
 
-/** Repeats windows until their rate is steady. None begins after `limitSeconds`. Resolves with a note for the results. */
+/** Repeats windows until their rate is steady. None begins after `limitSeconds`. Resolves with the outcome. */
 export async function warmUntilSteady(window: Window, windowSeconds: number, limitSeconds: number): Promise<string> {
   const seconds = Math.min(windowSeconds, limitSeconds / FEWEST_WINDOWS)
   const start = performance.now()

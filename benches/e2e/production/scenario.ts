@@ -67,7 +67,7 @@ const NOTES: Record<ClusterName, string> = {
 const LEAD_IN_SECONDS = 3
 /** The page cache that a second of sends takes at most, on three nodes. */
 const WARM_GIB_A_SECOND = 0.3
-/** Five JVMs on few cores need minutes to compile their code. In short windows, that slow rise would pass for steady. */
+/** Five JVMs on few cores need minutes to compile their code. In short windows, that rise would pass for steady. */
 const WARM_UP_WINDOW_SECONDS = 8
 
 interface Contender {

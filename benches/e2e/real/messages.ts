@@ -46,7 +46,7 @@ export const customerOf = (n: number): string => `customer-${n % 5_000}`
 export const tenantOf = (n: number): string => `t${n % 50}`
 export const propertiesOf = (n: number) => ({ tenant: tenantOf(n), region: 'eu-west', version: '3' })
 
-/** The bytes that an application hands over for a typical message: its body, and its key, tag and properties as text. */
+/** The bytes of a typical message: its body, and its key, tag and properties as text. */
 export function bytesOfMessage(request: RowRequest): number {
   const n = 100_000
   const bodyBytes = bodiesOf(request)(n).length

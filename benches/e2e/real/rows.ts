@@ -81,7 +81,7 @@ function rowsNamed(part: string): Row[] {
   throw new Error(`--rows: none of ${ROWS.map(({ name }) => name).join('; ')} has ${part} in its name`)
 }
 
-/** The rows that `text` selects, in parts separated by `;`. An empty text selects all. @throws Error if a part selects none */
+/** The rows that the parts between `;` select, or all if `text` is empty. @throws Error if a part selects none */
 export function rowsWith(text: string): readonly Row[] {
   const parts = text
     .split(';')
