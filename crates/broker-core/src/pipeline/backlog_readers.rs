@@ -173,7 +173,7 @@ impl BacklogReaders {
         }
         let party = holder.party.clone();
         let job = Job { channel: Arc::clone(channel), party, read: make(), share: intake.shares.take(holder, 1) };
-        intake.submit.send(job).map_err(|_| "the threads that read from the disk have ended".to_owned())
+        intake.submit.send(job).map_err(|_unsent| "the threads that read from the disk have ended".to_owned())
     }
 
     /// Starts a thread if too few are free. Returns whether there is any.

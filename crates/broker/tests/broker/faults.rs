@@ -63,6 +63,9 @@ fn a_broker_starts_on_the_disk_that_it_filled_answers_pulls_and_takes_messages_o
     let (server, _) = start_on(&faults, false);
     let mut peer = server.connect();
     let body = [7; 200_000];
+    // The queue entry must not reach the disk before that is full, or the next start would have nothing to write.
+    let path_contains = "consumequeue/T/".to_owned();
+    faults.inject(Fault { operation: Operation::Write, path_contains, after: 0, times: u64::MAX, os_error: Some(28) });
     assert_eq!(peer.send("T", 0, &body, "").code, response_code::SUCCESS);
     faults.set_free_bytes(Some(0));
     while peer.send("T", 0, &body, "").code == response_code::SUCCESS {}
