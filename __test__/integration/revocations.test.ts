@@ -3,7 +3,7 @@ import { after, before, describe, it } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Relay } from '../../ts/cluster/relay.js'
 import { examineUsers } from '../../ts/doctor/users.js'
-import { Admin, type Server, startServer } from '../../ts/index.js'
+import { Admin, PushConsumer, type Server, startServer } from '../../ts/index.js'
 import { PORT_STRIDE } from '../../ts/server/replica-groups.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
@@ -17,6 +17,43 @@ const password = 'of a user'
 
 type IsCut = (from: number, to: number) => boolean
 const NO_LINK: IsCut = () => false
+
+describe('a consumer whose user is enabled again', () => {
+  for (const messageModel of ['CLUSTERING', 'BROADCASTING'] as const) {
+    it(`continues before its next periodic heartbeat, with ${messageModel}`, async () => {
+      using directory = new TemporaryDirectory()
+      await using server = await startServer({ auth: { admin: ADMIN } })
+      const namesrvAddr = server.nameServerAddress
+      await using admin = new Admin({ namesrvAddr, credentials: ADMIN })
+      await admin.start()
+      await admin.topics.create('Orders')
+      await admin.access.createUser('billing', { password, userType: 'Super' })
+      const [bodies, errors]: [string[], string[]] = [[], []]
+      await using consumer = new PushConsumer({
+        namesrvAddr,
+        credentials: { accessKey: 'billing', secretKey: password },
+        consumerGroup: 'billing',
+        messageModel,
+        localOffsetStoreDir: directory.path,
+        consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+        heartbeatBrokerInterval: 600_000,
+        pullTimeDelayMillsWhenException: 100,
+        onError: error => errors.push(error.message)
+      })
+      consumer.subscribe('Orders', '*', message => void bodies.push(message.body.toString()))
+      await consumer.start()
+      await admin.messages.publish({ topic: 'Orders', body: 'before' })
+      await until('it consumes', () => bodies.includes('before'))
+
+      await admin.access.updateUser('billing', { userStatus: 'disable' })
+      await admin.messages.publish({ topic: 'Orders', body: 'meanwhile' })
+      // The one heartbeat that follows the start must not be what registers it again.
+      await until('a heartbeat is refused', () => errors.some(text => /disabled.*request code 34/.test(text)))
+      await admin.access.updateUser('billing', { userStatus: 'enable' })
+      await until('it consumes again', () => bodies.includes('meanwhile'))
+    })
+  }
+})
 
 describe('a revocation in a cluster with cut links', () => {
   const directory = new TemporaryDirectory()

@@ -314,6 +314,11 @@ export class ClientInstance {
     return this.#heartbeats.toAll()
   }
 
+  /** Sends heartbeats to a broker that no longer knows this client, until it accepts one. */
+  registerAgain(address: string): void {
+    this.#heartbeats.forgotten(address)
+  }
+
   /** Schedules a rebalance. */
   rebalanceImmediately(): void {
     this.#rebalanceService.wakeup()

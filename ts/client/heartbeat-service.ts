@@ -121,6 +121,14 @@ export class HeartbeatService {
     this.#reconnectLater(address, 0)
   }
 
+  /** A broker has unregistered this client but kept its connection, as it does when a user is disabled. */
+  forgotten(address: string): void {
+    if (!this.#context.isRunning() || this.#lost.has(address)) return
+    this.#known.delete(address)
+    // Not at once, because the next response may say the same.
+    this.#reconnectLater(address, 1)
+  }
+
   /** Stops reconnecting. */
   stop(): void {
     for (const timer of this.#reconnectTimers) timers.clearTimeout(timer)

@@ -79,6 +79,7 @@ export class Rebalance {
   async subscriptionRefused(mq: MessageQueue, error: Error, isRepeated: boolean): Promise<void> {
     const address = this.#instance.routes.masterAddress(mq.brokerName)
     if (address !== undefined && (await this.#subscriptionWatch.explains(address))) return
+    if (address !== undefined) this.#instance.registerAgain(address)
     // A restarted broker refuses pulls until the heartbeat that follows the reconnect.
     if (isRepeated) this.#report(error, `pulling ${mq.toString()}`)
   }
@@ -173,11 +174,13 @@ export class Rebalance {
     } catch (error) {
       // After a reconnect this request can overtake the heartbeat, and the broker then refuses it because the group has no member.
       const isEmpty = error instanceof BrokerError && error.responseCode === ResponseCode.SYSTEM_ERROR
+      if (isEmpty) this.#instance.registerAgain(address)
       if (!isEmpty || this.#refusedBy.has(address)) throw error
       this.#refusedBy.add(address)
       return []
     }
     this.#refusedBy.delete(address)
+    if (!members.includes(this.#instance.clientId)) this.#instance.registerAgain(address)
     this.#duplicateIds.check(consumerGroup, members)
     members.sort(compareText)
     if (members.join() !== this.#lastMembers) this.#assignment.membersChanged()
