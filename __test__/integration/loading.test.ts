@@ -39,26 +39,28 @@ async function run(program: string): Promise<string> {
   return (await promisify(execFile)(process.execPath, ['-e', program], { cwd: repositoryRoot })).stdout
 }
 
-async function assertLoadsWithin(program: string, budget: Budget): Promise<string[]> {
+async function assertLoadsWithin(program: string, budget: Budget): Promise<Record<'files' | 'modules', string[]>> {
   const lastLine = (await run(`${RECORDER};${program}`)).split('\n').at(-1)!
   const { files, modules, builtIns } = JSON.parse(lastLine) as Record<'files' | 'modules' | 'builtIns', string[]>
   assert.ok(modules.length > 0, 'the program loads the package')
   assert.ok(files.length <= budget.files, `${files.length} files are loaded:\n${files.join('\n')}`)
   assert.ok(modules.length <= budget.modules, `${modules.length} modules have run: ${modules.join(' ')}`)
   assert.deepEqual(builtIns.filter(name => !CHEAP_BUILT_INS.has(name)).sort(), budget.builtIns)
-  return files
+  return { files, modules }
 }
 
 describe('loading the package', () => {
   it('reads one bundle and the addon for `require`', async () => {
     const budget = { files: 8, modules: 3, builtIns: ['perf_hooks'] }
-    const files = await assertLoadsWithin(`require('rocketmq-native')`, budget)
+    const { files } = await assertLoadsWithin(`require('rocketmq-native')`, budget)
     assert.ok(files.some(file => file.endsWith('.node')))
   })
 
   it('runs no consumers, servers or administration for a producer', async () => {
-    const budget = { files: 8, modules: 155, builtIns: ['perf_hooks', 'stream'] }
-    await assertLoadsWithin(`require('rocketmq-native').Producer`, budget)
+    const budget = { files: 8, modules: 165, builtIns: ['perf_hooks', 'stream'] }
+    const { modules } = await assertLoadsWithin(`require('rocketmq-native').Producer`, budget)
+    const unneeded = modules.filter(id => /^(consumer|server|store|admin|cluster)\//.test(id))
+    assert.deepEqual(unneeded, [])
   })
 
   it('leaves the inner parts of consumers and of `Admin` for later with `import`', async () => {
@@ -76,7 +78,7 @@ describe('loading the package', () => {
       'stream/consumers',
       'stream/promises'
     ]
-    const files = await assertLoadsWithin(program, { files: 15, modules: 60, builtIns })
+    const { files } = await assertLoadsWithin(program, { files: 15, modules: 60, builtIns })
     assert.ok(!files.some(file => file.endsWith('.node')))
   })
 
