@@ -12,7 +12,7 @@ const MAX_TASK_BYTES = 8 * 1024 * 1024
 
 /** This many bytes take about a third of a millisecond with zlib. Waking another thread, and then this one again, costs more. */
 const QUICK_BYTES = 32 * 1024
-/** Higher levels can be many times slower. */
+/** Higher levels can be many times slower. LZ4 has no levels. */
 const MAX_QUICK_LEVEL = 6
 
 interface Job {
@@ -28,13 +28,10 @@ let waiting: Job[] = []
 let runningTasks = 0
 let bytesOfTick = 0
 
-/**
- * Whether to compress a body on the main thread. That holds for the first {@link QUICK_BYTES} of a tick, which this call counts. It also
- * holds for every small body with LZ4, which is compressed as fast as it could be passed to another thread.
- */
+/** Whether to compress a body on the main thread. That holds for the first {@link QUICK_BYTES} of a tick, which this call counts. */
 export function mayCompressAtOnce(type: CompressionType, level: number, bytes: number): boolean {
-  if (type === 'LZ4') return bytes <= QUICK_BYTES
-  if (level > MAX_QUICK_LEVEL || bytesOfTick + bytes > QUICK_BYTES) return false
+  const isSlow = type !== 'LZ4' && level > MAX_QUICK_LEVEL
+  if (isSlow || bytesOfTick + bytes > QUICK_BYTES) return false
   if (bytesOfTick === 0) afterMicrotasks(() => (bytesOfTick = 0))
   bytesOfTick += bytes
   return true

@@ -6,6 +6,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.LongAdder;
+import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.SendStatus;
@@ -51,7 +52,19 @@ final class RealProducer {
             producer.setCompressType(CompressionType.of(row.getString("compressType")));
         }
         producer.start();
-        queues = producer.fetchPublishMessageQueues(topic);
+        queues = fetchQueues();
+    }
+
+    /** A request that was in flight when this process was paused times out now, and closes the name server's connection. */
+    private List<MessageQueue> fetchQueues() throws Exception {
+        for (int triesLeft = 10; ; triesLeft--) {
+            try {
+                return producer.fetchPublishMessageQueues(topic);
+            } catch (MQClientException error) {
+                if (triesLeft == 0) throw error;
+                Thread.sleep(200);
+            }
+        }
     }
 
     static RealProducer of(String nameServer, RPCHook signer, JSONObject request) throws Exception {
