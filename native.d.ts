@@ -107,8 +107,11 @@ export declare class NativeMessageStore {
   take(into: Buffer, at: number): number
   /** The record that begins at a position of the commit log, its body inflated. */
   recordAt(low: number, high: number): Buffer | null
-  /** Places of the newest messages by key or unique key, stored between two times. */
-  query(topic: string, key: string, maxCount: number, begin: number, end: number): NativeQuery
+  /**
+   * As `get`, for the newest messages with a key or unique key that were stored between two times. The head has the place
+   * and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
+   */
+  query(topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number): number
   /** The offset of a queue that a time stands for. */
   offsetByTime(topic: number, queueId: number, timestampMs: number, upper: boolean): bigint
   /** Offsets of one queue; null if there is no such queue. */
@@ -160,9 +163,9 @@ export declare function decodeFrame(bytes: Uint8Array): NativeFrame
 
 /**
  * Makes the body of a pull's answer ready to be read: the records one after the other with bodies inflated, those whose tag is
- * not in `tags` (if given) left out.
+ * not in `tags` (if given) left out. It ends with the record with which it reaches `enough_bytes`.
  */
-export declare function decodePulledBody(body: Uint8Array, tags: Array<string> | undefined | null, maxBodyBytes: number): Buffer
+export declare function decodePulledBody(body: Uint8Array, tags: Array<string> | undefined | null, maxBodyBytes: number, enoughBytes?: number | undefined | null): Buffer
 
 /** Decodes the message record at the start of `bytes`, checking its body's CRC. */
 export declare function decodeRecordBytes(bytes: Uint8Array): NativeRecord
@@ -287,15 +290,6 @@ export interface NativePlacement {
   isPreferred: boolean
   /** How many replicas have to run before an empty one may become the first master. */
   founders: number
-}
-
-/** What the index says of a key. */
-export interface NativeQuery {
-  /** Places of the messages, ascending. */
-  offsets: Array<number>
-  /** Store timestamp and place of the last message that is indexed; both 0 if there is none. */
-  lastUpdateTimestamp: number
-  lastUpdateOffset: bigint
 }
 
 /** A stored message record. */

@@ -26,6 +26,7 @@ const EVERYWHERE = new Set([
   'abort-listeners',
   'heap',
   'timers',
+  'event-loop',
   'realm',
   'format',
   'rename',

@@ -7,10 +7,11 @@ export function pullOnce(
   remoting: Remoting,
   address: string,
   extFields: PullRequest['extFields'],
-  { timeoutMs, signal }: InvokeOptions
+  { timeoutMs, signal }: InvokeOptions,
+  roomBytes?: number
 ): Promise<PulledBatch> {
   const pulled = new Promise<PulledBatch>((onPulled, onFailed) =>
-    remoting.pull({ address, extFields, timeoutMs }, { onPulled, onFailed })
+    remoting.pull({ address, extFields, timeoutMs, roomBytes }, { onPulled, onFailed })
   )
   return abortable(`pull from ${address}`, pulled, signal)
 }

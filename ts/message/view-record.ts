@@ -22,11 +22,12 @@ export function viewRecord(record: Buffer, from: Pick<ReceivedFrom, 'brokerName'
 /**
  * Validates concatenated records and decompresses their bodies. A body that cannot be decompressed stays as it is stored.
  *
+ * @param enoughBytes the result ends with the record with which it reaches this size
  * @throws ProtocolError if a record is malformed
  */
-export function inflateRecords(records: Buffer): Buffer {
+export function inflateRecords(records: Buffer, enoughBytes?: number): Buffer {
   try {
-    return decodePulledBody(records, undefined, MAX_BODY_BYTES)
+    return decodePulledBody(records, undefined, MAX_BODY_BYTES, enoughBytes)
   } catch (error) {
     throw addonError(ProtocolError, error)
   }

@@ -37,7 +37,8 @@ import type {
   SendTemplate,
   SendTemplateFields
 } from './types.js'
-import { SOON, afterMicrotasks, inNextTurn, timers } from '../timers.js'
+import { mustYield, ownTurn } from '../event-loop.js'
+import { SOON, afterMicrotasks, timers } from '../timers.js'
 
 /** Handles a request from a broker; `undefined` means that the code is unknown. */
 export type RequestHandler = (
@@ -49,11 +50,8 @@ export type RequestHandler = (
 const REQUEST_CODE_NOT_SUPPORTED = 3
 /** Response code for a handler that threw. */
 const SYSTEM_ERROR = 1
-/**
- * How long responses, and the code that awaits them, may keep the event loop. Code that sends again may get its response before the
- * others have been dispatched, so without a limit a fast producer would starve the timers and sockets of its process.
- */
-const TURN_MS = 3
+/** See `PullRequest.roomBytes`. */
+const DEFAULT_ROOM_BYTES = 4 * 1024 * 1024
 /** The bytes of responses between two looks at the clock; 13 sends take 1 KiB. */
 const COMPLETION_BYTES = 8 * 1024
 /**
@@ -99,8 +97,6 @@ export class RemotingClient {
   #completions = Buffer.allocUnsafeSlow(COMPLETION_BYTES)
   /** Its first part. The rest is for single responses that are larger. */
   #part = this.#completions.subarray(0, COMPLETION_BYTES)
-  /** The time that responses have taken since the event loop last had its turn. */
-  #turnMs = 0
   /** The sends that this turn has acknowledged. */
   #turnSends = 0
   readonly #calls: (RequestWaiter | undefined)[] = []
@@ -267,9 +263,10 @@ export class RemotingClient {
       this.#hooks.aroundPull(request, listener, (seen, hooked) => new PendingPull(seen, hooked, this.#sendPull).start())
   }
 
-  readonly #sendPull = ({ address, extFields, tags, timeoutMs }: PullRequest, pending: PendingPull): void => {
+  readonly #sendPull = (request: PullRequest, pending: PendingPull): void => {
+    const { address, extFields, tags, timeoutMs, roomBytes = DEFAULT_ROOM_BYTES } = request
     const channel = this.#writable(address)
-    channel.writer.pull(this.#register(pending), timeoutMs, this.#withCommon(extFields) ?? extFields, tags)
+    channel.writer.pull(this.#register(pending), timeoutMs, this.#withCommon(extFields) ?? extFields, tags, roomBytes)
     this.#submitSoon(channel)
   }
 
@@ -427,16 +424,16 @@ export class RemotingClient {
     return advice === undefined ? response : { ...response, remark: `${remark} (${advice})` }
   }
 
-  /** Dispatches completions until none is left. The addon does not signal again before a fetch has returned nothing. */
+  /**
+   * Dispatches completions until none is left. The addon does not signal again before a fetch has returned nothing. Code that sends
+   * again may get its response before the others have been dispatched, so a fast producer could go on for ever.
+   */
   #drain(): void {
-    const beganMs = timers.elapsed()
     if (!this.#dispatchPart()) return this.#endTurn()
     afterMicrotasks(() => {
-      this.#turnMs += timers.elapsed() - beganMs
-      if (this.#turnMs < TURN_MS) return this.#drain()
-      this.#turnMs = 0
+      if (!mustYield()) return this.#drain()
       this.#endTurn()
-      inNextTurn(() => this.#drain())
+      void ownTurn().then(() => this.#drain())
     })
   }
 

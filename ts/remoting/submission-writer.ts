@@ -91,9 +91,11 @@ export class SubmissionWriter {
     token: number,
     timeoutMs: number,
     extFields: Readonly<Record<string, ExtField>>,
-    tags: readonly string[] | undefined
+    tags: readonly string[] | undefined,
+    roomBytes: number
   ): void {
     const start = this.#begin(Kind.Pull, token, timeoutMs)
+    this.#int32(roomBytes)
     const counts = this.#skip(8)
     const extCount = this.#extFields(extFields)
     for (const tag of tags ?? []) {

@@ -54,6 +54,11 @@ export interface PullRequest {
   readonly extFields: Readonly<Record<string, ExtField>>
   /** Messages with other tags are dropped; undefined keeps all. */
   readonly tags?: readonly string[] | undefined
+  /**
+   * The response ends with the message with which its inflated records reach this size, and its `nextBeginOffset` is that of the
+   * first one left out. With 0 it has one message, whose body stays compressed. @default 4 MiB
+   */
+  readonly roomBytes?: number | undefined
   readonly timeoutMs: number
 }
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import Long from 'long'
 import { ClientStateError, ConfigError, InvalidArgumentError, StoreError, toError } from '../errors.js'
+import { mustYield, ownTurn } from '../event-loop.js'
 import { Fields } from '../message/fields.js'
 import { decodeOffsetMessageId } from '../message/message-id.js'
 import { MessageExt } from '../message/message-ext.js'
@@ -284,13 +284,10 @@ export class MessageStore {
     checkTime('begin', begin)
     checkTime('end', end)
     const count = limit('maxCount', maxCount)
-    const found = attempt(() => this.#native.query(topic, key, count, begin, end))
-    return {
-      // A missing message was just deleted.
-      messages: found.offsets.flatMap(offset => this.messageAt(offset) ?? []),
-      indexLastUpdateTimestamp: found.lastUpdateTimestamp,
-      indexLastUpdatePhyOffset: toLongOf(found.lastUpdateOffset)
-    }
+    const { messages, next, min } = this.#read((into, at) =>
+      this.#native.query(topic, key, count, begin, end, into, at)
+    )
+    return { messages, indexLastUpdateTimestamp: min.toNumber(), indexLastUpdatePhyOffset: next }
   }
 
   /**
@@ -343,11 +340,12 @@ export class MessageStore {
       }
       for (const message of messages) {
         if (message.queueOffset.gte(end)) return
+        if (mustYield()) await ownTurn()
         yield message
       }
       if (nextBeginOffset.lte(offset)) return
       offset = nextBeginOffset
-      await nextTurn()
+      if (mustYield()) await ownTurn()
     }
   }
 
@@ -374,11 +372,12 @@ export class MessageStore {
       isGiven = false
       for (const message of messages) {
         if (message.commitLogOffset.gte(end)) return
+        if (mustYield()) await ownTurn()
         yield message
       }
       if (next.lte(position)) return
       position = next
-      await nextTurn()
+      if (mustYield()) await ownTurn()
     }
   }
 

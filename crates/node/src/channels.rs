@@ -1,6 +1,5 @@
 //! The client's channels as JavaScript drives them: submissions in, completions out, one wake-up a batch.
 
-use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,12 +9,11 @@ use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Error, Result, Status};
 use napi_derive::napi;
 use parking_lot::Mutex;
-use rocketmq_codec::header::PullMessageResponseHeader;
+use rocketmq_codec::message::TagSet;
 use rocketmq_codec::message::sends::Entries;
-use rocketmq_codec::message::{PullLimits, PulledMessage, RecordError, TagSet, decode_pulled, decode_record};
 use rocketmq_codec::{
     Command, FLAG_ONEWAY, FLAG_RESPONSE, FrameError, FrameWriter, Head, SerializeType, Signer, language_code,
-    request_code, response_code,
+    request_code,
 };
 use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::{
@@ -23,15 +21,13 @@ use rocketmq_remoting::{
     TlsClientOptions, Verification,
 };
 
-use crate::completions::{Completions, Pulled, Target};
+use crate::completions::{Completions, Target};
 use crate::failure::invalid;
 use crate::guard::guard_finalizer;
+use crate::pulls::PendingPull;
 use crate::sends::{Framer, NativeSendTemplate, PendingAlone, PendingShared};
 use crate::submission::{NONE, Record, Records};
 use crate::threads::SharedThreads;
-
-/// What one pull answer may grow to when its bodies are inflated.
-const PULL_LIMITS: PullLimits = PullLimits { max_body_bytes: 64 * 1024 * 1024, max_total_bytes: 256 * 1024 * 1024 };
 
 /// Limits of a client's channels, and how they connect.
 #[napi(object)]
@@ -72,14 +68,14 @@ enum Pending {
     Shared(PendingShared),
     /// Any other request, or one-way requests that wait for the socket.
     Invoke(u32),
-    Pull(u32, Option<TagSet>),
+    Pull(PendingPull),
 }
 
 impl Pending {
     fn target(&self) -> Target {
         match self {
             Self::Alone(send) => send.target,
-            Self::Shared(PendingShared { token, .. }) | Self::Invoke(token) | Self::Pull(token, _) => {
+            Self::Shared(PendingShared { token, .. }) | Self::Invoke(token) | Self::Pull(PendingPull { token, .. }) => {
                 Target::all(*token)
             }
         }
@@ -108,26 +104,16 @@ impl ChannelHandler for Handler {
             Pending::Alone(send) => send.complete(response, &mut self.completions.lock()),
             Pending::Shared(sends) => sends.complete(response, &mut self.completions.lock()),
             Pending::Invoke(token) => self.completions.lock().response(Target::all(token), response),
-            Pending::Pull(token, tags) => self.completed_pull(token, tags.as_ref(), response),
+            Pending::Pull(pull) => pull.complete(response, &self.completions),
         }
     }
 
-    /// A damaged record ends the pull, because the next response would continue behind it.
     fn progressed(&self, pending: &Pending, response: &Command<'_>) -> bool {
-        if let Pending::Shared(sends) = pending {
-            return sends.progress(response, &mut self.completions.lock());
+        match pending {
+            Pending::Shared(sends) => sends.progress(response, &mut self.completions.lock()),
+            Pending::Pull(pull) => pull.progress(response, &self.completions),
+            Pending::Alone(_) | Pending::Invoke(_) => false,
         }
-        let Pending::Pull(token, tags) = pending else { return false };
-        let (mut messages, mut table) = (Vec::new(), Vec::new());
-        if response.code == response_code::SUCCESS
-            && let Ok(header) = response.header::<PullMessageResponseHeader>()
-            && decode_pulled(response.body, tags.as_ref(), PULL_LIMITS, &mut messages, &mut table).is_ok()
-        {
-            let pulled = Pulled { messages, count: table.len(), unreadable: None, is_partial: true };
-            self.completions.lock().pulled(*token, response.code, None, &header, pulled);
-            return true;
-        }
-        false
     }
 
     fn written(&self, pending: Pending) {
@@ -162,48 +148,6 @@ impl ChannelHandler for Handler {
         {
             wake.call((), ThreadsafeFunctionCallMode::NonBlocking);
         }
-    }
-}
-
-impl Handler {
-    fn completed_pull(&self, token: u32, tags: Option<&TagSet>, response: &Command<'_>) {
-        let Ok(mut header) = response.header::<PullMessageResponseHeader>() else {
-            // Answers without offsets are errors; JavaScript reads code and remark.
-            return self.completions.lock().response(Target::all(token), response);
-        };
-        let (mut messages, mut table) = (Vec::new(), Vec::new());
-        let mut unreadable = String::new();
-        let mut rest = if response.code == response_code::SUCCESS { response.body } else { &[] };
-        if tags.is_none() {
-            messages.reserve_exact(rest.len());
-        }
-        while let Err(error) = decode_pulled(rest, tags, PULL_LIMITS, &mut messages, &mut table) {
-            let bad = rest.get(error.offset..).unwrap_or_default();
-            if let RecordError::Compression(cause) = &error.source
-                && let Ok((record, length)) = decode_record(bad, false)
-            {
-                // It comes as stored, with the flag in its sysFlag, so that JavaScript can fail it; the others are delivered.
-                let separator = if unreadable.is_empty() { "" } else { "; " };
-                let offset = record.queue_offset.wrapping_add(header.offset_delta.unwrap_or_default());
-                let _ = write!(unreadable, "{separator}{offset}: {cause}");
-                table.push(PulledMessage { queue_offset: record.queue_offset, ..PulledMessage::default() });
-                let (stored, behind) = bad.split_at(length);
-                messages.extend_from_slice(stored);
-                rest = behind;
-                continue;
-            }
-            // Where the next record begins is not known. Those before the bad one are delivered; the next pull begins at it and
-            // fails loudly.
-            let Some(last) = table.last() else {
-                return self.completions.lock().malformed(Target::all(token), &error.to_string());
-            };
-            header.next_begin_offset = last.queue_offset + 1;
-            break;
-        }
-        let remark = response.remark.as_deref();
-        let unreadable = (!unreadable.is_empty()).then_some(unreadable);
-        let pulled = Pulled { messages, count: table.len(), unreadable, is_partial: false };
-        self.completions.lock().pulled(token, response.code, remark, &header, pulled);
     }
 }
 
@@ -463,9 +407,10 @@ impl NativeChannels {
                     write_frame(out, serialize_type, head, None, &ext, body)
                 });
             }
-            Record::Pull { token, timeout, ext, tags } => {
+            Record::Pull { token, timeout, room_bytes, ext, tags } => {
                 let tags = (!tags.is_empty()).then(|| tags.iter().copied().collect::<TagSet>());
-                submission.request(Pending::Pull(token, tags), timeout, |out, opaque| {
+                let pull = PendingPull::new(token, tags, room_bytes as usize);
+                submission.request(Pending::Pull(pull), timeout, |out, opaque| {
                     write_frame(out, serialize_type, head(request_code::PULL_MESSAGE, opaque), signer, &ext, &[])
                 });
             }

@@ -7,12 +7,11 @@ use napi::bindgen_prelude::{BigInt, Buffer};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use rocketmq_codec::compression::{self, CompressionType};
-use rocketmq_codec::message::{
-    HostAddr, PullLimits, RecordFields, body_crc, decode_pulled, decode_record, encode_record, patch_record,
-};
+use rocketmq_codec::message::{HostAddr, RecordFields, body_crc, decode_record, encode_record, patch_record};
 use rocketmq_codec::{Command, FrameWriter, Head, SerializeType};
 
 use crate::guard::{Promised, promise};
+use crate::inflate::{Bounds, inflate};
 
 fn invalid(error: impl std::fmt::Display) -> Error {
     Error::new(Status::InvalidArg, error.to_string())
@@ -156,13 +155,22 @@ pub fn decode_record_bytes(bytes: &[u8]) -> Result<NativeRecord> {
 }
 
 /// Makes the body of a pull's answer ready to be read: the records one after the other with bodies inflated, those whose tag is
-/// not in `tags` (if given) left out.
+/// not in `tags` (if given) left out. It ends with the record with which it reaches `enough_bytes`.
 #[napi(catch_unwind)]
-pub fn decode_pulled_body(body: &[u8], tags: Option<Vec<String>>, max_body_bytes: u32) -> Result<Buffer> {
-    let limits = PullLimits { max_body_bytes: max_body_bytes as usize, max_total_bytes: u32::MAX as usize };
+pub fn decode_pulled_body(
+    body: &[u8],
+    tags: Option<Vec<String>>,
+    max_body_bytes: u32,
+    enough_bytes: Option<u32>,
+) -> Result<Buffer> {
+    let enough_bytes = enough_bytes.map_or(usize::MAX, |bytes| bytes as usize);
+    let bounds = Bounds { max_body_bytes: max_body_bytes as usize, enough_bytes };
     let tags = tags.map(|tags| tags.into_iter().collect());
-    let (mut out, mut table) = (Vec::new(), Vec::new());
-    decode_pulled(body, tags.as_ref(), limits, &mut out, &mut table).map_err(invalid)?;
+    let mut out = Vec::new();
+    if let Some(error) = inflate(body, tags.as_ref(), bounds, &mut out).error {
+        return Err(invalid(error));
+    }
+    out.shrink_to_fit();
     Ok(out.into())
 }
 

@@ -8,7 +8,7 @@ use napi::bindgen_prelude::{BigInt, Buffer, BufferSlice, Function};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
-use rocketmq_codec::message::{PullLimits, decode_pulled, decode_record, is_plain};
+use rocketmq_codec::message::{MessageRecord, decode_record, is_plain};
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
 use rocketmq_store::{
     Boundary, FlushDiskType, FlushError, GetResult, HostAddr, IndexKey, MessageStore, PutBatch, QueueHandle,
@@ -17,12 +17,13 @@ use rocketmq_store::{
 
 use crate::failure::{failure, invalid};
 use crate::guard::{Promised, guard_finalizer, promise};
+use crate::inflate::{Bounds, Inflated, inflate};
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
 use crate::store_put::{push_all, write_outcomes};
 use crate::store_topics::Topics;
 
-/// What one get may grow to when its bodies are inflated.
-const GET_LIMITS: PullLimits = PullLimits { max_body_bytes: 64 * 1024 * 1024, max_total_bytes: 256 * 1024 * 1024 };
+/// A read ends early once its inflated bodies have this size, unless it has asked for more.
+const INFLATED_BYTES: usize = 4 * 1024 * 1024;
 
 /// No such topic.
 const NONE: u32 = u32::MAX;
@@ -61,16 +62,6 @@ pub struct NativeLogPositions {
     pub min: BigInt,
     pub max: BigInt,
     pub flushed: BigInt,
-}
-
-/// What the index says of a key.
-#[napi(object)]
-pub struct NativeQuery {
-    /// Places of the messages, ascending.
-    pub offsets: Vec<f64>,
-    /// Store timestamp and place of the last message that is indexed; both 0 if there is none.
-    pub last_update_timestamp: f64,
-    pub last_update_offset: BigInt,
 }
 
 /// An open store.
@@ -181,7 +172,10 @@ impl NativeMessageStore {
         if answer.stored.is_empty() && room.write_head(&found) {
             return length(room.used);
         }
-        answer.fill(room.placed(), found)?;
+        // The records of a light queue have their offsets in another topic, so they cannot say where a shorter read would go on.
+        let has_own_offsets = decode_record(&answer.stored, false).is_ok_and(|(record, _)| record.topic == topic);
+        let bounds = if has_own_offsets { Bounds::until(bytes.max(INFLATED_BYTES)) } else { Bounds::ALL };
+        answer.fill(room.placed(), found, bounds, |record| record.queue_offset)?;
         answer.write(into, at)
     }
 
@@ -210,7 +204,7 @@ impl NativeMessageStore {
             bytes: answer.stored.len(),
             is_damaged: false,
         };
-        answer.fill(&[], result)?;
+        answer.fill(&[], result, Bounds::until(max_bytes.max(INFLATED_BYTES)), |record| record.physical_offset)?;
         answer.write(into, at)
     }
 
@@ -227,24 +221,45 @@ impl NativeMessageStore {
         if !self.store.record_at(join(low, high), &mut stored).map_err(|error| store_failure(&error))? {
             return Ok(None);
         }
-        make_readable(&stored, &mut record)?;
+        make_readable(&stored, Bounds::ALL, &mut record)?;
         Ok(Some(record.into()))
     }
 
-    /// Places of the newest messages by key or unique key, stored between two times.
+    /// As `get`, for the newest messages with a key or unique key that were stored between two times. The head has the place
+    /// and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
     #[napi(catch_unwind)]
-    pub fn query(&self, topic: String, key: String, max_count: u32, begin: f64, end: f64) -> Result<NativeQuery> {
+    #[expect(clippy::too_many_arguments, reason = "an object would be converted field by field")]
+    pub fn query(
+        &self,
+        topic: String,
+        key: String,
+        max_count: u32,
+        begin: f64,
+        end: f64,
+        into: BufferSlice<'_>,
+        at: u32,
+    ) -> Result<u32> {
         #[expect(clippy::cast_possible_truncation, reason = "a time beyond i64 is as good as its end")]
         let (begin, end) = (begin as i64, end as i64);
         let found = self.store.query(&topic, IndexKey::Key(&key), max_count as usize, begin, end);
         let found = found.map_err(|error| store_failure(&error))?;
-        #[expect(clippy::cast_precision_loss, reason = "positions and times are exact in a double up to 2^53")]
-        let to_double = |value: i64| value as f64;
-        Ok(NativeQuery {
-            offsets: found.physical_offsets.into_iter().map(to_double).collect(),
-            last_update_timestamp: to_double(found.index_last_update_timestamp),
-            last_update_offset: found.index_last_update_phy_offset.into(),
-        })
+        let mut answer = self.answer.lock();
+        answer.stored.clear();
+        for &offset in &found.physical_offsets {
+            // A missing message was just deleted.
+            self.store.record_at(offset, &mut answer.stored).map_err(|error| store_failure(&error))?;
+        }
+        let result = GetResult {
+            status: rocketmq_store::GetStatus::Found,
+            next_begin_offset: found.index_last_update_phy_offset,
+            min_offset: found.index_last_update_timestamp,
+            max_offset: 0,
+            count: found.physical_offsets.len(),
+            bytes: answer.stored.len(),
+            is_damaged: false,
+        };
+        answer.fill(&[], result, Bounds::ALL, |record| record.physical_offset)?;
+        answer.write(into, at)
     }
 
     /// The offset of a queue that a time stands for.
@@ -311,19 +326,13 @@ fn known(topics: &Topics, topic: u32) -> Result<&str> {
     topics.name(topic).ok_or_else(|| Error::new(Status::InvalidArg, "unknown topic"))
 }
 
-/// Appends stored records to `out` with their bodies inflated; one whose body cannot be comes as it is stored, and its sysFlag
-/// shows that.
-fn make_readable(stored: &[u8], out: &mut Vec<u8>) -> Result<()> {
-    let mut table = Vec::new();
-    let mut rest = stored;
-    while let Err(error) = decode_pulled(rest, None, GET_LIMITS, out, &mut table) {
-        rest = rest.get(error.offset..).unwrap_or_default();
-        let (_, length) = decode_record(rest, false).map_err(|_unreadable| failure(&error))?;
-        let (bytes, behind) = rest.split_at(length);
-        out.extend_from_slice(bytes);
-        rest = behind;
+/// As [`inflate`], but a malformed record is an error.
+fn make_readable<'a>(stored: &'a [u8], bounds: Bounds, out: &mut Vec<u8>) -> Result<Inflated<'a>> {
+    let inflated = inflate(stored, None, bounds, out);
+    match &inflated.error {
+        Some(error) => Err(failure(error)),
+        None => Ok(inflated),
     }
-    Ok(())
 }
 
 /// The part of JavaScript's buffer that an answer goes to.
@@ -373,11 +382,20 @@ fn length(bytes: usize) -> Result<u32> {
 
 impl Answer {
     /// Makes head and readable records of plain ones and of what is stored behind them.
-    fn fill(&mut self, plain: &[u8], result: GetResult) -> Result<()> {
+    /// If they pass the bounds, the next read begins at the `position` of the first record that was left.
+    fn fill(
+        &mut self,
+        plain: &[u8],
+        mut result: GetResult,
+        bounds: Bounds,
+        position: fn(&MessageRecord<'_>) -> i64,
+    ) -> Result<()> {
         self.bytes.clear();
         self.bytes.resize(HEAD_BYTES, 0);
         self.bytes.extend_from_slice(plain);
-        make_readable(&self.stored, &mut self.bytes)?;
+        if let Some(left) = make_readable(&self.stored, bounds, &mut self.bytes)?.next_record() {
+            result.next_begin_offset = position(&left);
+        }
         if let Some(target) = self.bytes.first_chunk_mut() {
             *target = head(&result);
         }

@@ -5,7 +5,7 @@
 //! every record   u32 kind | u32 record bytes | u32 token | u32 timeout ms | ...
 //! 2 INVOKE       i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token NONE: oneway
 //! 3 RESPOND      i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token: opaque
-//! 4 PULL         u32 ext count | u32 tag count | ext* | tag*
+//! 4 PULL         u32 room bytes | u32 ext count | u32 tag count | ext* | tag*
 //! ext            u32 key len | u32 value len | key | value
 //! tag            u32 len | tag
 //! ```
@@ -34,7 +34,7 @@ pub enum Record<'a> {
     /// An answer to a request of the broker's.
     Respond { opaque: i32, code: i32, remark: Option<&'a str>, ext: Vec<(&'a str, &'a str)>, body: &'a [u8] },
     /// A pull, whose answer is decoded here.
-    Pull { token: u32, timeout: Duration, ext: Vec<(&'a str, &'a str)>, tags: Vec<&'a str> },
+    Pull { token: u32, timeout: Duration, room_bytes: u32, ext: Vec<(&'a str, &'a str)>, tags: Vec<&'a str> },
 }
 
 /// Walks the records of a submission.
@@ -71,10 +71,10 @@ impl<'a> Records<'a> {
                 Record::Respond { opaque: token.cast_signed(), code, remark, ext, body }
             }
             4 => {
-                let (ext, tags) = (reader.u32()?, reader.u32()?);
+                let (room_bytes, ext, tags) = (reader.u32()?, reader.u32()?, reader.u32()?);
                 let ext = reader.ext(ext)?;
                 let tags = (0..tags).map(|_| reader.counted_text()).collect::<Result<_>>()?;
-                Record::Pull { token, timeout, ext, tags }
+                Record::Pull { token, timeout, room_bytes, ext, tags }
             }
             _ => return Err(Error::new(Status::InvalidArg, format!("unknown submission record {kind}"))),
         };
