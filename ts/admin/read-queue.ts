@@ -1,6 +1,7 @@
 import Long from 'long'
 import { pullOnce } from '../client/pull-once.js'
 import { BrokerError, isOverRate } from '../errors.js'
+import { mustYield, ownTurn } from '../event-loop.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { viewRecords } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
@@ -12,6 +13,8 @@ export const TOOLS_GROUP = 'TOOLS_CONSUMER'
 /** The pull carries its subscription, because no heartbeat registered one (`common/sysflag/PullSysFlag.java`). */
 const SUBSCRIPTION_FLAG = 0x4
 const PULL_MESSAGES = 32
+/** See `PullRequest.roomBytes`. An export reads all queues of a topic side by side. */
+const ROOM_BYTES = 1024 * 1024
 
 /** Reads one queue from `from` up to, but not including, `to`. It changes no group's offsets. With a `liteTopic`, the offsets are its own. */
 export async function* readQueue(
@@ -24,13 +27,16 @@ export async function* readQueue(
 ): AsyncGenerator<MessageExt, void, void> {
   const { topic, brokerName, queueId } = queue
   const address = await requests.masterAddress(queue, options)
+  const offsetOf = (message: MessageExt): Long =>
+    only.liteTopic === undefined ? message.queueOffset : Long.fromNumber(message.liteOffset!)
+  let count = PULL_MESSAGES
   for (let next = from; next.lt(to);) {
     const fields = {
       consumerGroup: TOOLS_GROUP,
       topic,
       queueId,
       queueOffset: next,
-      maxMsgNums: PULL_MESSAGES,
+      maxMsgNums: count,
       sysFlag: SUBSCRIPTION_FLAG,
       commitOffset: 0,
       suspendTimeoutMillis: 0,
@@ -40,13 +46,13 @@ export async function* readQueue(
       ...only,
       bname: brokerName
     }
-    const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options))
+    const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options), ROOM_BYTES)
     if (!PULL_RESULTS.has(batch.code)) {
       const error = new BrokerError(batch.code, batch.remark, address, RequestCode.PULL_MESSAGE)
       if (isOverRate(error)) continue
       throw error
     }
-    const { minOffset, maxOffset, nextBeginOffset, offsetDelta } = batch
+    const { minOffset, maxOffset, offsetDelta } = batch
     const received = {
       brokerName,
       // The messages of a lite topic keep their queues in the parent.
@@ -56,10 +62,16 @@ export async function* readQueue(
       maxOffset,
       retryTopic: undefined
     }
-    for (const message of viewRecords(batch.messages, received)) {
-      if (to.lte(only.liteTopic === undefined ? message.queueOffset : message.liteOffset!)) return
+    const messages = viewRecords(batch.messages, received)
+    for (const message of messages) {
+      if (to.lte(offsetOf(message))) return
+      if (mustYield()) await ownTurn()
       yield message
     }
+    // Messages that did not fit are fetched again, so the next pull asks for fewer.
+    const isCut = batch.messages.length >= ROOM_BYTES
+    count = isCut ? messages.length : Math.min(2 * count, PULL_MESSAGES)
+    const nextBeginOffset = isCut ? offsetOf(messages.at(-1)!).add(1) : batch.nextBeginOffset
     // The offset does not advance at the end of the queue.
     if (nextBeginOffset.lte(next)) return
     next = nextBeginOffset

@@ -38,7 +38,7 @@ const BORN_HOST = 48
  * (`common/message/MessageDecoder.java#decode`).
  *
  * The view keeps the whole buffer in memory, which it shares with the other messages of the same response. To retain a
- * message for long, keep its {@link MessageExt.clone}.
+ * message for long, keep its {@link MessageExt.clone} or its {@link MessageExt.body}.
  */
 export class MessageExt {
   readonly #buffer: Buffer
@@ -82,7 +82,7 @@ export class MessageExt {
    */
   json<T = unknown>(): T {
     try {
-      return JSON.parse(this.body.toString()) as T
+      return JSON.parse(this.bodyView.toString()) as T
     } catch (error) {
       throw new ProtocolError(`the body of message ${this.msgId} of topic ${this.topic} is not JSON`, { cause: error })
     }
@@ -177,9 +177,14 @@ export class MessageExt {
     return this.#view.getInt32(this.#bodyLengthAt)
   }
 
-  /** The body. It shares memory with the received buffer. */
+  /** The body. It stays valid for good. Keeping it, or posting it to a worker thread, does not take other messages along. */
   get body(): Buffer {
-    return (this.#body ??= bufferOf(this.#view, this.#bodyLengthAt + 4, this.bodyLength))
+    return (this.#body ??= withoutNeighbours(this.bodyView))
+  }
+
+  /** @internal The body without a copy, for code that does not keep it. */
+  get bodyView(): Buffer {
+    return this.#body ?? bufferOf(this.#view, this.#bodyLengthAt + 4, this.bodyLength)
   }
 
   /** The topic that it was sent to, also when it is redelivered through a retry topic. */
@@ -453,6 +458,14 @@ const BufferOf: new (memory: ArrayBufferLike, at: number, length: number) => Buf
 
 function bufferOf(view: DataView, at: number, length: number): Buffer {
   return new BufferOf(view.buffer, view.byteOffset + at, length)
+}
+
+/** A view keeps all the memory behind it, and `postMessage()` copies all that. So it is copied, unless it is most of that memory. */
+export function withoutNeighbours(view: Buffer): Buffer {
+  if (2 * view.length > view.buffer.byteLength) return view
+  const copy = Buffer.allocUnsafe(view.length)
+  copy.set(view)
+  return copy
 }
 
 /** Reads numbers in a third of the time of the Buffer's own methods. */

@@ -35,7 +35,7 @@ export function plainMessage(message: MessageExt): PlainMessage {
   const { msgId, reconsumeTimes, failure, schedule, bornTimestamp, storeTimestamp } = message
   // Cloning a view copies all the memory behind it, so the body needs memory of its own, outside Buffer's pool too.
   const body = Buffer.allocUnsafeSlow(message.bodyLength)
-  message.body.copy(body)
+  message.bodyView.copy(body)
   const properties = userProperties(message.properties)
   delete properties[MessageConst.DEDUPLICATION_ID]
   delete properties[MessageConst.DEDUPLICATION]

@@ -12,7 +12,9 @@ import { readOptions } from '../../../ts/options.js'
 import { FakeRemoting, registryOf, routeBody, settle } from '../helpers/fake-remoting.js'
 import { golden } from '../helpers/repository.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { mockTimers } from '../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const NAME_SERVER = '127.0.0.1:9876'
 

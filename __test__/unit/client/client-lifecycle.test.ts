@@ -4,7 +4,9 @@ import { describe, it } from 'node:test'
 import { Producer } from '../../../ts/producer/producer.js'
 import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
-import { mockTimers } from '../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 /** A client that is not started, and how its name server is found. */
 interface Fixture {

@@ -7,7 +7,9 @@ import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
 import { ConnectionError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
-import { mockTimers } from '../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const NOWHERE = (): Promise<string> => Promise.reject(new Error('nowhere'))
 

@@ -9,7 +9,9 @@ import type { RocketMQError } from '../../../ts/errors.js'
 import { BrokerError, ConnectionError, RouteError, SendError, TimeoutError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
-import { mockTimers } from '../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const BROKER = 'a:10911'
 const NAME_SERVER = '127.0.0.1:9876'

@@ -6,6 +6,9 @@ import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { readOptions } from '../../../ts/options.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 it('a member that closes while it locks a queue unlocks that too, and locks no other', async () => {
   const remoting = new FakeRemoting()

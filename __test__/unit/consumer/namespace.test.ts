@@ -12,7 +12,9 @@ import type { FakeAnswer } from '../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { recordsAt } from '../helpers/records.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { mockTimers } from '../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const OPTIONS = { namesrvAddr: '127.0.0.1:9876', consumerGroup: 'cg', instanceName: 'me', namespace: 'NS' }
 

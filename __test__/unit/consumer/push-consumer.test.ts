@@ -15,7 +15,9 @@ import type { PulledBatch } from '../../../ts/remoting/types.js'
 import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
 import { range, recordsAt, retryAt } from '../helpers/records.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { mockTimers } from '../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 /** Our own bit of a pull's system flag. */
 const STREAM = 0x200

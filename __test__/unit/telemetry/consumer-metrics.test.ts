@@ -5,6 +5,9 @@ import { ConnectionError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { instrument } from '../../../ts/telemetry/opentelemetry.js'
 import { ScriptedQueue, emptyPull } from '../helpers/scripted-queue.js'
+import { withEndlessSlices } from '../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 class Reader extends MetricReader {
   protected async onShutdown(): Promise<void> {}

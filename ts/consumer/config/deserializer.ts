@@ -1,5 +1,6 @@
 import { ConfigError, ProtocolError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { withoutNeighbours } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
 import type { StandardSchema } from '../../message/schema.js'
 import { isStandardSchema, schemaSerializer } from '../../message/schema.js'
@@ -67,7 +68,8 @@ export interface Schemas {
 /** Deserializes a message. @throws ProtocolError that identifies the message and the cause */
 export function valueOf(deserializer: Deserializer<unknown>, message: MessageExt): unknown {
   try {
-    return deserializer.deserialize(message.body, message.topic)
+    // Not `message.body`, whose copy would stay while the message waits.
+    return deserializer.deserialize(withoutNeighbours(message.bodyView), message.topic)
   } catch (error) {
     // The error message of JSON.parse quotes the body, which must not be logged.
     const reason = toError(error).name === 'SyntaxError' ? 'it is not JSON' : toError(error).message

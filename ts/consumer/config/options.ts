@@ -151,11 +151,11 @@ const OWN_OPTIONS = {
   consumeConcurrentlyMaxSpan: int(2_000, 1, 65_535),
   /** Pulling from a queue pauses while more than this many of its messages are buffered. @default 1000 */
   pullThresholdForQueue: int(1_000, 1, 65_535),
-  /** Pulling from a queue pauses while more than this many MiB of it are buffered. @default 100 */
+  /** Pulling from a queue pauses while its responses with unfinished messages take more than this many MiB, decompressed. @default 100 */
   pullThresholdSizeForQueue: int(100, 1, 1_024),
   /** Like `pullThresholdForQueue`, but divided among all of the consumer's queues; −1 disables it. @default -1 */
   pullThresholdForTopic: int(-1, -1, 6_553_500),
-  /** Like `pullThresholdSizeForQueue`, but divided among all of the consumer's queues; −1 disables it. @default -1 */
+  /** Like `pullThresholdSizeForQueue`, but for all of the consumer's queues together, with the responses on their way; −1 disables it. @default -1 */
   pullThresholdSizeForTopic: int(-1, -1, 102_400),
   /** Pause between a pull that found messages and the next one, in milliseconds. @default 0 */
   pullInterval: int(0, 0, 65_535),

@@ -52,6 +52,8 @@ export class FollowLane {
   /** When the position was last known to be valid. */
   #checkedMs = -Infinity
   #after: number | undefined
+  /** Smaller while messages are large, because those that do not fit into a batch are fetched again. */
+  #batchSize = BATCH_SIZE
 
   constructor(stream: Stream, mq: MessageQueue, startsAtEnd: boolean) {
     this.mq = mq
@@ -89,7 +91,7 @@ export class FollowLane {
     const offset = known?.offset ?? (await this.#start(source))
     // The last message of a logical queue may be from another broker's log.
     const after = isLogical(this.mq.brokerName) ? undefined : this.#after
-    const result = await reads.read(source, { offset, count: BATCH_SIZE, holds, filter, after })
+    const result = await reads.read(source, { offset, count: this.#batchSize, holds, filter, after })
     const hadAll = this.isAtEnd && !isStale
     this.#checkedMs = timers.now()
     this.isAtEnd = false
@@ -174,7 +176,8 @@ export class FollowLane {
     const { filter, notBeforeMs, report } = this.#stream
     const tags = filter?.tagsSet ?? []
     const messages = this.#view(source, result)
-    const next = Math.max(offset, result.next)
+    const next = result.isCut ? this.#offsetOf(messages.at(-1)!) + 1 : Math.max(offset, result.next)
+    this.#batchSize = result.isCut ? messages.length : Math.min(2 * this.#batchSize, BATCH_SIZE)
     if (this.position!.timeMs === 0) this.#moveTo(await this.#markAt(source, offset, result.min))
     if (next > offset) this.#next = await this.#markAt(source, next, result.min, messages.at(-1))
     else this.#next = { ...this.position!, after: this.#after }

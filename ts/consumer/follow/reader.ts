@@ -4,6 +4,7 @@ import { Backoff } from '../../client/backoff.js'
 import type { ClientConfig } from '../../client/client-config.js'
 import type { ClientStatus } from '../../client/client-status.js'
 import { BrokerError, RouteError, asRocketMQError } from '../../errors.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
 import { Heap } from '../../heap.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -80,11 +81,14 @@ export class FollowReader implements RouteListener, AbortListener {
 
   /** The next message; undefined once the reader is closed. */
   async next(): Promise<FollowedMessage | undefined> {
+    if (mustYield()) await ownTurn()
     while (this.#closing === undefined) {
       if (this.#error !== undefined) throw this.#error
       this.#fetchIdle()
       if (this.#awaited.size === 0 && this.#buffered.first !== undefined) return this.#take(this.#buffered.shift()!)
       await new Promise<void>(resolve => (this.#wake = resolve))
+      // Readers that share a request wake together.
+      await ownTurn()
     }
     return undefined
   }

@@ -11,6 +11,8 @@ const HOLD_MS = 15_000
 /** Apache's broker looks at its held pulls only every 5 s. */
 const HOLD_MARGIN_MS = 10_000
 const MAX_BYTES = 256 * 1024
+/** A reader holds a response for each queue, so its bodies are inflated only up to this size. */
+const MAX_INFLATED_BYTES = 1024 * 1024
 const SUSPEND = 0x2
 const SUBSCRIPTION = 0x4
 
@@ -41,6 +43,8 @@ export interface ReadResult {
   readonly max: number
   readonly offsetDelta: number
   readonly records: Buffer
+  /** Whether messages between the last record and `next` may have been left out. */
+  readonly isCut: boolean
 }
 
 /** Reads without a group. Readers that wait at the same place share one request. */
@@ -127,6 +131,7 @@ export class Reads {
       if (isOverRate(error)) return this.#read(source, request)
       throw error
     }
+    const records = response.body.length === 0 ? response.body : inflateRecords(response.body, MAX_INFLATED_BYTES)
     return {
       code: response.code,
       next: numberOf(response, 'nextBeginOffset', source),
@@ -134,7 +139,8 @@ export class Reads {
       min: numberOf(response, 'minOffset', source),
       max: numberOf(response, 'maxOffset', source),
       offsetDelta: Number(response.extFields['offsetDelta'] ?? 0),
-      records: response.body.length === 0 ? response.body : inflateRecords(response.body)
+      records,
+      isCut: records.length >= MAX_INFLATED_BYTES
     }
   }
 }

@@ -104,7 +104,7 @@ export class ConsumeConcurrentlyService
     return { order: false, autoCommit: true, ...consumed }
   }
 
-  next(worker: Worker): boolean {
+  protected assign(worker: Worker): boolean {
     while (this.#first < this.#waiting.length) {
       const pulled = this.#waiting[this.#first]!
       if (pulled.processQueue.dropped) {
@@ -126,8 +126,6 @@ export class ConsumeConcurrentlyService
       this.inFlight.began(pulled.processQueue)
       return true
     }
-    this.idle.push(worker)
-    this.#options.onCapacity?.()
     return false
   }
 

@@ -16,6 +16,7 @@ import type { Listeners, Ordering } from './listeners.js'
 import type { QueueContext } from './observed.js'
 import { observed } from './observed.js'
 import { ConsumeOrderlyService } from './orderly-service.js'
+import { inOwnContext } from './own-context.js'
 import type { ListenerStatuses } from './results.js'
 import { CONCURRENT_STATUSES, ORDERLY_STATUSES, statusReader } from './results.js'
 
@@ -101,7 +102,7 @@ function serviceOptions(
   const statusOf = statusReader(statuses, config.strictListenerResult, report)
   const consumer = { clientId, consumerGroup, namespace, timeoutMs, hooks, statusOf }
   return {
-    listener: observed(listeners.dispatch, statuses, consumer),
+    listener: inOwnContext(observed(listeners.dispatch, statuses, consumer)),
     statusOf,
     concurrency: config.consumeThreadMax,
     batchMaxSize,

@@ -40,6 +40,11 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
   /** The delay before these failed messages are retried, in milliseconds. */
   protected abstract pauseOf(context: Context, messages: readonly MessageExt[]): number
 
+  /** How many more lanes could start a call right now. */
+  get capacity(): number {
+    return Math.max(0, this.idle.length - this.#ready.length)
+  }
+
   take(messages: readonly MessageExt[], queue: HeldMessages): void {
     if (this.stopped || queue.dropped) return
     for (const message of messages) {
@@ -55,7 +60,7 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
     return super.stop(deadlineMs, signal)
   }
 
-  next(worker: ListenerWorker<OrderlyLane, Context>): boolean {
+  protected assign(worker: ListenerWorker<OrderlyLane, Context>): boolean {
     const permits = this.limiter?.available() ?? this.#options.batchMaxSize
     while (this.#ready.length > 0) {
       if (permits === 0) break
@@ -72,8 +77,6 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
       this.inFlight.began(processQueue)
       return true
     }
-    this.idle.push(worker)
-    this.#options.onCapacity?.()
     return false
   }
 

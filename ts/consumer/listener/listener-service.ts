@@ -1,6 +1,7 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
@@ -51,6 +52,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   readonly #delays = new Set<NodeJS.Timeout>()
   /** One timer finds the timed-out calls of all workers. */
   #timeoutCheck: NodeJS.Timeout | undefined
+  #awaitsTurn = false
 
   constructor(options: ListenerServiceOptions<Context>) {
     this.#options = options
@@ -71,8 +73,16 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     return this.workers.filter(worker => worker.timedOut).length
   }
 
-  /** Sets a worker's next messages and their source. If there are none, marks it idle and returns false. */
-  abstract next(worker: ListenerWorker<From, Context>): boolean
+  /** Sets a worker's next messages and their source. If none may start now, marks it idle and returns false. */
+  next(worker: ListenerWorker<From, Context>): boolean {
+    if (this.hasWaiting() && this.#mayCall() && this.assign(worker)) return true
+    this.idle.push(worker)
+    this.#options.onCapacity?.()
+    return false
+  }
+
+  /** Sets a worker's next messages and their source, or returns false. */
+  protected abstract assign(worker: ListenerWorker<From, Context>): boolean
   abstract newContext(mq: MessageQueue, messages: readonly MessageExt[]): Context
   /** Acts on the status that a call returned, or the error that it threw. */
   abstract ended(worker: ListenerWorker<From, Context>, context: Context, result: string | Error): void
@@ -109,7 +119,23 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   /** Starts idle workers while messages wait. */
   protected work(): void {
-    while (this.hasWaiting() && this.idle.length > 0 && this.limiter?.available() !== 0) void this.idle.pop()!.run()
+    while (this.hasWaiting() && this.idle.length > 0 && this.limiter?.available() !== 0 && this.#mayCall()) {
+      void this.idle.pop()!.run()
+    }
+  }
+
+  /** False if the event loop needs its turn first. The work then goes on after that. */
+  #mayCall(): boolean {
+    if (!mustYield()) return true
+    if (!this.#awaitsTurn) void this.#workInOwnTurn()
+    return false
+  }
+
+  async #workInOwnTurn(): Promise<void> {
+    this.#awaitsTurn = true
+    await ownTurn()
+    this.#awaitsTurn = false
+    this.work()
   }
 
   /** A call is about to start. */

@@ -1,5 +1,6 @@
 import type { AbortListener } from '../../abort-listeners.js'
 import { checkedSignal, listenToAbort, stopListening } from '../../abort-listeners.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { bool, readOptions } from '../../options.js'
 import type { Loop, MessageStream } from './message-stream.js'
@@ -42,7 +43,7 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
   next(): Promise<IteratorResult<MessageExt>> {
     this.#loop.inBody = false
     if (this.#autoAck) this.#stream.acknowledgeAll(this.#loop.taken)
-    const result = this.#take()
+    const result = mustYield() ? undefined : this.#take()
     return result === undefined ? this.#wait() : Promise.resolve(result)
   }
 
@@ -68,9 +69,10 @@ export class MessageLoop implements AsyncIterableIterator<MessageExt>, AbortList
 
   async #wait(): Promise<IteratorResult<MessageExt>> {
     for (;;) {
-      await this.#stream.changed()
+      await ownTurn()
       const result = this.#take()
       if (result !== undefined) return result
+      await this.#stream.changed()
     }
   }
 

@@ -1,6 +1,7 @@
 import { abortable } from '../../client/abortable.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { AbortedError, ClientStateError, firstOf } from '../../errors.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import type { DeliveryHooks } from './delivery-hooks.js'
@@ -102,9 +103,10 @@ export class MessageStream implements Arrivals {
   async poll(max: number, timeoutMs: number, signal: AbortSignal | undefined): Promise<MessageExt[]> {
     this.acknowledgePolled()
     const endMs = timers.now() + timeoutMs
-    if (signal?.aborted === true) throw new AbortedError('waiting for messages', signal)
     // It waits once even with no time left: a loop of polls that never wait would let no message in.
     for (let waited = false; ; waited = true) {
+      if (mustYield()) await ownTurn()
+      if (signal?.aborted === true) throw new AbortedError('waiting for messages', signal)
       const messages = this.next(this.#polled, max)
       const leftMs = Math.max(0, endMs - timers.now())
       if (messages.length > 0 || this.#stopped || (waited && leftMs === 0)) return messages

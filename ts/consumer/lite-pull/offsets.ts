@@ -4,7 +4,7 @@ import { maxOffset, minOffset } from '../../client/queue-queries.js'
 import { ClientStateError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { GroupMember } from '../member/group-member.js'
-import { probeFields } from '../queues/pull-request.js'
+import { PROBE_ROOM_BYTES, probeFields } from '../queues/pull-request.js'
 
 /**
  * Seeks and commits (`impl/consumer/DefaultLitePullConsumerImpl.java`). Topic names include the namespace.
@@ -38,7 +38,11 @@ async function moveTo(member: GroupMember, mq: MessageQueue, offset: number): Pr
   const address = await instance.masterAddress(mq)
   const generation = offsets.generations.get(mq.key)
   const fields = probeFields(config, mq, offset - 1, generation)
-  member.followBroker(mq, generation, await pullOnce(instance.remoting, address, fields, instance.waitOptions()))
+  member.followBroker(
+    mq,
+    generation,
+    await pullOnce(instance.remoting, address, fields, instance.waitOptions(), PROBE_ROOM_BYTES)
+  )
   return assignment.seek(mq, offset)
 }
 

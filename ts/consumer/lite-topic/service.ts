@@ -54,11 +54,6 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     this.leases = new Leases(new PopRequests(member.instance, consumerGroup), mqClientApiTimeout, member.report)
   }
 
-  /** How many more lite topics could start right now. */
-  get capacity(): number {
-    return this.idle.length
-  }
-
   /** Takes the next messages of one lite topic. The caller already holds their leases. */
   add(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void {
     if (this.stopped) return this.leases.release(messages)

@@ -60,7 +60,7 @@ async function infoOf({ messageQueue, processQueue }: QueueReader, offsets: Offs
     cachedMsgMinOffset: processQueue.minOffset,
     cachedMsgMaxOffset: processQueue.maxOffset,
     cachedMsgCount: processQueue.messageCount,
-    cachedMsgSizeInMiB: Math.floor(processQueue.messageBytes / BYTES_PER_MIB),
+    cachedMsgSizeInMiB: Math.floor(processQueue.heldBytes / BYTES_PER_MIB),
     transactionMsgMinOffset: 0,
     transactionMsgMaxOffset: 0,
     transactionMsgCount: 0,

@@ -1,6 +1,7 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { ConfigError, ProtocolError, toError } from '../../errors.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
@@ -54,6 +55,8 @@ export class Deserializing {
   readonly inFlight = new InFlight()
   readonly #member: GroupMember
   readonly #options: ReadingOptions
+  /** The messages that wait to be deserialized, oldest first. */
+  readonly #waiting: { messages: readonly MessageExt[]; readonly queue: ProcessQueue }[] = []
 
   constructor(member: GroupMember, options: ReadingOptions) {
     this.#member = member
@@ -61,16 +64,37 @@ export class Deserializing {
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
-    const { arrivals, clustering, config } = this.#member
     const isUntyped = this.#options.deserializer === undefined && this.#options.schemas?.hasSchemas !== true
-    if (isUntyped && messages.every(isReadable)) return arrivals.take(messages, queue)
+    if (isUntyped && messages.every(isReadable) && this.#waiting.length === 0) {
+      return this.#member.arrivals.take(messages, queue)
+    }
+    this.#waiting.push({ messages, queue })
+    if (this.#waiting.length === 1) void this.#readWaiting()
+  }
+
+  /** A deserializer is the application's code, and may be as slow as a listener. */
+  async #readWaiting(): Promise<void> {
+    for (let first; (first = this.#waiting[0]) !== undefined;) {
+      if (mustYield()) await ownTurn()
+      const isWanted = !first.queue.dropped && !this.inFlight.signal.aborted
+      if (isWanted) first.messages = first.messages.slice(this.#readSome(first.messages, first.queue))
+      if (!isWanted || first.messages.length === 0) this.#waiting.shift()
+    }
+  }
+
+  /** Passes on the first messages, until the event loop needs its turn. Returns how many they were. */
+  #readSome(messages: readonly MessageExt[], queue: ProcessQueue): number {
+    const { arrivals, clustering, config } = this.#member
+    const readable: MessageExt[] = []
     const unreadable = new Map<MessageExt, Error>()
     for (const message of messages) {
       // The reader has reported the bodies that it could not decompress.
       const error = isReadable(message) ? readValue(message, this.#options, this.#member.report) : decompressionError()
-      if (error !== undefined) unreadable.set(message, error)
+      if (error === undefined) readable.push(message)
+      else unreadable.set(message, error)
+      if (mustYield()) break
     }
-    arrivals.take(unreadable.size === 0 ? messages : messages.filter(each => !unreadable.has(each)), queue)
+    arrivals.take(readable, queue)
     queue.stats.failed += unreadable.size
     // A group that reads its own dead letters would copy an unreadable one forever.
     const dropsAll = !clustering || queue.messageQueue.topic === deadLetterTopicOf(config.consumerGroup)
@@ -78,6 +102,7 @@ export class Deserializing {
       if (dropsAll || (this.#options.whenUnreadable === 'skip' && isReadable(message))) this.#done(message, queue)
       else void this.#deadLetter(message, queue, error)
     }
+    return readable.length + unreadable.size
   }
 
   /** Sets the `value` of a message that an administrator has sent. */

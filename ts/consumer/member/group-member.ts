@@ -332,6 +332,7 @@ export class GroupMember {
       arrivals,
       take: (messages, queue) => this.deserializing.take(messages, queue),
       thresholds: rebalance.thresholds,
+      memoryLimit: rebalance.memoryLimit,
       isRunning: () => this.#running,
       isSuspended: () => this.suspended,
       pick: (messages, mq) => this.pick(messages, mq),

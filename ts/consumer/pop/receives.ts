@@ -1,5 +1,6 @@
 import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import { AbortedError, asRocketMQError, toError } from '../../errors.js'
+import { ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import type { DeliveryHooks } from '../lite-pull/delivery-hooks.js'
@@ -44,7 +45,7 @@ export class Receives implements Arrivals, PopSink {
   readonly #waiters = new Set<Waiter>()
   /** Messages that arrived when no call was waiting, oldest first. */
   #buffered: { readonly message: MessageExt; readonly queue: HeldMessages }[] = []
-  #isServeScheduled = false
+  #isServing = false
   /** The unsettled messages that loop bodies are processing, each with the source location of its loop. */
   readonly #inLoops = new Map<MessageExt, string | undefined>()
   #onLoopProgress: (() => void)[] = []
@@ -73,8 +74,7 @@ export class Receives implements Arrivals, PopSink {
         }
       }
       this.#waiters.add(waiter)
-      this.#serve()
-      if (!this.#waiters.has(waiter)) return
+      void this.#serve()
       waiter.timer = timers.setTimeout(() => void this.#expire(waiter), waitMs)
       if (signal !== undefined) listenToAbort(signal, waiter)
       this.receiver.wake()
@@ -97,13 +97,7 @@ export class Receives implements Arrivals, PopSink {
 
   take(messages: readonly MessageExt[], queue: HeldMessages): void {
     for (const message of messages) this.#buffered.push({ message, queue })
-    if (this.#isServeScheduled) return
-    this.#isServeScheduled = true
-    // A response arrives as one call for each queue, and a caller should get all of it.
-    void Promise.resolve().finally(() => {
-      this.#isServeScheduled = false
-      this.#serve()
-    })
+    void this.#serve()
   }
 
   withdraw(beforeMs: number): MessageExt[] {
@@ -153,18 +147,24 @@ export class Receives implements Arrivals, PopSink {
     const responded = this.receiver.pollNow()
     waiter.isExpired = true
     await responded
-    this.#serve()
+    await ownTurn()
     if (!this.#waiters.has(waiter)) return
     const { error } = this.receiver
-    if (error === undefined) this.#remove(waiter).resolve([])
+    if (this.#buffered.length > 0) this.#remove(waiter).resolve(this.#handOut(waiter))
+    else if (error === undefined) this.#remove(waiter).resolve([])
     else this.#remove(waiter).reject(error)
   }
 
-  #serve(): void {
-    for (const waiter of this.#waiters) {
-      if (this.#buffered.length === 0) return
-      this.#remove(waiter).resolve(this.#handOut(waiter))
+  /** It always waits first: a response arrives as one call of {@link take} for each queue, and a caller should get all of it. */
+  async #serve(): Promise<void> {
+    if (this.#isServing) return
+    this.#isServing = true
+    while (this.#buffered.length > 0 && this.#waiters.size > 0) {
+      await ownTurn()
+      const [waiter] = this.#waiters
+      if (waiter !== undefined && this.#buffered.length > 0) this.#remove(waiter).resolve(this.#handOut(waiter))
     }
+    this.#isServing = false
   }
 
   #handOut({ maxMessages, invisibleTimeMs }: Waiter): MessageExt[] | Promise<MessageExt[]> {

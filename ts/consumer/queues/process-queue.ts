@@ -1,12 +1,19 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ConsumeStats } from './consume-stats.js'
+import { MemoryLimit } from './memory-limit.js'
 import type { QueueLock } from './queue-locks.js'
 import { timers } from '../../timers.js'
 
 const INITIAL_SLOTS = 64
 /** A queue that was not pulled for this long has lost its pull loop (`impl/consumer/ProcessQueue.java#PULL_MAX_IDLE_TIME`). */
 const PULL_MAX_IDLE_MS = 120_000
+
+/** The memory of a response, which stays until all its messages are finished. */
+interface HeldResponse {
+  readonly bytes: number
+  unfinished: number
+}
 
 /**
  * The messages of a queue that were pulled and are not yet consumed (`impl/consumer/ProcessQueue.java`). Java uses a
@@ -35,13 +42,14 @@ export class ProcessQueue {
   /** Since when it has had unfinished messages, in epoch milliseconds; meaningless while it has none. */
   heldSinceMs = 0
   #offsets = new Float64Array(INITIAL_SLOTS)
-  #sizes = new Int32Array(INITIAL_SLOTS)
+  #responses: HeldResponse[] = []
   #done = new Uint8Array(INITIAL_SLOTS)
   /** The sequence number of the first slot in use; its index is this modulo the capacity. */
   #head = 0
   #tail = 0
   #messageCount = 0
-  #messageBytes = 0
+  #heldBytes = 0
+  readonly #limit: MemoryLimit
   /** The highest offset seen. */
   #lastOffset = -1
   /** Where the next pull starts. The filter has rejected all between the highest offset and this one. */
@@ -50,7 +58,8 @@ export class ProcessQueue {
   #inFlight = 0
   #onDrained: (() => void)[] = []
 
-  constructor(messageQueue: MessageQueue, stats: ConsumeStats, userQueue = messageQueue) {
+  constructor(messageQueue: MessageQueue, stats: ConsumeStats, userQueue = messageQueue, limit = new MemoryLimit()) {
+    this.#limit = limit
     this.messageQueue = messageQueue
     this.userQueue = userQueue
     this.stats = stats
@@ -61,9 +70,9 @@ export class ProcessQueue {
     return this.#messageCount
   }
 
-  /** Bytes of their bodies. */
-  get messageBytes(): number {
-    return this.#messageBytes
+  /** The bytes of the responses that they are part of; 0 once the queue is dropped. */
+  get heldBytes(): number {
+    return this.#heldBytes
   }
 
   /** The offset of the oldest unfinished message, or 0 if there is none. */
@@ -89,27 +98,36 @@ export class ProcessQueue {
   /**
    * Adds messages in offset order, skipping those at or below the highest offset seen.
    *
+   * @param bytes the size of their response
    * @returns how many were added, possibly 0; always a suffix of `messages`
    */
-  put(messages: readonly MessageExt[]): number {
-    let taken = 0
+  put(messages: readonly MessageExt[], bytes = 0): number {
+    const response = { bytes, unfinished: 0 }
     if (this.#messageCount === 0) this.heldSinceMs = timers.now()
     for (const message of messages) {
       const offset = message.queueOffsetNumber
       if (offset <= this.#lastOffset) continue
       if (this.#tail - this.#head === this.#offsets.length) this.#makeRoom()
       const slot = this.#tail & (this.#offsets.length - 1)
-      const bytes = message.bodyLength
       this.#offsets[slot] = offset
-      this.#sizes[slot] = bytes
+      this.#responses[slot] = response
       this.#done[slot] = 0
       this.#tail++
       this.#lastOffset = offset
-      this.#messageBytes += bytes
       this.#messageCount++
-      taken++
+      response.unfinished++
     }
-    return taken
+    if (response.unfinished > 0 && !this.dropped) {
+      this.#heldBytes += bytes
+      this.#limit.add(bytes)
+    }
+    return response.unfinished
+  }
+
+  /** Stops pulls and deliveries. Messages that wait are discarded, so their memory is free. */
+  drop(): void {
+    this.dropped = true
+    this.#release(this.#heldBytes)
   }
 
   /**
@@ -120,6 +138,7 @@ export class ProcessQueue {
   remove(messages: readonly MessageExt[]): number {
     this.lastConsumeTimestamp = timers.now()
     if (this.#messageCount === 0) return -1
+    let freedBytes = 0
     for (const message of messages) {
       const index = this.#find(message.queueOffsetNumber)
       if (index < 0) continue
@@ -127,11 +146,13 @@ export class ProcessQueue {
       if (this.#done[slot] === 1) continue
       this.#done[slot] = 1
       this.#messageCount--
-      this.#messageBytes -= this.#sizes[slot]!
+      const response = this.#responses[slot]!
+      if (--response.unfinished === 0) freedBytes += response.bytes
     }
     const mask = this.#offsets.length - 1
     while (this.#head < this.#tail && this.#done[this.#head & mask] === 1) this.#head++
     while (this.#head < this.#tail && this.#done[(this.#tail - 1) & mask] === 1) this.#tail--
+    if (freedBytes > 0 && !this.dropped) this.#release(freedBytes)
     if (this.offsetReleased) return -1
     return this.#head === this.#tail ? Math.max(this.#lastOffset + 1, this.pulledTo) : this.#offset(this.#head)
   }
@@ -160,6 +181,11 @@ export class ProcessQueue {
     })
   }
 
+  #release(bytes: number): void {
+    this.#heldBytes -= bytes
+    this.#limit.release(bytes)
+  }
+
   #offset(index: number): number {
     return this.#offsets[index & (this.#offsets.length - 1)]!
   }
@@ -185,16 +211,16 @@ export class ProcessQueue {
   #makeRoom(): void {
     const capacity = this.#offsets.length * (this.#messageCount * 2 > this.#offsets.length ? 2 : 1)
     const offsets = new Float64Array(capacity)
-    const sizes = new Int32Array(capacity)
+    const responses: HeldResponse[] = []
     let to = 0
     for (let index = this.#head; index < this.#tail; index++) {
       const from = index & (this.#offsets.length - 1)
       if (this.#done[from] === 1) continue
       offsets[to] = this.#offsets[from]!
-      sizes[to++] = this.#sizes[from]!
+      responses[to++] = this.#responses[from]!
     }
     this.#offsets = offsets
-    this.#sizes = sizes
+    this.#responses = responses
     this.#done = new Uint8Array(capacity)
     this.#head = 0
     this.#tail = to

@@ -21,6 +21,8 @@ interface Pull {
   readonly longPoll: boolean
   /** How many messages to ask for. */
   readonly count: number
+  /** The limit of the response as it is stored. */
+  readonly maxBytes: number
   readonly generation: number | undefined
 }
 
@@ -29,7 +31,7 @@ export function pullFields(
   config: MemberConfig,
   mq: MessageQueue,
   subscription: SubscriptionData,
-  { offset, commitOffset, longPoll, count, generation }: Pull
+  { offset, commitOffset, longPoll, count, maxBytes, generation }: Pull
 ): Record<string, ExtField> {
   const post = config.postSubscriptionWhenPull
   return {
@@ -48,7 +50,7 @@ export function pullFields(
     suspendTimeoutMillis: config.brokerSuspendMaxTimeMillis ?? BROKER_SUSPEND_MAX_TIME_MS,
     subscription: post ? subscription.subString : undefined,
     subVersion: subscription.subVersion,
-    maxMsgBytes: config.pullBatchSizeInBytes,
+    maxMsgBytes: maxBytes,
     expressionType: subscription.expressionType,
     bname: mq.brokerName,
     generation
@@ -60,6 +62,9 @@ function mayStream({ pullInterval, rpcHook }: MemberConfig): boolean {
   return pullInterval === 0 && rpcHook.length === 0
 }
 
+/** The `roomBytes` of a probe, which needs no body. */
+export const PROBE_ROOM_BYTES = 0
+
 /** The header of a probe: an unfiltered pull of one message that commits nothing and returns at once. */
 export function probeFields(
   config: MemberConfig,
@@ -67,12 +72,14 @@ export function probeFields(
   offset: number,
   generation: number | undefined
 ): Record<string, ExtField> {
-  return pullFields(
-    { ...config, pullBatchSizeInBytes: 1, postSubscriptionWhenPull: true },
-    mq,
-    buildSubscriptionData(mq.topic, SUB_ALL, 0),
-    { offset: Math.max(0, offset), commitOffset: -1, longPoll: false, count: 1, generation }
-  )
+  return pullFields({ ...config, postSubscriptionWhenPull: true }, mq, buildSubscriptionData(mq.topic, SUB_ALL, 0), {
+    offset: Math.max(0, offset),
+    commitOffset: -1,
+    longPoll: false,
+    count: 1,
+    maxBytes: 1,
+    generation
+  })
 }
 
 /** The offset of a reset that the response delivers, if any. */

@@ -20,7 +20,10 @@ import type { FoundBroker } from '../../client/route-table.js'
 import { Continuity } from './continuity.js'
 import { MESSAGE_DAMAGED, MessagesDamagedError } from './damaged-error.js'
 import { MessagesExpiredError } from './expired-error.js'
-import { probeFields, pullFields } from './pull-request.js'
+import type { MemoryLimit } from './memory-limit.js'
+import { PROBE_ROOM_BYTES, probeFields, pullFields } from './pull-request.js'
+import type { Thresholds } from './pull-size.js'
+import { pullSizeOf } from './pull-size.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
 /** The default timeout of a pull. */
@@ -39,8 +42,8 @@ export interface PullContext {
   readonly report: ErrorReporter
   /** The retry topic of the group. */
   readonly retryTopic: string
-  /** Per-queue limits on messages and bytes; they depend on the number of queues. */
-  readonly thresholds: { messages: number; bytes: number }
+  readonly thresholds: Thresholds
+  readonly memoryLimit: MemoryLimit
   /** False once the consumer shuts down. */
   isRunning(): boolean
   /** Whether pulling is suspended. */
@@ -86,6 +89,10 @@ export class PullTask implements QueueReader {
   #timer: NodeJS.Timeout | undefined
   /** Counts the calls of {@link read}; only the response to the latest request is used. */
   #round = 0
+  /** See `QueueState.messageBytes`. */
+  #messageBytes: number | undefined
+  /** Whether the last response had messages, and the broker has more. */
+  #hasBacklog = false
 
   constructor(context: PullContext, mq: MessageQueue, start: ReaderStart) {
     this.#context = context
@@ -95,7 +102,7 @@ export class PullTask implements QueueReader {
     this.continuity = start.continuity ?? new Continuity(() => context.generation(mq) !== undefined)
     start.continuity?.requireCheck()
     const userQueue = queueWithoutNamespace(context.config.namespace, mq)
-    this.processQueue = new ProcessQueue(mq, context.stats(mq.topic), userQueue)
+    this.processQueue = new ProcessQueue(mq, context.stats(mq.topic), userQueue, context.memoryLimit)
   }
 
   /** The queue. */
@@ -114,7 +121,8 @@ export class PullTask implements QueueReader {
 
   /** Stops pulling, because the queue was revoked. */
   drop(): void {
-    this.processQueue.dropped = true
+    this.#context.memoryLimit.stopWaiting(this)
+    this.processQueue.drop()
     timers.clearTimeout(this.#timer)
   }
 
@@ -127,6 +135,9 @@ export class PullTask implements QueueReader {
     this.processQueue.lastPullTimestamp = nowMs
     this.processQueue.stats.sample(nowMs)
     const blocked = this.#isBlocked()
+    const { memoryLimit } = this.#context
+    if (memoryLimit.isReached) memoryLimit.wait(this)
+    else memoryLimit.stopWaiting(this)
     const wantsProbe = (this.continuity.needsProbe(blocked) && this.#nextOffset > 0) || blocked
     if (blocked && !this.continuity.isProbeDue) {
       this.#pullLater(this.#context.isSuspended() ? SUSPENDED_MS : FLOW_CONTROL_MS)
@@ -147,7 +158,7 @@ export class PullTask implements QueueReader {
     if (!continuity.mayBeReplaced || offset === 0) return true
     const generation = this.#context.generation(this.#mq)
     const fields = probeFields(config, this.#mq, continuity.probeOffset(offset), generation)
-    const batch = await pullOnce(instance.remoting, address, fields, instance.waitOptions())
+    const batch = await pullOnce(instance.remoting, address, fields, instance.waitOptions(), PROBE_ROOM_BYTES)
     if (this.#context.followBroker(this.#mq, generation, batch)) return false
     // A refusal proves nothing, and the read loop may have passed its own check meanwhile.
     if (!PULL_RESULTS.has(batch.code) || !continuity.mayBeReplaced) return true
@@ -157,45 +168,49 @@ export class PullTask implements QueueReader {
   }
 
   #request({ address, slave }: FoundBroker, subscription: SubscriptionData, isProbe: boolean): void {
-    const { instance, config } = this.#context
+    const { instance, config, thresholds, arrivals, memoryLimit } = this.#context
     const mq = this.#mq
     const round = this.#round
     const generation = this.#context.generation(mq)
+    const behind = (this.maxOffset ?? 0) - this.#nextOffset
+    const state = { queue: this.processQueue, behind, messageBytes: this.#messageBytes }
+    const { count, roomBytes, expectedBytes } = pullSizeOf(config, thresholds, arrivals.maxSpan, state)
+    // The health check needs an immediate response at the start and after a failure.
+    const mayWait = this.error === undefined && (slave || this.maxOffset !== undefined)
+    // A pull that has reserved memory must not wait at the broker, because other queues may wait for that memory.
+    const longPoll = mayWait && !(memoryLimit.isSet && this.#hasBacklog)
+    const reservedBytes = longPoll || isProbe ? 0 : expectedBytes
     const fields = isProbe
       ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset), generation)
       : pullFields(config, mq, subscription, {
           offset: this.#nextOffset,
           commitOffset: slave ? -1 : this.#context.committedOffset(mq),
-          // The health check needs an immediate response at the start and after a failure.
-          longPoll: this.error === undefined && (slave || this.maxOffset !== undefined),
-          count: this.#batchSize(),
+          longPoll,
+          count,
+          maxBytes: Math.min(config.pullBatchSizeInBytes, roomBytes),
           generation
         })
     const tags = isProbe || subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
     const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
+    memoryLimit.add(reservedBytes)
     instance.remoting.pull(
-      { address, extFields: fields, tags, timeoutMs },
+      { address, extFields: fields, tags, timeoutMs, roomBytes: isProbe ? PROBE_ROOM_BYTES : roomBytes },
       {
         onPart: batch => void (this.#isCurrent(round) && this.#streamed(batch)),
         onPulled: batch => {
           // Apache's broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
           const isFollowed = this.#context.followBroker(mq, generation, batch)
-          if (!this.#isCurrent(round)) return
-          if (isFollowed) this.read()
-          else this.#responded(batch, slave, isProbe)
+          if (this.#isCurrent(round) && isFollowed) this.read()
+          else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
+          // Only now does the queue count the response itself.
+          memoryLimit.release(reservedBytes)
         },
-        onFailed: error => void (this.#isCurrent(round) && this.#failed(error))
+        onFailed: error => {
+          if (this.#isCurrent(round)) this.#failed(error)
+          memoryLimit.release(reservedBytes)
+        }
       }
     )
-  }
-
-  /** Grows while the consumer is behind, as far as flow control leaves room. */
-  #batchSize(): number {
-    const { config, thresholds, arrivals } = this.#context
-    const { messageCount, maxSpan } = this.processQueue
-    const behind = (this.maxOffset ?? 0) - this.#nextOffset
-    const room = Math.min(thresholds.messages - messageCount, arrivals.maxSpan - maxSpan)
-    return Math.max(config.pullBatchSize, Math.min(config.catchUpBatchSize ?? 0, behind, room))
   }
 
   #isCurrent(round: number): boolean {
@@ -207,12 +222,13 @@ export class PullTask implements QueueReader {
   }
 
   #isBlocked(): boolean {
-    const { thresholds, arrivals } = this.#context
-    const { messageCount, messageBytes, maxSpan } = this.processQueue
+    const { thresholds, arrivals, memoryLimit } = this.#context
+    const { messageCount, heldBytes, maxSpan } = this.processQueue
     return (
       this.#context.isSuspended() ||
       messageCount > thresholds.messages ||
-      messageBytes > thresholds.bytes ||
+      heldBytes > thresholds.bytes ||
+      memoryLimit.isReached ||
       maxSpan > arrivals.maxSpan ||
       arrivals.wants?.(this.processQueue) === false
     )
@@ -303,6 +319,7 @@ export class PullTask implements QueueReader {
     this.#isNewGroup = false
     this.#brokerId = batch.suggestWhichBrokerId
     this.#nextOffset = next
+    this.#hasBacklog = batch.code === ResponseCode.SUCCESS && batch.maxOffset.gt(next)
     if (batch.code === ResponseCode.SUCCESS) this.#found(batch)
     else {
       this.#skipIfIdle()
@@ -354,7 +371,10 @@ export class PullTask implements QueueReader {
   /** Puts the wanted messages of a response into the process queue, and returns them. */
   #accept(batch: PulledBatch): readonly MessageExt[] {
     const pulled = this.#view(batch)
-    if (pulled.length > 0) this.continuity.record(pulled.at(-1)!)
+    if (pulled.length > 0) {
+      this.continuity.record(pulled.at(-1)!)
+      this.#messageBytes = Math.ceil(batch.messages.length / pulled.length)
+    }
     const messages = this.#context.pick(pulled, this.processQueue.userQueue) ?? pulled
     const { stats, lastPullTimestamp } = this.processQueue
     stats.pulls++
@@ -366,7 +386,7 @@ export class PullTask implements QueueReader {
       )
       this.#context.report(error, 'pulling')
     }
-    const taken = this.processQueue.put(messages)
+    const taken = this.processQueue.put(messages, batch.messages.length)
     if (taken < messages.length) {
       const error = new ProtocolError(
         `${this.#mq.toString()} returned ${messages.length - taken} messages from before the requested offset`
@@ -399,6 +419,7 @@ export class PullTask implements QueueReader {
     }
     const wasRefused = isSubscriptionRefusal(this.error)
     this.error = error
+    this.#context.memoryLimit.stopWaiting(this)
     this.continuity.requireCheck()
     this.#brokerId = MASTER_ID
     if (this.#mq.topic !== retryTopic || code === ResponseCode.NO_PERMISSION) {

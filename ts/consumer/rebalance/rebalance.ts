@@ -12,6 +12,8 @@ import type { BrokerData, TopicRouteData } from '../../route/topic-route-data.js
 import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
 import type { Assignment } from '../queues/assignment.js'
 import type { MemberConfig } from '../config/options.js'
+import { MemoryLimit } from '../queues/memory-limit.js'
+import type { Thresholds } from '../queues/pull-size.js'
 import { ReturningMembers } from './returning-members.js'
 import { SubscriptionWatch } from './subscription-watch.js'
 import { TopicSearch } from './topic-search.js'
@@ -26,7 +28,8 @@ type MembersByBroker = Map<string, Promise<readonly string[]>>
 /** Computes this member's share of the queues (`impl/consumer/RebalanceImpl.java`, `RebalancePushImpl.java`). */
 export class Rebalance {
   /** Per-queue limits; see `pullThresholdForTopic`. */
-  readonly thresholds: { messages: number; bytes: number }
+  readonly thresholds: Thresholds
+  readonly memoryLimit: MemoryLimit
   readonly #instance: ClientInstance
   readonly #config: MemberConfig
   readonly #subscriptions: Subscriptions
@@ -73,6 +76,8 @@ export class Rebalance {
       messages: config.pullThresholdForQueue,
       bytes: config.pullThresholdSizeForQueue * BYTES_PER_MIB
     }
+    const { pullThresholdSizeForTopic: limitMiB } = config
+    this.memoryLimit = new MemoryLimit(limitMiB > 0 ? limitMiB * BYTES_PER_MIB : Infinity)
   }
 
   /** A broker refused a pull because it does not know our subscription; reports the reason. */
@@ -196,7 +201,7 @@ export class Rebalance {
     if (count > 0) {
       if (pullThresholdForTopic > 0) this.thresholds.messages = Math.max(1, Math.floor(pullThresholdForTopic / count))
       if (pullThresholdSizeForTopic > 0) {
-        this.thresholds.bytes = Math.max(1, Math.floor(pullThresholdSizeForTopic / count)) * BYTES_PER_MIB
+        this.thresholds.bytes = Math.floor((pullThresholdSizeForTopic * BYTES_PER_MIB) / count)
       }
     }
     this.#subscriptions.renew(topic)

@@ -4,6 +4,9 @@ import { once } from 'node:events'
 import { decodeProperties } from '../../../../ts/message/properties.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { ScriptedQueue, hang } from '../../helpers/scripted-queue.js'
+import { withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const later = (): string => 'RECONSUME_LATER'
 

@@ -6,6 +6,9 @@ import type { MessageExt, PushConsumerOptions } from '../../../../ts/index.js'
 import { ConfigError, PushConsumer } from '../../../../ts/index.js'
 import { timers } from '../../../../ts/timers.js'
 import { ScriptedQueue } from '../../helpers/scripted-queue.js'
+import { withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const of = (topic: string): MessageExt => ({ topic }) as MessageExt
 const nothing = (): undefined => undefined
@@ -41,7 +44,8 @@ describe('handlers of subscriptions', () => {
 })
 
 const handler = ({ value }: { value: unknown }) => value
-const tagged = (tags: string | undefined): MessageExt => ({ topic: 'Jobs', tags, body: Buffer.from('7') }) as MessageExt
+const tagged = (tags: string | undefined): MessageExt =>
+  ({ topic: 'Jobs', tags, bodyView: Buffer.from('7') }) as MessageExt
 const set = (listeners: Listeners, given: Record<string, unknown>) =>
   listeners.setHandlers('Jobs', parseTagHandlers('Jobs', given), undefined)
 

@@ -12,7 +12,9 @@ import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { settle } from '../../helpers/fake-remoting.js'
 import { range, recordsAt } from '../../helpers/records.js'
-import { mockTimers } from '../../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const FROM = { brokerName: 'a', offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
 

@@ -4,6 +4,9 @@ import { describe, it } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import type { PushConsumerOptions } from '../../../../ts/index.js'
 import { ScriptedQueue } from '../../helpers/scripted-queue.js'
+import { withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 for (const orderly of [false, true]) {
   /** Delivers a message for each result, and returns what hooks saw of the calls and what was reported. */

@@ -13,7 +13,9 @@ import { encodeQueueTable, parseQueueTable } from '../../../../ts/route/queue-ta
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
 import { recordsAt } from '../../helpers/records.js'
-import { mockTimers } from '../../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 interface Fixture {
   readonly remoting: FakeRemoting

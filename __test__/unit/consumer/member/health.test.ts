@@ -6,8 +6,10 @@ import { ConnectionError } from '../../../../ts/errors.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
 import { recordsAt } from '../../helpers/records.js'
-import { mockTimers } from '../../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 import { ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
+
+withEndlessSlices()
 
 describe('the health of a consumer', () => {
   it('is bad while pulls are refused, and good as soon as they work again', async t => {

@@ -7,6 +7,9 @@ import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf } from '../../helpers/fake-remoting.js'
 import { ScriptedQueue, jsonResponse } from '../../helpers/scripted-queue.js'
+import { withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 describe('a new group that begins at the end', () => {
   it('gets the first message of an empty queue that comes while it asks where to begin', async () => {

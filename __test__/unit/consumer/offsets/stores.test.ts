@@ -13,6 +13,9 @@ import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { readOptions } from '../../../../ts/options.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
+import { withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 const MQ = new MessageQueue('T', 'a', 1)
 const OTHER = new MessageQueue('T', 'a', 2)

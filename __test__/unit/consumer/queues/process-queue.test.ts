@@ -86,13 +86,16 @@ describe('the process queue', () => {
     }
   })
 
-  it('counts messages and bytes that are not done, each once', () => {
+  it('counts messages that are not done, each once, and their response until the last is done', () => {
     const messages = messagesAt(0, 1, 2)
-    const queue = queueWith(messages)
-    assert.deepEqual([queue.messageCount, queue.messageBytes, queue.maxSpan], [3, 15, 2])
+    const queue = queueWith([])
+    queue.put(messages, 500)
+    assert.deepEqual([queue.messageCount, queue.heldBytes, queue.maxSpan], [3, 500, 2])
     queue.remove([messages[1]!])
-    queue.remove([messages[1]!])
-    assert.deepEqual([queue.messageCount, queue.messageBytes], [2, 10])
+    queue.remove([messages[1]!, messages[0]!])
+    assert.deepEqual([queue.messageCount, queue.heldBytes], [1, 500])
+    queue.remove([messages[2]!])
+    assert.equal(queue.heldBytes, 0)
   })
 
   it('takes no message twice', () => {

@@ -5,6 +5,9 @@ import { ConnectionError, MessagesExpiredError } from '../../../../ts/index.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import { recordsAt } from '../../helpers/records.js'
 import { MASTER, SLAVE, ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
+import { withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 describe('a slave that lags behind', () => {
   for (const [code, remark, next] of [

@@ -7,8 +7,10 @@ import { ConnectionError } from '../../../../ts/errors.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
 import { recordsAt } from '../../helpers/records.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
-import { mockTimers } from '../../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
 import { MASTER, SLAVE, ScriptedQueue } from '../../helpers/scripted-queue.js'
+
+withEndlessSlices()
 
 type Queue = { topic: string; brokerName: string; queueId: number }
 

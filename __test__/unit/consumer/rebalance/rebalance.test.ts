@@ -9,7 +9,9 @@ import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import type { FakePull } from '../../helpers/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../helpers/fake-remoting.js'
 import { recordsAt } from '../../helpers/records.js'
-import { mockTimers } from '../../helpers/mock-timers.js'
+import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
+
+withEndlessSlices()
 
 /** A consumer of a topic T with two queues on one broker, whose group has the members that the test says. */
 class Member {

@@ -1,0 +1,48 @@
+import type { MemberConfig } from '../config/options.js'
+import type { ProcessQueue } from './process-queue.js'
+
+/** A response is inflated in one go and held as a whole, so it stays this small even if its queue has more room. */
+const MAX_RESPONSE_BYTES = 4 * 1024 * 1024
+/** A smaller pull is not worth its request. */
+const MIN_RESPONSE_BYTES = 16 * 1024
+
+/** The limits of one queue. They depend on the number of queues. */
+export interface Thresholds {
+  messages: number
+  bytes: number
+}
+
+/** How much a pull asks for. */
+export interface PullSize {
+  readonly count: number
+  /** See `PullRequest.roomBytes`. */
+  readonly roomBytes: number
+  /** What the response will take if the broker has enough messages. */
+  readonly expectedBytes: number
+}
+
+/** What a queue's reader knows before a pull. */
+export interface QueueState {
+  readonly queue: ProcessQueue
+  /** How many messages the broker has beyond the reader. */
+  readonly behind: number
+  /** The mean size of a message in the last response, with its body inflated; undefined before the first. */
+  readonly messageBytes: number | undefined
+}
+
+/** The count grows while the consumer is behind, as far as flow control leaves room. */
+export function pullSizeOf(
+  config: MemberConfig,
+  thresholds: Thresholds,
+  maxSpan: number,
+  { queue, behind, messageBytes }: QueueState
+): PullSize {
+  const freeCount = Math.min(thresholds.messages - queue.messageCount, maxSpan - queue.maxSpan)
+  const wanted = Math.max(config.pullBatchSize, Math.min(config.catchUpBatchSize ?? 0, behind, freeCount))
+  const freeBytes = Math.max(MIN_RESPONSE_BYTES, thresholds.bytes - queue.heldBytes)
+  const roomBytes = Math.min(freeBytes, Math.max(MAX_RESPONSE_BYTES, config.pullBatchSizeInBytes))
+  if (messageBytes === undefined) return { count: wanted, roomBytes, expectedBytes: MAX_RESPONSE_BYTES }
+  // Brokers count compressed bytes. What does not fit once it is inflated would have to be fetched again.
+  const count = Math.max(1, Math.min(wanted, Math.floor(roomBytes / messageBytes)))
+  return { count, roomBytes, expectedBytes: count * messageBytes }
+}
