@@ -96,6 +96,11 @@ async function growthOf(name: string, size: 'Large' | 'Spread'): Promise<number>
   return (await held!) - base
 }
 
+function consumerOf(consumerGroup: string, options = {}): PushConsumer {
+  const namesrvAddr = server.nameServerAddress
+  return new PushConsumer({ namesrvAddr, consumerGroup, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', ...options })
+}
+
 before(async () => {
   server = await startServer()
   await fill('Small', 200)
@@ -149,11 +154,6 @@ describe('a push consumer', () => {
     const grown = await growthOf('a listener', 'Spread')
     assert.ok(grown > 1 && grown < 3 * LIMIT_MIB, `${Math.round(grown)} MiB`)
   })
-
-  function consumerOf(consumerGroup: string, options = {}): PushConsumer {
-    const namesrvAddr = server.nameServerAddress
-    return new PushConsumer({ namesrvAddr, consumerGroup, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', ...options })
-  }
 
   it('gets messages that are larger than its whole limit', async () => {
     await using consumer = consumerOf('tight', { pullThresholdSizeForTopic: 1 })

@@ -12,6 +12,8 @@ export function pushClient({ subscriber, options, listener }: Member): ConsumerC
     ...options,
     ...(subscriber.isBroadcast ? { messageModel: 'BROADCASTING' } : { maxReconsumeTimes: attempts - 1 }),
     ...(subscriber.isPop && { consumeMode: 'POP', invisibleTimeMs: INVISIBLE_MS }),
+    // Less than a first pull reserves, so that queues wait for each other.
+    ...((kind === 'batch' || kind === 'keyed') && { pullThresholdSizeForTopic: 1 }),
     consumeMessageBatchMaxSize: kind === 'batch' ? 3 : 1,
     suspendCurrentQueueTimeMillis: 20
   })

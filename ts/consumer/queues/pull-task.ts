@@ -179,7 +179,8 @@ export class PullTask implements QueueReader {
     const mayWait = this.error === undefined && (slave || this.maxOffset !== undefined)
     // A pull that has reserved memory must not wait at the broker, because other queues may wait for that memory.
     const longPoll = mayWait && !(memoryLimit.isSet && this.#hasBacklog)
-    const reservedBytes = longPoll || isProbe ? 0 : expectedBytes
+    // For the same reason a broker that has failed, and may hang again, gets none.
+    const reservedBytes = longPoll || isProbe || this.error !== undefined ? 0 : expectedBytes
     const fields = isProbe
       ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset), generation)
       : pullFields(config, mq, subscription, {
