@@ -40,9 +40,25 @@ pub(crate) struct OrderInfo {
     /// The offsets whose next delivery does not count as an attempt.
     #[serde(skip)]
     handed_back: Vec<i64>,
-    /// Its consumer starts a message only when the one before is finished.
     #[serde(skip)]
-    is_in_turn: bool,
+    pace: Pace,
+    /// The last offset that may have caused a crash which has not been counted against a message yet.
+    #[serde(skip)]
+    last_suspect: Option<i64>,
+}
+
+/// How a consumer goes through a batch. That decides which message loses an attempt when the batch expires.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Pace {
+    /// It may start all messages at once, so each loses one.
+    #[default]
+    AtOnce,
+    /// It starts a message when the one before is acknowledged, so the first unacknowledged one was running.
+    AfterAck,
+    /// It starts a message when the one before is finished, so any unacknowledged one may have been running. They
+    /// become suspects, and are delivered with [`AfterAck`](Self::AfterAck) next. If that batch expires at a suspect,
+    /// both crashes count against it.
+    AheadOfAcks,
 }
 
 impl OrderInfos {
@@ -106,18 +122,51 @@ impl OrderInfo {
         }
     }
 
-    pub(crate) fn taken_in_turn(self, is_in_turn: bool) -> Self {
-        Self { is_in_turn, ..self }
+    pub(crate) fn taken_at(self, pace: Pace) -> Self {
+        Self { pace, ..self }
     }
 
-    /// A message that was in the previous batch counts as redelivered, unless the attempt is the same or it had not had its turn.
+    pub(crate) fn pace(&self) -> Pace {
+        self.pace
+    }
+
+    /// A message that was in the previous batch counts as redelivered, unless the attempt is the same or the [`Pace`]
+    /// spares it.
     pub(crate) fn after(self, previous: &Self) -> Self {
         let is_new_attempt = !previous.is_attempt(self.attempt_id.as_deref());
-        let was_started = |offset| !previous.is_in_turn || previous.pending().next() == Some(offset);
-        let increment = |offset| i32::from(is_new_attempt && was_started(offset) && !previous.is_handed_back(offset));
+        let has_expired = |offset| is_new_attempt && !previous.is_handed_back(offset);
+        let first_expired = previous.pending().next().filter(|offset| has_expired(*offset));
+        let is_unexplained = previous.pace == Pace::AheadOfAcks && previous.pending().count() > 1;
+        let (cause, last_suspect) = match first_expired {
+            None => (None, previous.last_suspect),
+            Some(_) if is_unexplained => (None, previous.pending().last()),
+            Some(offset) => (Some(offset), None),
+        };
+        let increment = |offset| match previous.pace {
+            Pace::AtOnce => i32::from(has_expired(offset)),
+            _ if cause == Some(offset) => 1 + i32::from(previous.has_suspect_from(offset)),
+            _ => 0,
+        };
         let repeated = self.all_offsets().filter(|offset| previous.contains(*offset));
         let counted = repeated.map(|offset| (offset, previous.redeliveries(offset).saturating_add(increment(offset))));
-        Self { redeliveries: counted.collect(), ..self }
+        let mut next = Self { redeliveries: counted.collect(), last_suspect, ..self };
+        let is_suspect = |offset| next.has_suspect_from(offset) || next.redeliveries(offset) > 0;
+        if next.pace == Pace::AheadOfAcks && next.all_offsets().any(is_suspect) {
+            next.pace = Pace::AfterAck;
+        }
+        next
+    }
+
+    /// Whether this message or a later one may have caused a crash that has not been counted yet.
+    pub(crate) fn has_suspect_from(&self, offset: i64) -> bool {
+        self.last_suspect.is_some_and(|last| offset <= last)
+    }
+
+    /// Notes how many attempts a pending message has used, including the retries that its consumer made by itself.
+    pub(crate) fn count_attempts(&mut self, offset: i64, used: i32) {
+        if self.pending().any(|other| other == offset) {
+            self.redeliveries.insert(offset, used.max(self.redeliveries(offset)));
+        }
     }
 
     fn all_offsets(&self) -> impl Iterator<Item = i64> {

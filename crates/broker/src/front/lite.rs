@@ -9,7 +9,7 @@ use rocketmq_broker_core::meta::lite::MemberId;
 use rocketmq_broker_core::metrics::lite::{self, Listing};
 use rocketmq_broker_core::ops::backlog::check_may_block;
 use rocketmq_broker_core::ops::lite::members::{Action, Start, Subscribing, dispatch_again, subscribe};
-use rocketmq_broker_core::ops::lite::pop::{Popper, pop_or_hold};
+use rocketmq_broker_core::ops::lite::pop::{Pace, Popper, pop_or_hold};
 use rocketmq_broker_core::ops::pop::hold::OnPopped;
 use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped};
 use rocketmq_broker_core::ops::tickets::Ticket;
@@ -106,6 +106,7 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         subscription: pop::subscription(core, &fields.topic, "", None)?,
         queue_id: None,
         max_messages: fields.max_msg_num.try_into().unwrap_or_default(),
+        min_priority: 0,
         invisible_time: fields.invisible_time,
         wait: Duration::from_millis(fields.poll_time.try_into().unwrap_or_default()),
         from_start: true,
@@ -128,7 +129,12 @@ pub(super) fn pop_lite_message(mut call: Call<'_>) -> Handled {
         })
     };
     let max_names = fields.max_names.map(|count| count.try_into().unwrap_or_default());
-    let popper = Popper { client: (&*fields.client_id).into(), has_names: fields.has_names, max_names };
+    let pace = match (max_names, fields.runs_ahead) {
+        (None, _) => Pace::AtOnce,
+        (Some(_), Some(true)) => Pace::AheadOfAcks,
+        (Some(_), _) => Pace::AfterAck,
+    };
+    let popper = Popper { client: (&*fields.client_id).into(), has_names: fields.has_names, max_names, pace };
     let popped = pop_or_hold(core, pop, popper, &mut session.records, later)?;
     popped.map_or(Ok(()), |popped| write(&popped, &session.records, (serialize_type, opaque), out))
 }
@@ -157,6 +163,10 @@ fn write(
         order_count_info: Some(counts.join(";").into()),
     });
     write_gaps(popped, &mut frame);
+    if !popped.messages.is_empty() {
+        let marks = popped.messages.iter().map(|message| if message.is_suspect { '1' } else { '0' });
+        frame.ext_str("suspects", &marks.collect::<String>());
+    }
     let body = frame.begin_body();
     popped.messages.iter().for_each(|message| body.extend_from_slice(&records[message.record.clone()]));
     frame.finish().map_err(Refusal::system_error)

@@ -2,7 +2,7 @@
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
-use rocketmq_broker_core::ops::lite::ack::GroupTopic;
+use rocketmq_broker_core::ops::lite::ack::{Attempts, GroupTopic};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_broker_core::ops::{ack, lite};
 use rocketmq_codec::body::{BatchAck, BatchAckMessageRequestBody};
@@ -81,8 +81,9 @@ pub(super) fn change_invisible_time(mut call: Call<'_>) -> Handled {
     let fields: AckMessageRequestHeader<'_> = header(call.request)?;
     let ((topic, handle), invisible_time) = (handle_of(&fields)?, needed(fields.invisible_time, "invisibleTime")?);
     let (core, group) = (call.core, &*fields.consumer_group);
+    let attempts = fields.used_attempts.map_or(Attempts::of(fields.suspend), Attempts::Used);
     let (renewed, ticket) = match lite_place(core, &fields) {
-        Some(place) => lite::ack::change_invisible_time(core, place, &handle, invisible_time, fields.suspend)
+        Some(place) => lite::ack::change_invisible_time(core, place, &handle, invisible_time, attempts)
             .map(|changed| (changed, Ticket::default())),
         _ if fields.failure.is_some() || fields.failed == Some(true) => {
             ack::retry_after(core, group, topic, &handle, invisible_time, fields.failure.as_deref())

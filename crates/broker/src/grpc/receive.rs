@@ -109,6 +109,7 @@ pub(super) async fn receive(call: &Call, request: ReceiveMessageRequest) -> Outc
             subscription: Arc::clone(&receiver.subscription),
             queue_id: None,
             max_messages: (request.batch_size as usize).min(MAX_MESSAGES),
+            min_priority: 0,
             invisible_time,
             wait,
             from_start: false,
@@ -251,7 +252,8 @@ async fn pop_batch(
     channel.expects_messages.store(false, Ordering::Release);
     let popped = match is_lite {
         true => {
-            let popper = lite::pop::Popper { client: (&*call.client.id).into(), has_names: false, max_names: None };
+            let (client, pace) = ((&*call.client.id).into(), lite::pop::Pace::AtOnce);
+            let popper = lite::pop::Popper { client, has_names: false, max_names: None, pace };
             lite::pop::pop_or_hold(&call.grpc.core, request, popper, &mut records, later)
         }
         false => pop_or_hold(&call.grpc.core, request, &mut records, later),

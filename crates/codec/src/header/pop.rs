@@ -32,7 +32,8 @@ headers! {
         order: bool = "order" or false,
         /// An orderly pop with the id of the previous one gets the same batch again.
         attempt_id: Option<Cow<'a, str>> = "attemptId",
-        /// The client renews the invisible time of its messages. This and the next three are extensions that Apache's broker ignores.
+        /// The client renews the invisible time of its messages. This and the next four are extensions that Apache's
+        /// broker ignores.
         renews: Option<bool> = "renews",
         /// How long the client waits for the response, in milliseconds.
         timeout: Option<i64> = "timeout",
@@ -40,6 +41,8 @@ headers! {
         ends_held: Option<bool> = "endsHeld",
         /// The response is to list the messages that the group has missed.
         reports_gaps: Option<bool> = "reportsGaps",
+        /// A pop that goes by priority and does not wait takes no message below this one.
+        min_priority: Option<i32> = "minPriority",
     }
 
     /// Request header of POP_LITE_MESSAGE (200070), `PopLiteMessageRequestHeader.java`.
@@ -62,6 +65,9 @@ headers! {
         has_names: bool = "hasNames" or false,
         /// Not Apache's: the member can start this many names at once, and takes the messages of each one after the other.
         max_names: Option<i32> = "maxNames",
+        /// Not Apache's: the member waits for an acknowledgement only after the messages that the response marks in
+        /// `suspects`.
+        runs_ahead: Option<bool> = "runsAhead",
         /// As in [`PopMessageRequestHeader`].
         reports_gaps: Option<bool> = "reportsGaps",
     }
@@ -95,7 +101,7 @@ headers! {
     }
 
     /// Request header of ACK_MESSAGE (200051), `AckMessageRequestHeader.java`. CHANGE_MESSAGE_INVISIBLETIME (200053) adds the last
-    /// five fields.
+    /// six fields.
     pub struct AckMessageRequestHeader<'a> {
         /// Consumer group.
         consumer_group: Cow<'a, str> = "consumerGroup",
@@ -119,6 +125,8 @@ headers! {
         failed: Option<bool> = "failed",
         /// The client will change the invisible time again before it ends. An extension too.
         renews: Option<bool> = "renews",
+        /// The attempts that a message of a lite topic has used in all. It overrides `suspend`. An extension too.
+        used_attempts: Option<i32> = "usedAttempts",
     }
 
     /// Response header of 200053, `ChangeInvisibleTimeResponseHeader.java`: the fields of the new handle.

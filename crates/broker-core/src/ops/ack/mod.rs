@@ -12,7 +12,7 @@ use rocketmq_codec::message::{ReceiptHandle, RetryKind};
 use rocketmq_codec::{Refusal, response_code};
 
 use super::lite;
-use super::lite::ack::GroupTopic;
+use super::lite::ack::{Attempts, GroupTopic};
 use super::pop::check_invisible_time;
 use super::send::back::to_dead_letters;
 use super::send::check::no_such_group;
@@ -169,7 +169,8 @@ fn change<'a>(
 ) -> Result<(ReceiptHandle<'a>, Ticket), Refusal> {
     if is_lite(core, group, handle) {
         let place = GroupTopic { group, parent: topic, name: &lite::ack::name_of(core, group, topic, handle)? };
-        let changed = lite::ack::change_invisible_time(core, place, handle, invisible_time, redelivery.is_suspended)?;
+        let attempts = Attempts::of(redelivery.is_suspended);
+        let changed = lite::ack::change_invisible_time(core, place, handle, invisible_time, attempts)?;
         return Ok((changed, Ticket::default()));
     }
     check_invisible_time(invisible_time)?;

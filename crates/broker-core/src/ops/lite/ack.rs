@@ -97,7 +97,8 @@ pub fn ack(
                     let remark = format!("offset {offset} is not in the last batch of lite topic {name} of {parent}");
                     Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
                 })?;
-                (next, batch.info.pending().next().is_none())
+                // A finished batch stays while it knows of suspects that it was too short to include.
+                (next, batch.info.pending().next().is_none() && !batch.info.has_suspect_from(next))
             }
             // A restart or a failover has lost the batch.
             None if offset == committed && handle.visible_at() > now_ms => (offset + 1, true),
@@ -120,14 +121,32 @@ pub fn ack(
     outcome?
 }
 
-/// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. Its lite topic is closed until then. With
-/// `suspend` the redelivery does not count as an attempt.
+/// What the next delivery of a message does to its count of attempts.
+#[derive(Debug, Clone, Copy)]
+pub enum Attempts {
+    /// It counts as a redelivery.
+    OneMore,
+    /// The count stays.
+    Same,
+    /// The member has retried it by itself, and so many are used in all.
+    Used(i32),
+}
+
+impl Attempts {
+    /// For a request that has only Apache's flag `suspend`.
+    pub fn of(suspend: bool) -> Self {
+        if suspend { Self::Same } else { Self::OneMore }
+    }
+}
+
+/// Makes a message visible `invisible_time` milliseconds from now, and returns its new handle. Its lite topic is closed
+/// until then.
 pub fn change_invisible_time<'a>(
     core: &Core,
     GroupTopic { group, parent, name }: GroupTopic<'_>,
     handle: &ReceiptHandle<'a>,
     invisible_time: i64,
-    suspend: bool,
+    attempts: Attempts,
 ) -> Result<ReceiptHandle<'a>, Refusal> {
     check_invisible_time(invisible_time)?;
     let (name, now_ms) = (SmolStr::from(name), core.clock.now_ms());
@@ -137,6 +156,10 @@ pub fn change_invisible_time<'a>(
         let Some(batch) = group.batches.get_mut(&name).filter(|batch| batch.info.pop_time == handle.pop_time) else {
             return;
         };
+        if let Attempts::Used(used) = attempts {
+            batch.info.count_attempts(handle.queue_offset, used);
+        }
+        let suspend = !matches!(attempts, Attempts::OneMore);
         batch.info.change_invisible_time(handle.queue_offset, invisible_time, suspend, now_ms);
         batch.is_overdue = false;
         if group.reopen_if_due(&name, now_ms) {

@@ -16,6 +16,7 @@ use crate::group::gaps::Gap;
 use crate::group::{ReadAccess, attempts};
 use crate::meta::lite::LiteGroup;
 use crate::meta::order_info::OrderInfo;
+pub use crate::meta::order_info::Pace;
 use crate::ops::backlog::recent_from;
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
@@ -36,9 +37,10 @@ pub struct Popper {
     pub client: SmolStr,
     /// It is refused if the broker knows none of its names, as after its group was deleted.
     pub has_names: bool,
-    /// How many names it can start at once. A member that says so passes the messages of a name to its application one after the other,
-    /// so an expired batch costs only the first unacknowledged one an attempt.
+    /// How many names it can start at once.
     pub max_names: Option<usize>,
+    /// How it goes through the messages of a name.
+    pub pace: Pace,
 }
 
 /// A pop with the member that sent it. Its queue, filter and start do not count.
@@ -47,6 +49,7 @@ struct LitePop {
     client: SmolStr,
     has_names: bool,
     max_names: Option<usize>,
+    pace: Pace,
 }
 
 /// Pops into `records`. Returns `None` if the pop is held or runs on another thread; the callback that `later`
@@ -54,12 +57,12 @@ struct LitePop {
 pub fn pop_or_hold(
     core: &Arc<Core>,
     request: PopRequest,
-    Popper { client, has_names, max_names }: Popper,
+    Popper { client, has_names, max_names, pace }: Popper,
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
     check_amounts(&request)?;
-    let pop = LitePop { request, client, has_names, max_names };
+    let pop = LitePop { request, client, has_names, max_names, pace };
     let hold = |pop: LitePop| {
         let (interest, number) = (pop.request.interest(core), core.waiters.next_number());
         Held::new(core, interest, HeldPop { pop, number, respond: later() })
@@ -231,11 +234,12 @@ impl LitePop {
         let offsets: Vec<_> = read.messages.iter().map(|message| message.offset).collect();
         let PopRequest { attempt_id, invisible_time, .. } = &self.request;
         let info = OrderInfo::new(&offsets, attempt_id.as_deref(), popped.pop_time, *invisible_time, popped.pop_time);
-        let info = info.taken_in_turn(self.max_names.is_some()).after(&previous);
+        let info = info.taken_at(self.pace).after(&previous);
         popped.messages.extend(read.messages.iter().map(|message| PoppedMessage {
             record: message.record.clone(),
             reconsume_times: info.redeliveries(message.offset),
             has_attempt: true,
+            is_suspect: info.pace() != Pace::AheadOfAcks,
             retry: RetryKind::None,
             queue_id: 0,
             start_offset: first.position,

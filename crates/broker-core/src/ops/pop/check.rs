@@ -36,6 +36,9 @@ pub struct PopRequest {
     pub queue_id: Option<i32>,
     /// From 1 to 32. A pop that does not wait may ask for 0, which only stores the first offsets of a new group.
     pub max_messages: usize,
+    /// A pop that goes by priority leaves the messages below this one, because its client can get such elsewhere. It is
+    /// 0 for a pop that waits, which those messages would wake again and again.
+    pub min_priority: i32,
     /// Milliseconds until an unacknowledged message is redelivered.
     pub invisible_time: i64,
     /// How long the pop is held if it finds nothing.
@@ -84,9 +87,19 @@ pub(super) struct CheckedPop {
     pub(super) current_filter: Option<Arc<Subscription>>,
     pub(super) max_retries: i32,
     limits: Option<GroupLimits>,
+    /// The queue of the lowest priority, if the pop goes by priority.
+    lowest_queue: Option<i32>,
+    /// Whether it reads each retry with the first attempts of its priority.
+    ranks_retries: bool,
 }
 
 impl CheckedPop {
+    /// The priority that a queue has for this pop, if it goes by priority.
+    pub(super) fn priority_of(&self, topic: &PopTopic, queue_id: i32) -> Option<i32> {
+        let is_ranked = self.ranks_retries || topic.retry == RetryKind::None;
+        self.lowest_queue.map(|lowest| if is_ranked { (queue_id - lowest).abs() } else { 0 })
+    }
+
     /// What the group's limits allow now; `None` if it has none.
     pub(super) fn allowance<'a>(&self, core: &'a Core, request: &'a PopRequest) -> Option<Allowance<'a>> {
         let attempt_id = request.attempt_id.as_deref().filter(|_| request.orderly);
@@ -109,6 +122,7 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     let priority_factor =
         || group_config.attributes.get(attributes::PRIORITY_FACTOR).and_then(|factor| factor.parse().ok());
     let by_priority = topic.has_priorities() && !request.orderly && percent < priority_factor().unwrap_or(100);
+    let lowest_queue = topic.lowest_queue(&config).filter(|_| by_priority);
     let mut topics = vec![PopTopic { topic, retry: RetryKind::None }];
     topics.extend(retries::pop_topics(&core.meta, group, name).map(|(topic, retry)| PopTopic { topic, retry }));
     let retries_first = match by_priority {
@@ -129,7 +143,8 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
             None => queues.extend((0..count).map(nth)),
         }
     }
-    if retries_first.is_none() {
+    let ranks_retries = retries_first.is_none();
+    if ranks_retries {
         // It is stable, so the retries of a priority stay before its first attempts.
         queues.sort_by_key(|(_, queue_id)| if config.priority_order_asc { -queue_id } else { *queue_id });
     }
@@ -137,7 +152,8 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     let prioritized = reading.map(|reading| stranded::prioritized_topics(&core.groups, &reading)).unwrap_or_default();
     let current_filter = core.clients.consumers.popping(group, &request.subscription);
     let limits = GroupLimits::of(&group_config.attributes);
-    Ok(CheckedPop { topics, queues, prioritized, current_filter, max_retries: group_config.retry_max_times, limits })
+    let max_retries = group_config.retry_max_times;
+    Ok(CheckedPop { topics, queues, prioritized, current_filter, max_retries, limits, lowest_queue, ranks_retries })
 }
 
 /// The finalizer of SplitMix64.

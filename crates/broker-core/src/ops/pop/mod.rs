@@ -52,6 +52,8 @@ pub struct Popped {
     pub revive_queue_id: i32,
     /// Messages left in the queues, whether or not they match the filter.
     pub rest: i64,
+    /// The highest priority among those, if the pop went by priority.
+    pub rest_priority: Option<i32>,
     /// It stopped before the end of a long run of messages that the filter skips.
     pub(super) is_incomplete: bool,
     /// Messages of one queue are consecutive. Empty if nothing was found.
@@ -69,6 +71,8 @@ pub struct PoppedMessage {
     pub reconsume_times: i32,
     /// Whether the group's `retryMaxTimes` allows this delivery. Remoting clients may have a limit of their own.
     pub has_attempt: bool,
+    /// Of a lite topic: its member has to wait for its acknowledgement before it starts the next message.
+    pub is_suspect: bool,
     /// Which topic it was read from.
     pub retry: RetryKind,
     /// Its queue.
@@ -298,12 +302,17 @@ impl<'a> Reading<'a> {
             let (min, max) = store.offsets(&*topic.topic.queue(store, queue_id).map_err(store_error)?);
             let committed = committed.get(&queue_id).copied().filter(|offset| *offset >= 0);
             let mut offset = self.start_offset(topic, queue_id, committed, min..max)?;
-            let has_room = self.popped.messages.len() < self.max_messages;
-            if offset < max && has_room && blocked_for(self.core, self.request, topic.topic.name(), queue_id).is_none()
+            let priority = self.checked.priority_of(topic, queue_id);
+            let is_wanted = self.popped.messages.len() < self.max_messages
+                && priority.is_none_or(|priority| priority >= self.request.min_priority);
+            if offset < max && is_wanted && blocked_for(self.core, self.request, topic.topic.name(), queue_id).is_none()
             {
                 offset = self.read_queue(topic, queue_id, offset)?;
             }
-            self.popped.rest += (max - offset).max(0);
+            if offset < max {
+                self.popped.rest += max - offset;
+                self.popped.rest_priority = self.popped.rest_priority.max(priority);
+            }
         }
         Ok(())
     }
@@ -407,6 +416,7 @@ impl<'a> Reading<'a> {
                 record: at..at + size,
                 reconsume_times: attempts::retries_used(name, record.reconsume_times),
                 has_attempt: true,
+                is_suspect: false,
                 retry: topic.retry,
                 queue_id,
                 start_offset: messages.get(first).map_or(record.queue_offset, |first| first.queue_offset),
