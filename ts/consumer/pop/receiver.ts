@@ -14,6 +14,7 @@ import { reportGaps } from './gaps.js'
 import { Intake } from './intake.js'
 import { Leases } from './leases.js'
 import { PoppedMessages, messagesOf } from './popped-messages.js'
+import { Ranking } from './ranking.js'
 import type { PopResponse } from './requests.js'
 import { MAX_POP_MESSAGES, PopRequests } from './requests.js'
 import { PopRetries } from './retries.js'
@@ -70,6 +71,8 @@ export class PopReceiver implements Popping {
   #reserved = 0
   /** The source that is served first. It rotates, so that one backlog does not starve the others. */
   #turn = 0
+  /** Whether the last poll compared offers. No response ends the wait for a silent broker, so each tick polls again. */
+  #wasContested = false
   #ticks: NodeJS.Timeout | undefined
   #state: 'created' | 'running' | 'stopping' | 'closed' = 'created'
 
@@ -146,7 +149,7 @@ export class PopReceiver implements Popping {
   /** Sends requests now, and waits for those that brokers respond to immediately. */
   async pollNow(): Promise<void> {
     for (const source of this.#sources.all) if (source.error === undefined) this.#endPause(source)
-    this.#poll()
+    this.#poll(true)
     await Promise.all(this.#immediate)
   }
 
@@ -187,21 +190,34 @@ export class PopReceiver implements Popping {
     if (this.#member.suspended || (this.#sink.renews && this.#sink.demand().count <= 0)) this.cancel()
     this.leases.release(this.#sink.withdraw(timers.now() - MAX_WAIT_MS))
     this.leases.renew()
+    if (this.#wasContested) this.wake()
     for (const { subscription } of this.#sources.all) this.#member.stats(subscription.topic).sample(timers.now())
   }
 
-  #poll(): void {
+  /**
+   * @param isLastChance the demand ends with the responses to these requests, so they neither wait for offers nor rely
+   * on them
+   */
+  #poll(isLastChance = false): void {
     if (this.#state !== 'running') return
     const { all } = this.#sources
     const demand = this.#sink.demand()
     const count = this.#member.suspended ? 0 : demand.count
+    const ranking = new Ranking(all, timers.now())
+    const outdated = count > this.#reserved ? ranking.outdated() : []
+    for (const source of outdated) this.#request(source, 0, 0, demand)
+    // Other topics wait too. Otherwise they would take every worker that becomes free.
+    const waits = !isLastChance && (outdated.length > 0 || ranking.awaitsOffer)
+    this.#wasContested = ranking.isContested
     const first = this.#turn
     for (let i = 0; i < all.length; i++) {
       const index = (first + i) % all.length
       const source = all[index]!
       if (source.pause !== undefined) continue
+      if (source.isReady && (waits || ranking.isOutranked(source))) continue
       if (source.isReady && source.hasBacklog) {
-        if (this.#drainBacklog(source, count, demand)) this.#turn = index + 1
+        const minPriority = isLastChance ? 0 : ranking.minPriority(source)
+        if (this.#drainBacklog(source, count, demand, minPriority)) this.#turn = index + 1
       } else if (source.inFlight === 0) {
         if (!source.isReady) this.#request(source, 0, 0, demand)
         else if (count > 0) this.#longPoll(source, count, demand)
@@ -210,12 +226,12 @@ export class PopReceiver implements Popping {
   }
 
   /** Only full requests run in parallel, so that single free slots add up to larger requests. */
-  #drainBacklog(source: Source, count: number, demand: Demand): boolean {
+  #drainBacklog(source: Source, count: number, demand: Demand, minPriority: number): boolean {
     const before = source.inFlight
     while (source.inFlight < MAX_REQUESTS_PER_SOURCE) {
       const wanted = Math.min(count - this.#reserved, MAX_POP_MESSAGES)
-      if (wanted < (source.inFlight === 0 ? 1 : MAX_POP_MESSAGES)) break
-      this.#request(source, wanted, 0, demand)
+      if (wanted < (source.inFlight === source.probes ? 1 : MAX_POP_MESSAGES)) break
+      this.#request(source, wanted, 0, demand, minPriority)
     }
     return source.inFlight > before
   }
@@ -227,7 +243,7 @@ export class PopReceiver implements Popping {
     this.#request(source, share, Math.min(demand.waitMs, isRetryTopic ? RETRY_TOPIC_POLL_MS : LONG_POLL_MS), demand)
   }
 
-  #request(source: Source, maxMessages: number, pollMs: number, { invisibleTimeMs }: Demand): void {
+  #request(source: Source, maxMessages: number, pollMs: number, { invisibleTimeMs }: Demand, minPriority = 0): void {
     const { brokerName, subscription, fromFirstOffset } = source
     const reserved = source.hasBacklog ? maxMessages : 0
     const inFlight = pollMs === 0 ? this.#immediate : this.#longPolls
@@ -235,12 +251,15 @@ export class PopReceiver implements Popping {
     const endsHeld = source.isHeld
     source.isHeld = pollMs > 0
     source.inFlight++
+    if (maxMessages === 0) source.probes++
+    if (pollMs === 0) source.sentMs.push(startMs)
     this.#reserved += reserved
     const request: Promise<void> = this.#requests
       .pop({
         brokerName,
         subscription,
         maxMessages,
+        minPriority,
         invisibleTimeMs,
         pollMs,
         fromFirstOffset,
@@ -254,7 +273,11 @@ export class PopReceiver implements Popping {
         source.isReady = true
         // The group has offsets now, so a queue without one is new.
         source.fromFirstOffset = true
-        source.hasBacklog = response.hasMore && (!isEmpty || maxMessages === 0)
+        const { hasMore, restPriority } = response
+        // If the broker has kept back messages that this request would have taken, only a long poll finds out when they
+        // are free.
+        const isKeptBack = isEmpty && maxMessages > 0 && (restPriority ?? minPriority) >= minPriority
+        source.reported(hasMore && !isKeptBack, restPriority, pollMs === 0 ? timers.now() - startMs : 0)
         if (!isEmpty) return this.#received(source, response, startMs)
         if (pollMs > 0 && timers.now() - startMs < Math.min(pollMs, EARLY_RETURN_MS))
           this.#pause(source, EARLY_RETURN_MS)
@@ -263,6 +286,8 @@ export class PopReceiver implements Popping {
       .catch((error: unknown) => this.#failed(source, toError(error)))
       .finally(() => {
         if (pollMs > 0) source.isHeld = false
+        else source.sentMs.splice(source.sentMs.indexOf(startMs), 1)
+        if (maxMessages === 0) source.probes--
         source.inFlight--
         this.#reserved -= reserved
         inFlight.delete(request)

@@ -36,6 +36,8 @@ export interface Change {
   readonly invisibleTimeMs: number
   /** Whether the next delivery does not count as an attempt. */
   readonly suspend?: boolean
+  /** For a lite topic: how many attempts the message has used in all. Brokers that ignore this go by `suspend`. */
+  readonly usedAttempts?: number
   /** See {@link PopRequest.renews}. */
   readonly renews?: boolean
   /** The time is the delay of a retry, so the message no longer counts toward the group's `maxInFlight`. */
@@ -49,6 +51,8 @@ export interface PopRequest {
   readonly subscription: SubscriptionData
   /** With 0 the broker only validates the request and stores the initial offsets of a new group. */
   readonly maxMessages: number
+  /** Of a priority topic, the broker leaves the jobs below this priority. Apache's broker ignores this. */
+  readonly minPriority: number
   readonly invisibleTimeMs: number
   /** How long the broker may hold the request if it has no messages. */
   readonly pollMs: number
@@ -68,6 +72,8 @@ export interface PopResponse {
   readonly redeliveries?: ReadonlyMap<string, number>
   /** Whether the broker has more messages for the group. */
   readonly hasMore: boolean
+  /** The highest priority among those, if the broker says so. */
+  readonly restPriority: number | undefined
   /** See `reportGaps`. */
   readonly gaps?: string | undefined
 }
@@ -115,11 +121,17 @@ export class PopRequests {
       // Our broker makes messages visible again if it cannot deliver them within this time.
       timeout: timeoutMs,
       reportsGaps: true,
+      ...(request.minPriority > 0 && { minPriority: request.minPriority }),
       ...(request.renews && { renews: true }),
       ...(request.endsHeld && { endsHeld: true })
     }
     const response = await this.#instance.remoting.invoke(address, { code, extFields }, { timeoutMs })
-    const rest = { hasMore: Number(response.extFields['restNum']) > 0, gaps: response.extFields['gaps'] }
+    const { restNum, restPriority, gaps } = response.extFields
+    const rest = {
+      hasMore: Number(restNum) > 0,
+      restPriority: Number(restPriority) >= 0 ? Number(restPriority) : undefined,
+      gaps
+    }
     switch (response.code) {
       case ResponseCode.SUCCESS:
         return {
@@ -178,7 +190,7 @@ export class PopRequests {
 
   /** CHANGE_MESSAGE_INVISIBLETIME (200053). Returns the checkpoint that replaces the given one for this message. */
   async changeInvisibleTime(old: PopCheckpoint, offset: number, change: Change): Promise<PopCheckpoint> {
-    const { invisibleTimeMs: invisibleTime, suspend = false, renews, failed } = change
+    const { invisibleTimeMs: invisibleTime, suspend = false, renews, failed, usedAttempts } = change
     const { brokerName } = old
     const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME
     const failure = change.failure && encodeFailure(change.failure)
@@ -187,6 +199,7 @@ export class PopRequests {
       invisibleTime,
       suspend,
       failure,
+      usedAttempts,
       ...(renews && { renews }),
       ...(failed && { failed })
     }

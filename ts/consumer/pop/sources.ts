@@ -1,7 +1,14 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { PermName } from '../../route/topic-route-data.js'
+import { timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
+
+/** The other brokers of a priority topic wait no longer than this for one that does not respond. */
+const PATIENCE_MS = 500
+/** An offer is trusted for so many round trips, which bounds the share of time that workers wait for offers. */
+const FRESH_ROUND_TRIPS = 10
+const MIN_FRESH_MS = 20
 
 /** One topic on one broker. A POP request reads all of its queues. */
 export class Source {
@@ -13,7 +20,15 @@ export class Source {
   isReady = false
   /** Whether the last response reported more messages. */
   hasBacklog = false
+  /** The highest priority in that backlog, if the broker has said so. */
+  offer: number | undefined
+  /** Until then, its last response stands for what it offers. */
+  freshUntilMs = 0
+  /** When the requests in flight that the broker may not hold were sent, oldest first. */
+  readonly sentMs: number[] = []
   inFlight = 0
+  /** How many of the requests in flight are for zero messages. */
+  probes = 0
   /** Whether the broker may hold a request that this member has not cancelled. */
   isHeld = false
   /** Set while it waits before its next request. */
@@ -24,6 +39,17 @@ export class Source {
     this.subscription = subscription
     this.brokerName = brokerName
     this.fromFirstOffset = fromFirstOffset
+  }
+
+  isResponsive(nowMs: number): boolean {
+    return this.error === undefined && nowMs - (this.sentMs[0] ?? nowMs) < PATIENCE_MS
+  }
+
+  /** Notes what a response says about the backlog. */
+  reported(hasBacklog: boolean, offer: number | undefined, roundTripMs: number): void {
+    this.hasBacklog = hasBacklog
+    this.offer = hasBacklog ? offer : undefined
+    this.freshUntilMs = timers.now() + Math.max(MIN_FRESH_MS, FRESH_ROUND_TRIPS * Math.min(roundTripMs, PATIENCE_MS))
   }
 }
 
