@@ -13,7 +13,7 @@ export interface LiteTopicContext {
   readonly timeoutSignal?: AbortSignal
   /**
    * Pauses this lite topic when the listener returns, and then delivers the same message again. That uses no attempt. Other lite
-   * topics continue, unless 10,000 messages are waiting in this member.
+   * topics continue, unless 10,000 messages or 64 MiB are waiting in this member.
    *
    * @param ms from 0 to 43200000 (12 hours)
    * @throws InvalidArgumentError

@@ -4,6 +4,12 @@ import { PoppedMessages } from '../pop/popped-messages.js'
 /** The unfinished messages of one lite topic. */
 export class HeldName extends PoppedMessages {
   readonly messages = new Set<MessageExt>()
+  /**
+   * The inflated size of all messages that it was given. They share their memory, so it is free only after the last.
+   */
+  bytes = 0
+  /** Whether each call has to wait until the message before is acknowledged. */
+  awaitsAcks = false
   #calls = 0
 
   /** Returns the messages to the broker, once a running listener call has ended. */

@@ -1,7 +1,6 @@
 import { Backoff } from '../../client/backoff.js'
 import { withoutNamespace } from '../../client/namespace.js'
-import { BrokerError, NotSupportedError, ProtocolError, asRocketMQError } from '../../errors.js'
-import type { MessageExt } from '../../message/message-ext.js'
+import { BrokerError, NotSupportedError, asRocketMQError } from '../../errors.js'
 import { viewRecords } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { inflateRecords } from '../../message/view-record.js'
@@ -11,8 +10,10 @@ import { timers } from '../../timers.js'
 import { Reads } from '../follow/reads.js'
 import type { GroupMember } from '../member/group-member.js'
 import { reportGaps } from '../pop/gaps.js'
-import type { PopCheckpoint } from '../pop/requests.js'
-import { LONG_POLL_MARGIN_MS, MAX_POP_MESSAGES, timesOf } from '../pop/requests.js'
+import { LONG_POLL_MARGIN_MS, timesOf } from '../pop/requests.js'
+import type { Batch } from './batch.js'
+import { batchesOf } from './batch.js'
+import type { PopSize } from './pop-size.js'
 import type { LiteTopicStart } from './start.js'
 import { offsetOptionOf } from './start.js'
 
@@ -34,8 +35,10 @@ export interface LinkOwner {
   readonly names: ReadonlySet<string>
   /** For how many more lite topics it can start a listener call right now. */
   readonly wantedNames: number
-  /** Receives the next messages of one lite topic. */
-  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void
+  /** How many more bytes one pop may add to what it holds. */
+  readonly roomBytes: number
+  readonly popSize: PopSize
+  received(batch: Batch, retryLimit: number): void
 }
 
 /** A member's link to one broker. It keeps the broker's copy of the member's subscriptions up to date, and pops messages. */
@@ -133,20 +136,21 @@ export class Link {
   }
 
   async #receive(): Promise<boolean> {
-    const { member, topic } = this.#owner
+    const { member, topic, popSize } = this.#owner
     const { consumerGroup, invisibleTimeMs: invisibleTime, namespace } = member.config
     const { brokerName } = this
     const extFields = {
       clientId: member.instance.clientId,
       consumerGroup,
       topic,
-      maxMsgNum: MAX_POP_MESSAGES,
+      maxMsgNum: popSize.countFor(this.#owner.roomBytes),
       invisibleTime,
       pollTime: POLL_MS,
       // The broker substitutes its own time.
       bornTime: 0,
       hasNames: this.#owner.names.size > 0,
       maxNames: this.#owner.wantedNames,
+      runsAhead: true,
       reportsGaps: true,
       bname: brokerName
     }
@@ -158,23 +162,19 @@ export class Link {
     if (response.body.length === 0) return false
     const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
     const messages = viewRecords(inflateRecords(response.body), { ...from, topic: withoutNamespace(namespace, topic) })
-    // Each entry is a count of redeliveries, or ends with one.
-    const counts = (response.extFields['orderCountInfo'] ?? '')
-      .split(';')
-      .map(entry => Number(/\d{1,6}$/.exec(entry)?.[0]))
-    const byName = new Map<string, MessageExt[]>()
-    for (const [at, message] of messages.entries()) {
-      if (message.liteOffset === undefined) throw new ProtocolError(`${message.toString()} is in no lite topic`)
-      const name = message.liteTopic!
-      if (byName.get(name)?.push(message) !== undefined) continue
-      byName.set(name, [message])
-      // Apache's broker counts a redelivery against the whole batch, but the later messages were not started.
-      while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
-    }
+    popSize.received(messages)
     const times = timesOf(response, brokerName)
-    const retryLimit = messages.some(each => each.reconsumeTimes > 0) ? await member.retryLimit(brokerName) : Infinity
-    const shared = { brokerName, topic, retryFlag: '0', queueId: 0, startOffset: 0, ...times } as const
-    for (const [liteTopic, own] of byName) this.#owner.received(own, { ...shared, liteTopic }, retryLimit)
+    const batches = batchesOf(messages, response, {
+      brokerName,
+      topic,
+      retryFlag: '0',
+      queueId: 0,
+      startOffset: 0,
+      ...times
+    })
+    const hasRetries = batches.some(batch => batch.messages.some(each => each.reconsumeTimes > 0))
+    const retryLimit = hasRetries ? await member.retryLimit(brokerName) : Infinity
+    for (const batch of batches) this.#owner.received(batch, retryLimit)
     return true
   }
 

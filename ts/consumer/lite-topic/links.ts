@@ -1,18 +1,24 @@
 import { BusyError, ClientStateError, toError } from '../../errors.js'
-import type { MessageExt } from '../../message/message-ext.js'
 import { PermName } from '../../route/topic-route-data.js'
 import { coalesced, timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping } from '../member/popping.js'
-import type { PopCheckpoint } from '../pop/requests.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
+import type { Batch } from './batch.js'
 import type { Change, LinkOwner } from './link.js'
 import { Link, isTransient } from './link.js'
 import type { LiteTopicConsumerConfig } from './options.js'
+import { PopSize } from './pop-size.js'
 import type { LiteService } from './service.js'
 
-/** Bounds the memory of lite topics that wait for a retry or are suspended. */
+/** These bound the memory of lite topics that are slow, wait for a retry or are suspended. Bodies count as inflated. */
 const MAX_HELD_MESSAGES = 10_000
+const MAX_HELD_MIB = 64
+/**
+ * A pop gets at most this part of the free memory, so that a few lite topics with large messages leave some to the
+ * others.
+ */
+const MAX_SHARE = 1 / 8
 
 /** A member's subscriptions, and its links to all brokers of the parent, because a lite topic may be on any of them. */
 export class Links implements Popping, LinkOwner {
@@ -20,6 +26,7 @@ export class Links implements Popping, LinkOwner {
   readonly member: GroupMember
   readonly topic: string
   readonly names: Set<string>
+  readonly popSize = new PopSize()
   readonly #config: LiteTopicConsumerConfig
   readonly #service: LiteService
   readonly #links = new Map<string, Link>()
@@ -29,7 +36,8 @@ export class Links implements Popping, LinkOwner {
   /** A member that has never subscribed may be in a wildcard group, so it accepts messages of any lite topic. */
   #hasSubscribed = false
   #timer: NodeJS.Timeout | undefined
-  #wasFull = false
+  /** Whether it has reported being full, and has stayed so. */
+  #hasReportedFull = false
   #isStopped = false
 
   constructor(
@@ -87,14 +95,20 @@ export class Links implements Popping, LinkOwner {
   readonly wake = coalesced(() => this.#links.forEach(link => link.pop()))
 
   get wantedNames(): number {
-    return this.#timer !== undefined && this.#service.leases.heldCount < MAX_HELD_MESSAGES ? this.#service.capacity : 0
+    return this.#timer !== undefined && !this.#isFull ? this.#service.capacity : 0
   }
 
-  received(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void {
+  /** Every link may have a response on its way. */
+  get roomBytes(): number {
+    return this.#freeBytes * Math.min(MAX_SHARE, 1 / this.#links.size)
+  }
+
+  received(batch: Batch, retryLimit: number): void {
+    const { messages, checkpoint } = batch
     const { leases } = this.#service
     for (const message of messages) leases.hold(message, checkpoint, timers.now())
     if (this.#hasSubscribed && !this.names.has(checkpoint.liteTopic!)) leases.release(messages)
-    else this.#service.add(messages, checkpoint, retryLimit)
+    else this.#service.add(batch, retryLimit)
   }
 
   update(): void {
@@ -132,16 +146,32 @@ export class Links implements Popping, LinkOwner {
     await this.flush()
   }
 
+  get #freeBytes(): number {
+    return MAX_HELD_MIB * 1024 * 1024 - this.#service.heldBytes
+  }
+
+  get #isFull(): boolean {
+    return this.#service.leases.heldCount >= MAX_HELD_MESSAGES || this.#freeBytes <= 0
+  }
+
   #tick(): void {
     this.#service.leases.renew()
-    const isFull = this.#service.leases.heldCount >= MAX_HELD_MESSAGES
-    if (isFull && !this.#wasFull) {
-      const text = `${MAX_HELD_MESSAGES} messages wait for a retry or are suspended, so no other lite topic is fetched; add members`
-      this.member.report(new BusyError(text), 'consuming lite topics')
-    }
-    this.#wasFull = isFull
+    this.#reportFull()
     this.wake()
     for (const link of this.all) link.tick()
+  }
+
+  #reportFull(): void {
+    this.#hasReportedFull &&= this.#isFull
+    const { capacity, concurrency, leases } = this.#service
+    const isTooMany = leases.heldCount >= MAX_HELD_MESSAGES
+    // Large messages also fill the memory while the listener works through them, which is no fault.
+    const isTooLarge = this.#freeBytes <= 0 && capacity === concurrency
+    if (this.#hasReportedFull || !(isTooMany || isTooLarge)) return
+    this.#hasReportedFull = true
+    const amount = isTooMany ? MAX_HELD_MESSAGES : `${MAX_HELD_MIB} MiB of`
+    const text = `${amount} messages wait for a retry or are suspended, so no other lite topic is fetched; add members`
+    this.member.report(new BusyError(text), 'consuming lite topics')
   }
 
   async #firstSync(link: Link): Promise<void> {

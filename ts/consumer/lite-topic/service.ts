@@ -14,10 +14,10 @@ import type { GroupMember } from '../member/group-member.js'
 import { REFUSED_RETRY_MS } from '../member/send-back.js'
 import { faultOf } from '../pop/intake.js'
 import { Leases } from '../pop/leases.js'
-import type { PopCheckpoint } from '../pop/requests.js'
 import { PopRequests } from '../pop/requests.js'
 import { retryDelayMs } from '../pop/retries.js'
 import type { Arrivals } from '../queues/arrivals.js'
+import type { Batch } from './batch.js'
 import type { LiteTopicContext } from './context.js'
 import { HeldName } from './held-name.js'
 
@@ -29,6 +29,8 @@ type Context = Required<LiteTopicContext>
  */
 export class LiteService extends LaneService<Context> implements Arrivals {
   readonly leases: Leases
+  /** The memory that the messages of all its lite topics take. */
+  heldBytes = 0
   readonly #member: GroupMember
   readonly #config: CallSetup['config']
   readonly #names = new Map<string, HeldName>()
@@ -60,7 +62,7 @@ export class LiteService extends LaneService<Context> implements Arrivals {
   }
 
   /** Takes the next messages of one lite topic. The caller already holds their leases. */
-  add(messages: readonly MessageExt[], checkpoint: PopCheckpoint, retryLimit: number): void {
+  add({ messages, checkpoint, isSuspect }: Batch, retryLimit: number): void {
     if (this.stopped) return this.leases.release(messages)
     const name = checkpoint.liteTopic!
     const [first] = this.#names.get(name)?.messages ?? []
@@ -73,15 +75,20 @@ export class LiteService extends LaneService<Context> implements Arrivals {
       else if (fault !== undefined) this.#faults.set(message, fault)
       return fault !== 'skip'
     })
+    if (wanted.length === 0) return
+    const bytes = messages.reduce((sum, { storeSize }) => sum + storeSize, 0)
     for (const message of wanted) held.messages.add(message)
-    if (wanted.length > 0) this.#names.set(name, held)
+    held.awaitsAcks ||= isSuspect
+    held.bytes += bytes
+    this.heldBytes += bytes
+    this.#names.set(name, held)
     this.take(wanted, held)
   }
 
   /** Returns the messages of a lite topic to the broker. A running listener call continues. */
   drop(name: string): void {
     this.#names.get(name)?.drop()
-    this.#names.delete(name)
+    this.#forget(name)
     this.endPause(name)
   }
 
@@ -122,11 +129,14 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     }
   }
 
-  /** A crash uses an attempt of the first unacknowledged message, so the next call waits for the acknowledgement. */
+  /**
+   * In a suspect batch a crash counts against the first unacknowledged message, so the next call waits for the
+   * acknowledgement.
+   */
   protected override advance(lane: OrderlyLane): void {
-    const { messages, dropped } = lane.processQueue as HeldName
-    if (messages.size === 0 && !dropped) this.#names.delete(lane.id!)
-    if (messages.size === 0) return this.schedule(lane)
+    const { messages, dropped, awaitsAcks } = lane.processQueue as HeldName
+    if (messages.size === 0 && !dropped) this.#forget(lane.id!)
+    if (messages.size === 0 || !awaitsAcks) return this.schedule(lane)
     void this.leases.finished.then(() => this.resume(lane))
   }
 
@@ -140,6 +150,11 @@ export class LiteService extends LaneService<Context> implements Arrivals {
 
   protected pauseOf(_context: Context, [message]: readonly MessageExt[]): number {
     return this.isDoomed(message!) ? REFUSED_RETRY_MS : retryDelayMs(this.#config.retry, message!, this.#member.report)
+  }
+
+  #forget(name: string): void {
+    this.heldBytes -= this.#names.get(name)?.bytes ?? 0
+    this.#names.delete(name)
   }
 }
 

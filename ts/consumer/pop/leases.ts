@@ -29,6 +29,8 @@ function ageMs({ popTime, invisibleTime }: PopCheckpoint): number {
 class Lease {
   checkpoint: PopCheckpoint
   readonly offset: number
+  /** The attempts that the broker knows the message to have used. */
+  readonly usedAttempts: number
   /** The invisible time that a renewal asks for. */
   readonly invisibleTimeMs: number
   /** When the checkpoint was received, and when it expires, by the local monotonic clock. */
@@ -38,9 +40,10 @@ class Lease {
   changing: Promise<void> | undefined
   state: 'open' | 'expired' | 'acknowledged' | 'postponed' = 'open'
 
-  constructor(checkpoint: PopCheckpoint, offset: number, nowMs: number) {
+  constructor(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number) {
     this.checkpoint = checkpoint
-    this.offset = offset
+    this.offset = checkpoint.liteTopic === undefined ? message.queueOffsetNumber : message.liteOffset!
+    this.usedAttempts = message.reconsumeTimes
     this.invisibleTimeMs = checkpoint.invisibleTime
     this.sinceMs = nowMs
     this.expiresAtMs = nowMs + checkpoint.invisibleTime - ageMs(checkpoint)
@@ -79,8 +82,7 @@ export class Leases {
   }
 
   hold(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number): void {
-    const offset = checkpoint.liteTopic === undefined ? message.queueOffsetNumber : message.liteOffset!
-    this.#held.set(message, new Lease(checkpoint, offset, nowMs))
+    this.#held.set(message, new Lease(message, checkpoint, nowMs))
   }
 
   holds(message: MessageExt): boolean {
@@ -113,7 +115,8 @@ export class Leases {
     for (const message of messages) {
       const lease = this.#held.get(message)
       this.#held.delete(message)
-      if (lease !== undefined && timers.now() < lease.expiresAtMs) changes.push(this.#change(message, lease, RELEASE))
+      if (lease === undefined || timers.now() >= lease.expiresAtMs) continue
+      changes.push(this.#change(message, lease, releaseOf(message, lease)))
     }
     if (changes.length === 0) return
     this.#track(Promise.all(changes), 'handing messages back; they will be redelivered after their invisible time')
@@ -235,6 +238,15 @@ export class Leases {
     this.#inFlight.add(settled)
     return settled
   }
+}
+
+/**
+ * A message of a lite topic is retried by its member, so the broker learns of those attempts when it gets the message
+ * back. One that does not know `usedAttempts` counts a single attempt.
+ */
+function releaseOf({ reconsumeTimes }: MessageExt, { checkpoint, usedAttempts }: Lease): Change {
+  if (checkpoint.liteTopic === undefined || reconsumeTimes === usedAttempts) return RELEASE
+  return { invisibleTimeMs: 0, usedAttempts: reconsumeTimes }
 }
 
 function lateAckError(message: MessageExt): Error {

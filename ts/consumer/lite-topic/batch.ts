@@ -1,0 +1,42 @@
+import { ProtocolError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import type { RemotingCommand } from '../../remoting/types.js'
+import type { PopCheckpoint } from '../pop/requests.js'
+
+/** The next messages of one lite topic. */
+export interface Batch {
+  readonly messages: MessageExt[]
+  readonly checkpoint: PopCheckpoint
+  /** Whether the broker would count a crash against the first unacknowledged message. */
+  readonly isSuspect: boolean
+}
+
+/**
+ * Divides the messages of a response by lite topic, and sets their counts of attempts.
+ *
+ * @throws ProtocolError if one is in no lite topic
+ */
+export function batchesOf(
+  messages: readonly MessageExt[],
+  { extFields }: RemotingCommand,
+  shared: PopCheckpoint
+): Batch[] {
+  const { orderCountInfo = '', suspects } = extFields
+  // Each entry is a count of redeliveries, or ends with one.
+  const counts = orderCountInfo.split(';').map(entry => Number(/\d{1,6}$/.exec(entry)?.[0]))
+  const isMixed = messages.some(({ liteTopic }) => liteTopic !== messages[0]!.liteTopic)
+  const batches = new Map<string, Batch>()
+  for (const [at, viewed] of messages.entries()) {
+    if (viewed.liteOffset === undefined) throw new ProtocolError(`${viewed.toString()} is in no lite topic`)
+    const liteTopic = viewed.liteTopic!
+    // A lite topic that waits must not keep the messages of the others in memory.
+    const message = isMixed ? viewed.clone() : viewed
+    if (batches.get(liteTopic)?.messages.push(message) !== undefined) continue
+    // A broker that does not mark suspects always goes by the acknowledgements.
+    const isSuspect = suspects?.[at] !== '0'
+    batches.set(liteTopic, { messages: [message], checkpoint: { ...shared, liteTopic }, isSuspect })
+    // Apache's broker counts a redelivery against the whole batch, but the later messages were not started.
+    while (message.reconsumeTimes < counts[at]!) message.countRedelivery()
+  }
+  return [...batches.values()]
+}
