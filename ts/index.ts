@@ -181,6 +181,7 @@ export type { ControllerCallOptions, Readiness, ReplicaAdmin } from './admin/rep
 export type { ClientAdmin, ConsumerInfo, ProducerInfo } from './admin/clients.js'
 export type { ClientConnection, GroupMembers, GroupSubscription } from './admin/group-members.js'
 export type { GroupConfig, GroupSettings } from './admin/group-settings.js'
+export type { GroupTopicSettings } from './admin/group-topic-settings.js'
 export type { GroupLimitSettings, GroupLimits } from './admin/group-limit-settings.js'
 export type { GroupLimitState } from './client/group-limits.js'
 export type { LiteGroupSettings } from './admin/lite-group-settings.js'

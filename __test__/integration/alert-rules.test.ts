@@ -1,21 +1,13 @@
 /** The Prometheus alert rules in examples/deployment. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type TestContext, describe, it } from 'node:test'
+import { describe, it } from 'node:test'
 import { startServer } from '../../ts/index.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
+import { promtool } from './helpers/promtool.js'
 
 const rules = join(repositoryRoot, 'examples/deployment/chart/files/alerts.yaml')
-
-/** Skips the test if promtool is not installed, unless REQUIRE_PROMTOOL is set. */
-function promtool(t: TestContext, ...args: string[]): void {
-  const { error, status, stdout, stderr } = spawnSync('promtool', args, { encoding: 'utf8' })
-  if (error !== undefined && !process.env['REQUIRE_PROMTOOL']) return t.skip('promtool is not installed')
-  assert.ifError(error)
-  assert.equal(status, 0, stdout + stderr)
-}
 
 describe('the alert rules', () => {
   it('and the dashboard use only metrics that the broker exports', async () => {

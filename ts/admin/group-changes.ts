@@ -5,30 +5,60 @@ import type { GroupLimitSettings } from './group-limit-settings.js'
 import { limitAttributeChanges, setsLimit } from './group-limit-settings.js'
 import type { GroupSettings } from './group-settings.js'
 import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings } from './group-settings.js'
+import type { GroupTopicSettings } from './group-topic-settings.js'
+import { topicAttributeChanges } from './group-topic-settings.js'
 import type { LiteGroupSettings } from './lite-group-settings.js'
 import { liteAttributeChanges } from './lite-group-settings.js'
 import { readParentInfo } from './lite-groups.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { hasResponseCode } from './requests.js'
 
+/** All that can be set on a group. */
+type AllGroupSettings = GroupSettings & GroupLimitSettings & GroupTopicSettings & LiteGroupSettings
+
 /** A group that is to be created. */
 export interface NewGroup {
   readonly name: string
-  readonly settings: GroupSettings & GroupLimitSettings & LiteGroupSettings
+  readonly settings: AllGroupSettings
   /** Of the request. */
   readonly body: object
 }
 
+/** The given settings that brokers keep as fields of a group. @throws InvalidArgumentError */
+export function fieldChanges(settings: AllGroupSettings): GroupSettings {
+  const {
+    liteParent: _parent,
+    liteMode: _mode,
+    maxInFlight: _max,
+    rateLimit: _rate,
+    topics: _topics,
+    ...others
+  } = settings
+  return givenGroupSettings(others)
+}
+
+/** The changes for those that they keep as attributes. @param present undefined for a new group @throws InvalidArgumentError */
+export function attributeChanges(
+  group: string,
+  settings: AllGroupSettings,
+  present?: Readonly<Record<string, string>>
+): object {
+  return {
+    ...liteAttributeChanges(group, settings, present),
+    ...limitAttributeChanges(settings, present),
+    ...topicAttributeChanges(settings, present)
+  }
+}
+
 /** @throws InvalidArgumentError if the name or a setting is invalid */
-export function newGroup(name: string, settings: NewGroup['settings']): NewGroup {
-  const { liteParent, liteMode: _mode, maxInFlight: _max, rateLimit: _rate, ...others } = settings
-  const attributes = { ...liteAttributeChanges(checkedGroup(name), settings), ...limitAttributeChanges(settings) }
+export function newGroup(name: string, settings: AllGroupSettings): NewGroup {
+  const attributes = attributeChanges(checkedGroup(name), settings)
   // Apache's SDKs keep the order of a lite topic only in an orderly group.
-  const lite = liteParent !== undefined && { consumeMessageOrderly: true }
+  const lite = settings.liteParent !== undefined && { consumeMessageOrderly: true }
   return {
     name,
     settings,
-    body: { ...GROUP_DEFAULTS, ...lite, ...givenGroupSettings(others), attributes, groupName: name }
+    body: { ...GROUP_DEFAULTS, ...lite, ...fieldChanges(settings), attributes, groupName: name }
   }
 }
 
@@ -45,7 +75,13 @@ export async function createGroup(
   await Promise.all(brokers.map(({ address }) => putGroup(requests, address, body, options)))
 }
 
-export function checkSupported(requests: AdminRequests, brokers: readonly BrokerAt[], settings: GroupSettings): void {
+export function checkSupported(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  settings: AllGroupSettings
+): void {
+  // Apache's 4.x would ignore the attribute. Other brokers that do not know it refuse it.
+  if (settings.topics?.length) requests.require5x(brokers, 'group setting topics')
   for (const name of ['consumeMessageOrderly', 'consumeTimeoutMinute'] as const) {
     if ((settings[name] ?? GROUP_DEFAULTS[name]) !== GROUP_DEFAULTS[name])
       requests.require5x(brokers, `group setting ${name}`)

@@ -2,6 +2,8 @@ import { checkGroup } from '../client/validators.js'
 import { InvalidArgumentError, toError } from '../errors.js'
 import type { GroupLimits } from './group-limit-settings.js'
 import { limitsOf } from './group-limit-settings.js'
+import type { GroupTopicSettings } from './group-topic-settings.js'
+import { topicSettingsOf } from './group-topic-settings.js'
 import type { LiteGroupSettings } from './lite-group-settings.js'
 import { liteSettingsOf } from './lite-group-settings.js'
 import type { ResponseBody } from './response-body.js'
@@ -31,7 +33,10 @@ export interface GroupSettings {
 }
 
 /** The settings of a group on one broker. */
-export type GroupConfig = Required<GroupSettings> & LiteGroupSettings & GroupLimits & { readonly group: string }
+export type GroupConfig = Required<GroupSettings> &
+  LiteGroupSettings &
+  GroupLimits &
+  GroupTopicSettings & { readonly group: string }
 
 /** Built-in groups (`common/MixAll.java#PREDEFINE_GROUP_SET`). */
 const PREDEFINED: ReadonlySet<string> = new Set([
@@ -76,7 +81,8 @@ export function groupConfig(response: ResponseBody): GroupConfig {
     group: response.text('groupName'),
     ...(Object.fromEntries(settings) as Required<GroupSettings>),
     ...liteSettingsOf(attributes),
-    ...limitsOf(attributes)
+    ...limitsOf(attributes),
+    ...topicSettingsOf(attributes)
   }
 }
 
@@ -87,7 +93,7 @@ export function givenGroupSettings(settings: GroupSettings): GroupSettings {
     const usual = (GROUP_DEFAULTS as Readonly<Record<string, unknown>>)[name]
     if (usual === undefined) {
       throw new InvalidArgumentError(
-        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}, maxInFlight, rateLimit, liteParent, liteMode`
+        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}, maxInFlight, rateLimit, topics, liteParent, liteMode`
       )
     }
     const fits = typeof usual === 'boolean' ? typeof value === 'boolean' : Number.isInteger(value)

@@ -2,17 +2,25 @@ import { InvalidArgumentError, RouteError } from '../errors.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
-import { checkHasLimits, checkSupported, createGroup, newGroup, putGroup } from './group-changes.js'
+import {
+  attributeChanges,
+  checkHasLimits,
+  checkSupported,
+  createGroup,
+  fieldChanges,
+  newGroup,
+  putGroup
+} from './group-changes.js'
 import type { GroupLimitSettings } from './group-limit-settings.js'
-import { limitAttributeChanges, setsLimit } from './group-limit-settings.js'
+import { setsLimit } from './group-limit-settings.js'
 import type { GroupMembers, GroupSubscription } from './group-members.js'
 import { readMembers, subscriptionOf } from './group-members.js'
 import type { GroupConfig, GroupSettings } from './group-settings.js'
-import { checkedGroup, givenGroupSettings, groupConfig, isGroupOfUser } from './group-settings.js'
+import { checkedGroup, groupConfig, isGroupOfUser } from './group-settings.js'
+import type { GroupTopicSettings } from './group-topic-settings.js'
 import type { GroupLag, QueueTimeSpan } from './lag.js'
 import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
 import type { LiteGroupSettings } from './lite-group-settings.js'
-import { liteAttributeChanges } from './lite-group-settings.js'
 import { readPages } from './pages.js'
 import { REPLAY_LOG_PREFIX } from './replay-log.js'
 import type { AdminCallOptions, AdminRequests, BrokerChoice } from './requests.js'
@@ -72,7 +80,7 @@ export class GroupAdmin {
    */
   async create(
     group: string,
-    settings: GroupSettings & GroupLimitSettings & LiteGroupSettings = {},
+    settings: GroupSettings & GroupLimitSettings & GroupTopicSettings & LiteGroupSettings = {},
     where: BrokerChoice = {}
   ): Promise<void> {
     const wanted = newGroup(group, settings)
@@ -97,11 +105,10 @@ export class GroupAdmin {
    */
   async update(
     group: string,
-    settings: GroupSettings & GroupLimitSettings & LiteGroupSettings,
+    settings: GroupSettings & GroupLimitSettings & GroupTopicSettings & LiteGroupSettings,
     where: BrokerChoice = {}
   ): Promise<void> {
-    const { liteParent: _parent, liteMode: _mode, maxInFlight: _max, rateLimit: _rate, ...others } = settings
-    const changes = givenGroupSettings(others)
+    const changes = fieldChanges(settings)
     const brokers = await this.#requests.chosenOrAll(where, 'shared')
     const present = await Promise.all(brokers.map(({ address }) => this.#find(checkedGroup(group), address, where)))
     const missing = brokers.filter((_broker, at) => present[at] === undefined)
@@ -110,10 +117,10 @@ export class GroupAdmin {
         reason: 'notFound'
       })
     }
-    checkSupported(this.#requests, brokers, changes)
-    const attributes = present
-      .map(config => config?.textEntries('attributes'))
-      .map(own => own && { ...liteAttributeChanges(group, settings, own), ...limitAttributeChanges(settings, own) })
+    checkSupported(this.#requests, brokers, settings)
+    const attributes = present.map(
+      config => config && attributeChanges(group, settings, config.textEntries('attributes'))
+    )
     if (setsLimit(settings))
       await checkHasLimits(
         this.#requests,

@@ -2,6 +2,7 @@
 import { createGroup, newGroup } from '../group-changes.js'
 import { limitAttributeChanges } from '../group-limit-settings.js'
 import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings, isGroupOfUser } from '../group-settings.js'
+import { topicAttributeChanges } from '../group-topic-settings.js'
 import { liteAttributeChanges } from '../lite-group-settings.js'
 import { type Path, checkAt, mistake } from './paths.js'
 import { type Placement, describePlaced, planPlaced, readPlacements } from './placement.js'
@@ -13,6 +14,7 @@ const FIELDS: Readonly<Record<string, FieldType>> = {
   ...Object.fromEntries(Object.entries(GROUP_DEFAULTS).map(([name, value]) => [name, typeof value as FieldType])),
   maxInFlight: 'number?',
   rateLimit: 'number?',
+  topics: 'texts',
   liteParent: 'text',
   liteMode: 'text',
   brokers: 'texts'
@@ -24,8 +26,7 @@ export function groupEntry(path: Path, name: string, given: unknown): Entry {
   if (isAbsent(path, given)) return { path, isAbsent: true, plan: survey => planDeletion(survey, name) }
   const { brokers, ...wanted } = fieldsAt(path, given, FIELDS)
   for (const [field, value] of Object.entries(wanted)) {
-    const check = field in GROUP_DEFAULTS ? givenGroupSettings : limitAttributeChanges
-    checkAt([...path, field], () => check({ [field]: value }))
+    checkAt([...path, field], () => checkOf(field)({ [field]: value }))
   }
   const plan = async (survey: Survey): Promise<Step[]> => {
     const [{ groups, requests }, { signal }] = [survey.admin, survey.where]
@@ -52,6 +53,11 @@ export function groupEntry(path: Path, name: string, given: unknown): Entry {
   return { path, isAbsent: false, plan }
 }
 
+function checkOf(field: string): (settings: Fields) => unknown {
+  if (field in GROUP_DEFAULTS) return givenGroupSettings
+  return field === 'topics' ? topicAttributeChanges : limitAttributeChanges
+}
+
 function checkLite(path: Path, group: string, wanted: GroupDeclaration, present: Placement): void {
   const [model]: Iterable<GroupDeclaration> = present.values()
   if (model !== undefined && wanted.liteParent !== undefined && wanted.liteParent !== model.liteParent)
@@ -65,7 +71,7 @@ function placements(survey: Survey): Promise<Map<string, Placement>> {
   return survey.list('groups', () =>
     readPlacements(survey, async function* (broker) {
       for await (const { group, ...settings } of survey.admin.groups.configs(broker, survey.where))
-        yield [group, settings]
+        yield [group, { topics: [], ...settings }]
     })
   )
 }
@@ -84,7 +90,10 @@ export async function describeGroups(survey: Survey): Promise<Declared<GroupDecl
     own.map(([name, placement]) => {
       const settings = describePlaced(placement, masters)
       const consumeMessageOrderly = settings['liteParent'] !== undefined
-      return [name, withoutDefaults(settings, { ...GROUP_DEFAULTS, consumeMessageOrderly, liteMode: 'shared' })]
+      return [
+        name,
+        withoutDefaults(settings, { ...GROUP_DEFAULTS, consumeMessageOrderly, liteMode: 'shared', topics: [] })
+      ]
     })
   )
 }

@@ -1,4 +1,5 @@
 /** Topics and groups exist on each broker by themselves, so a change may concern only some brokers. */
+import { isDeepStrictEqual } from 'node:util'
 import { compareText } from '../../message/message-queue.js'
 import { type Path, mistake } from './paths.js'
 import { type Step, type Survey, differences } from './section.js'
@@ -91,6 +92,8 @@ export async function readPlacements(
 /** The settings on which its brokers agree, so that applying them changes nothing, and the brokers unless it is on all. */
 export function describePlaced(placement: Placement, masters: readonly string[]): Fields {
   const [first, ...others] = placement.values()
-  const common = Object.entries(first!).filter(([name, value]) => others.every(other => other[name] === value))
+  const common = Object.entries(first!).filter(([name, value]) =>
+    others.every(other => isDeepStrictEqual(other[name], value))
+  )
   return { ...Object.fromEntries(common), ...(placement.size < masters.length && { brokers: [...placement.keys()] }) }
 }

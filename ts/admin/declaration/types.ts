@@ -1,5 +1,6 @@
 import type { Policy, UserSettings } from '../access.js'
 import type { GroupLimitSettings } from '../group-limit-settings.js'
+import type { GroupTopicSettings } from '../group-topic-settings.js'
 import type { GroupSettings } from '../group-settings.js'
 import type { LiteGroupSettings } from '../lite-group-settings.js'
 import type { QuotaName, WhenFull } from '../quota-settings.js'
@@ -36,7 +37,7 @@ export interface TopicDeclaration extends Omit<TopicSettings, 'attributes'> {
 }
 
 /** A consumer group. */
-export interface GroupDeclaration extends GroupSettings, GroupLimitSettings, LiteGroupSettings {
+export interface GroupDeclaration extends GroupSettings, GroupLimitSettings, GroupTopicSettings, LiteGroupSettings {
   /** The names of the brokers that must have it; of a node's replica groups, all or none. @default all masters of the cluster */
   readonly brokers?: readonly string[]
 }

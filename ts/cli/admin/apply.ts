@@ -84,7 +84,7 @@ function settingText({ name, from, to }: ChangedSetting, isNew: boolean): string
 }
 
 function valueText(value: unknown): string {
-  if (value === undefined) return 'none'
+  if (value === undefined || (Array.isArray(value) && value.length === 0)) return 'none'
   const text = typeof value === 'string' ? value : Array.isArray(value) ? value.join(', ') : JSON.stringify(value)
   return text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}…` : text
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::group_limits::{self, GroupLimits};
 use super::retention::{self, RESERVE_TIME, RETENTION_MS};
-use super::{deduplication, lite};
+use super::{deduplication, group_topics, lite};
 
 /// Attribute values by name.
 pub type Attributes = BTreeMap<String, String>;
@@ -61,11 +61,15 @@ pub fn alter_group_attributes(current: Option<Attributes>, changes: &Attributes)
         PRIORITY_FACTOR => Err("value is not in range(0, 100)".to_owned()),
         group_limits::MAX_IN_FLIGHT => value.map_or(Ok(()), |value| group_limits::parse_in_flight(value).map(drop)),
         group_limits::RATE => value.map_or(Ok(()), |value| group_limits::parse_rate(value).map(drop)),
+        group_topics::TOPICS => Ok(()),
         _ => lite::verify_group_attribute(key, value),
     })?;
     if GroupLimits::of(&attributes).is_some() && attributes.contains_key(lite::BIND_TOPIC) {
         let (in_flight, rate) = (group_limits::MAX_IN_FLIGHT, group_limits::RATE);
         return Err(format!("a lite group cannot have {in_flight} or {rate}; limit each of its consumers instead"));
+    }
+    if attributes.contains_key(group_topics::TOPICS) && attributes.contains_key(lite::BIND_TOPIC) {
+        return Err(format!("a lite group cannot have {}, because it reads its parent only", group_topics::TOPICS));
     }
     Ok(attributes)
 }

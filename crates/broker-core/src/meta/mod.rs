@@ -9,6 +9,7 @@ pub(crate) mod deduplication;
 pub mod delay_offsets;
 pub(crate) mod generation;
 pub(crate) mod group_limits;
+pub(crate) mod group_topics;
 pub(crate) mod groups;
 pub(crate) mod journal;
 pub(crate) mod last_backup;

@@ -6,6 +6,7 @@ use rocketmq_codec::message::RetryKind;
 
 use super::lite::{Progress, progress_of_all};
 use crate::context::Core;
+use crate::meta::group_topics;
 use crate::names;
 use crate::stats::page::{Kind, Page, flag};
 
@@ -50,6 +51,9 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
     let mut pairs: BTreeSet<(String, String)> = core.meta.offsets.pairs().collect();
     for (group, view) in core.clients.consumers.views() {
         pairs.extend(view.subscriptions.into_keys().map(|topic| (group.clone(), topic)));
+    }
+    for config in core.meta.groups.names().iter().filter_map(|group| core.meta.groups.get(group)) {
+        pairs.extend(group_topics::of(&config.attributes).map(|topic| (config.group_name.clone(), topic.to_owned())));
     }
     let lite = progress_of_all(core);
     pairs.extend(lite.keys().cloned());
@@ -106,6 +110,8 @@ fn lag(core: &Core, (group, topic): (String, String), lite: Option<Progress>) ->
         let offset = committed.get(&queue_id).copied().filter(|offset| *offset >= 0).unwrap_or(min);
         all.expired += (min - offset).max(0);
         let consumed = offset.clamp(min, max);
+        // What the group's filter rejects is no work, although the group has not committed past it yet.
+        let max = core.waiters.waiting_at(&all.group, &all.topic, queue_id).map_or(max, |at| at.clamp(consumed, max));
         let pulled = known.known_stats().map_or(-1, |stats| stats.pulled_to(&all.group, queue_id)).clamp(consumed, max);
         let waits_ms = |offset| match core.store.store_timestamp_at(&all.topic, queue_id, offset) {
             Ok(Some(stored_ms)) if offset < max => now_ms - stored_ms,

@@ -15,6 +15,9 @@ use crate::context::Core;
 use crate::pipeline::throttle::MAX_WAIT;
 use crate::pipeline::waiters::{Interest, Waiter};
 
+/// How long after its arrival a pull may keep its group's offset behind what it has read. The next pull commits that offset.
+pub(super) const COMMIT_TIME: Duration = Duration::from_millis(500);
+
 /// The result of one read.
 pub(super) enum Outcome<T> {
     Found(T),
@@ -67,6 +70,8 @@ pub(super) struct Held<R> {
     pub(super) interest: Interest,
     pub(super) request: R,
     _share: Share,
+    /// The uptime at which it was first held.
+    since: Duration,
     /// It has found nothing before, so it is a long poll even when its deadline has come.
     has_waited: bool,
     slowed: Option<Slowed>,
@@ -85,7 +90,8 @@ struct Slowed {
 impl<R: Request> Held<R> {
     pub(super) fn new(core: &Arc<Core>, interest: Interest, request: R) -> Box<Self> {
         let _share = core.waiters.shares.take(interest.channel.holder(), 1);
-        Box::new(Self { core: Arc::downgrade(core), interest, request, _share, has_waited: false, slowed: None })
+        let since = core.clock.uptime();
+        Box::new(Self { core: Arc::downgrade(core), interest, request, _share, since, has_waited: false, slowed: None })
     }
 
     pub(super) fn wait(mut self: Box<Self>, core: &Arc<Core>) {
@@ -210,6 +216,14 @@ impl<R: Request> Waiter for Held<R> {
             return self.read(&core, false, records);
         }
         true
+    }
+
+    /// Its group can commit past the message only after a response. That comes with the next scan for deadlines, so that a flow of
+    /// such messages does not cost a request for each.
+    fn pass_over(&mut self) {
+        if !self.interest.group.is_empty() {
+            self.interest.deadline = self.interest.deadline.min(self.since + COMMIT_TIME);
+        }
     }
 
     fn end(self: Box<Self>) {

@@ -11,13 +11,10 @@ use super::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_co
 use super::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use crate::context::Core;
 use crate::ops::backlog::{is_old, overload, read_in_background};
-use crate::ops::held::{Held, Outcome, Request, Turn};
+use crate::ops::held::{COMMIT_TIME, Held, Outcome, Request, Turn};
 use crate::ops::quotas::reads;
 use crate::pipeline::store_error;
-use crate::pipeline::waiters::NotWaiting;
-
-/// How long after its arrival a pull may stream. The next pull commits the group's offset, which should not lag by much more.
-const STREAM_TIME: Duration = Duration::from_millis(500);
+use crate::pipeline::waiters::{NotWaiting, Waiter};
 
 /// Pulls at most about `max_bytes` into `records`. Returns `None` if the pull is held or read by another thread; the callback that `later` creates gets the result then.
 pub fn pull_or_hold(
@@ -71,7 +68,7 @@ pub fn pull_or_hold(
         && request.has_flag(pull_sys_flag::STREAM)
         && core.meta.is_master()
         && core.clients.consumers.is_member(&fields.consumer_group, &**channel);
-    let credit = streams.then(|| Credit { until: now + STREAM_TIME, bytes: core.store.limits().max_transfer_bytes() });
+    let credit = streams.then(|| Credit { until: now + COMMIT_TIME, bytes: core.store.limits().max_transfer_bytes() });
     let held = HeldPull { pull: request.into_owned(), empty: pulled, credit, respond: later() };
     match core.waiters.wait(&core.store, &queue, Held::new(core, interest, held)) {
         Ok(()) => {
@@ -158,6 +155,12 @@ impl Request for HeldPull {
     }
 
     fn enter(mut held: Box<Held<Self>>, core: &Arc<Core>) {
+        // A filter on properties has to read the messages that it rejects.
+        if held.request.empty.code == response_code::PULL_RETRY_IMMEDIATELY
+            && held.request.pull.header.queue_offset > held.interest.offset
+        {
+            held.pass_over();
+        }
         let header = &held.request.pull.header;
         held.interest.offset = header.queue_offset;
         // The client's next pull meets whatever keeps this one from waiting.

@@ -58,6 +58,8 @@ pub(crate) trait Waiter: Send {
     fn wake(self: Box<Self>, buffer: &mut Vec<u8>) -> bool;
     /// Instead of [`wake`](Self::wake), for one in a line whose client wants nothing more.
     fn end(self: Box<Self>);
+    /// A message has arrived that its filter rejects.
+    fn pass_over(&mut self);
 }
 
 /// Why a waiter was not added.
@@ -228,12 +230,26 @@ impl QueueWaiters {
             };
             woken.extend(waiters.extract_if(.., |waiter| {
                 let Interest { offset, subscription, .. } = waiter.interest();
-                max_queue_offset >= *offset && subscription.filter().is_none_or(|filter| filter.matches(tags_code))
+                if max_queue_offset < *offset {
+                    return false;
+                }
+                let is_wanted = subscription.filter().is_none_or(|filter| filter.matches(tags_code));
+                if !is_wanted {
+                    waiter.pass_over();
+                }
+                is_wanted
             }));
         }
         drop(topics);
         self.wake(woken, buffer);
         self.serve(lines, buffer);
+    }
+
+    /// The offset at which a group's pull waits for a queue. Its filter has rejected the messages from there on.
+    pub(crate) fn waiting_at(&self, group: &str, topic: &str, queue_id: i32) -> Option<i64> {
+        let topics = self.topics.lock();
+        let interests = topics.get(topic)?.get(&queue_id)?.iter().map(|waiter| waiter.interest());
+        interests.filter(|interest| interest.group == group).map(|interest| interest.offset).max()
     }
 
     /// A request that reads the same number before it looks for a reset and after it has begun to wait has missed none.
