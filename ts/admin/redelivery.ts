@@ -43,12 +43,12 @@ interface SentIds {
   readonly offsetMsgId: string
 }
 
-/** Sends a new message. @param extra flags and encoded properties that applications cannot set */
+/** Sends a new message. @param extra flags and encoded properties that applications cannot set, and the broker to try first */
 export async function sendMessage(
   requests: AdminRequests,
   message: Message,
   { signal }: AdminCallOptions,
-  extra = { sysFlag: 0, properties: '' }
+  extra: { sysFlag: number; properties: string; brokerName?: string | undefined } = { sysFlag: 0, properties: '' }
 ): Promise<SentIds> {
   const { topic, flag, body } = message
   const msgId = createUniqueId(Date.now())
@@ -60,7 +60,7 @@ export async function sendMessage(
   const sent = requests.instance.innerProducer.send(
     topic,
     { ...fields, copyId, maxReconsumeTimes: MAX_RECONSUME_TIMES },
-    { checksPriority: jobFieldsOf(message)?.includes('priority') === true }
+    { brokerName: extra.brokerName, checksPriority: jobFieldsOf(message)?.includes('priority') === true }
   )
   return { msgId, offsetMsgId: await abortable('sending the message', sent, signal) }
 }
@@ -81,7 +81,9 @@ export function sendCopy(
   const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, priority, properties })
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
-  return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties })
+  // The broker takes the schedule of an ordinary user's copy from the stored message, so it has to be the one that has that.
+  const brokerName = message.schedule && message.brokerName
+  return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties, brokerName })
 }
 
 /** Sends a copy of a dead letter to its original topic. */

@@ -44,6 +44,8 @@ impl Setter {
             | name::TIMER_ROLL_TIMES
             | name::RETRIED
             | name::COPY_ID
+            | name::FIRST_POSITION
+            | name::SCHEDULE_CLAIMED
             | name::INNER_MULTI_QUEUE_OFFSET => Self::Broker,
             name::RETRY_TOPIC | name::DLQ_ORIGIN_TOPIC | name::DLQ_ORIGIN_MESSAGE_ID => Self::Consumer,
             name::SCHEDULE | name::SCHEDULE_DUE_MS | name::SCHEDULE_MISSED => Self::Producer,

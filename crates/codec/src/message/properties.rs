@@ -34,6 +34,14 @@ pub mod name {
     pub const SCHEDULE_DUE_MS: &str = "__SCHEDULE_DUE_MS";
     /// An extension: how many due times directly before that one got no message; absent if none.
     pub const SCHEDULE_MISSED: &str = "__SCHEDULE_MISSED";
+    /// An extension: the broker's mark on a failed message whose schedule only an ordinary user vouches for.
+    pub const SCHEDULE_CLAIMED: &str = "__SCHEDULE_CLAIMED";
+    /// An extension: the id of the first message that a copy repeats.
+    pub const ORIGINAL_MSG_ID: &str = "__ORIGINAL_MSG_ID";
+    /// An extension: the topic and the id of the dead letter that a copy repeats, joined by a slash.
+    pub const REPLAY_OF: &str = "__REPLAY_OF";
+    /// An extension: where in the commit log the message was that a POP retry repeats.
+    pub const FIRST_POSITION: &str = "__FIRST_POSITION";
     /// Delay level.
     pub const DELAY: &str = "DELAY";
     /// Topic of a message on its way through a retry topic.

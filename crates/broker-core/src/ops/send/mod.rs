@@ -5,6 +5,7 @@ pub mod back;
 pub(super) mod check;
 pub mod recall;
 mod request;
+mod schedule;
 pub mod transaction;
 
 use std::borrow::Cow;
@@ -249,6 +250,7 @@ impl SendBatch {
             Setter::of_send(request.topic, request.options.is_ordinary_user),
             &mut self.properties,
         );
+        self.properties.extend(schedule::properties_for(core, request, source, request.body)?);
         let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
         // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
         parsed.no_wait &= !is_retry;
@@ -394,6 +396,10 @@ impl SendBatch {
         for element in batch::iter(request.body) {
             let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
                 let mut properties = sender.permitted(&element.properties);
+                if let Some(added) = schedule::properties_for(core, request, &element.properties, element.body)? {
+                    properties::iter(&added)
+                        .for_each(|(name, value)| properties::set(properties.to_mut(), name, value));
+                }
                 if topic.start_time(&properties).is_some() {
                     return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a batch cannot have __STARTDELIVERTIME"));
                 }
