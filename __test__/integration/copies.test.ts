@@ -127,6 +127,31 @@ describe('a purge', { concurrency: true }, () => {
     assert.deepEqual(consumer.bodies, ['failed', 'later'])
   })
 
+  it('counts and drops the POP retries of older jobs, although they were stored again after its time', async () => {
+    await using t = await setUp()
+    const worker = await t.worker()
+    const retriesBefore = async (before: number) =>
+      (await t.admin.topics.purge(topic, { before, dryRun: true })).waiting?.retries
+    await t.send('old')
+    const old = await next(worker)
+    const before = old.storeTimestamp + 1
+    t.server.clock.advance('1s')
+    await t.send('young')
+    let jobs = [old, await next(worker)]
+    for (let attempt = 0; attempt < 2; attempt++) {
+      for (const job of jobs) await worker.nack(job, { delayMs: 1_000 })
+      t.server.clock.advance('2s')
+      jobs = [await next(worker), await next(worker)]
+    }
+    assert.deepEqual([await retriesBefore(before), await retriesBefore(2 ** 45)], [1, 2])
+    assert.equal((await t.admin.topics.purge(topic, { before })).waiting?.retries, 1)
+    assert.equal((await t.admin.topics.purge(topic, { before, includeWaiting: true })).waiting?.retries, 1)
+    for (const job of jobs) await worker.nack(job, { delayMs: 1_000 })
+    t.server.clock.advance('2s')
+    assert.equal((await next(worker)).body.toString(), 'young')
+    assert.deepEqual([await retriesBefore(before), await retriesBefore(2 ** 45)], [undefined, 1])
+  })
+
   it('does not undo the recall of a timer that was stored again since', async () => {
     await using t = await setUp(ONE_QUEUE, { recallMessageEnable: true })
     const { recallHandle } = await t.send('recalled', { delayMs: 3 * DAY_MS })

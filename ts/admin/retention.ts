@@ -68,7 +68,7 @@ export interface PurgeOptions extends AdminCallOptions {
    * Also drops the delayed messages and retries that were stored before that time. Dead letters stay.
    *
    * The broker stores a message with a long delay again every 2 days, and `before` is compared with the latest of those
-   * times. A popped job stays in its topic until its first retry is due, so until then a purge drops it even without this option.
+   * times. A POP retry is as old as its job. A popped job stays in its topic until its first retry is due, so until then a purge drops it even without this option.
    * @default false
    */
   readonly includeWaiting?: boolean | undefined
@@ -127,7 +127,9 @@ export async function purgeTopic(
     )
   }
   const bodies = options.dryRun ? previews : await ask(RequestCode.PURGE_TOPIC, options.includeWaiting === true)
-  const waiting = waitingIn(previews.map(body => body.object('waiting')))
+  // Counted again, because a popped job may have moved from the topic to a retry topic since the preview.
+  const counts = options.dryRun || options.includeWaiting ? previews : await ask(RequestCode.GET_TOPIC_STORAGE, true)
+  const waiting = waitingIn(counts.map(body => body.object('waiting')))
   return { ...sumOf(bodies.map(body => body.numbers(COUNTS))), brokers: namesOf(masters), ...(waiting && { waiting }) }
 }
 

@@ -133,7 +133,9 @@ pub(crate) fn mark_as_sent(message_properties: &mut String, topic: &Topic) -> bo
     if is_ambiguous {
         properties::append(message_properties, name::RETRY_TOPIC, topic.name());
     }
-    properties::remove(message_properties, name::ORIGIN_GROUP) || is_ambiguous
+    // A dead letter that is sent back starts anew, and must not be dropped by an earlier purge.
+    let had_position = properties::remove(message_properties, name::FIRST_POSITION);
+    properties::remove(message_properties, name::ORIGIN_GROUP) || had_position || is_ambiguous
 }
 
 /// The topic that a send to a retry topic means by its origin, if that is another. Java's orderly consumer leaves out its namespace.

@@ -22,6 +22,7 @@ pub(crate) struct Origin<'a> {
     pub(crate) priority: Option<i32>,
     /// Whether it only cancels a timer.
     pub(crate) is_recall: bool,
+    first_position: Option<&'a str>,
 }
 
 impl<'a> Origin<'a> {
@@ -34,8 +35,9 @@ impl<'a> Origin<'a> {
             name::UNIQ_KEY,
             PRIORITY,
             name::TIMER_DEL_UNIQKEY,
+            name::FIRST_POSITION,
         ];
-        let [waited_for, failed_in, letter_of, group, id, priority, recalled] =
+        let [waited_for, failed_in, letter_of, group, id, priority, recalled, first_position] =
             properties::bytes_of_each(message_properties, wanted).map(|value| str::from_utf8(value?).ok());
         let place = waited_for.filter(|_| names::WAITING_TOPICS.contains(&stored_in)).unwrap_or(stored_in);
         let letter_of = letter_of.filter(|_| place.starts_with(names::DLQ_GROUP_TOPIC_PREFIX));
@@ -50,6 +52,7 @@ impl<'a> Origin<'a> {
             id,
             priority: priority.and_then(|text| text.parse().ok()).filter(|priority| *priority >= 0),
             is_recall: recalled.is_some() && stored_in == names::TIMER_TOPIC,
+            first_position,
         }
     }
 
@@ -79,12 +82,20 @@ impl<'a> Origin<'a> {
         [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC].contains(&self.stored_in)
     }
 
+    /// The position of the commit log by which a purge of its topic judges the record at `position`. A POP retry is as old as the
+    /// message that it repeats: each attempt stores it again, so it would escape a purge whose time was chosen just before.
+    pub(crate) fn first_position(&self, position: i64) -> i64 {
+        self.first_position.filter(|_| self.popped_by.is_some()).and_then(|text| text.parse().ok()).unwrap_or(position)
+    }
+
     /// Whether it is a delayed message or a retry, at this position of the commit log, that a purge has dropped with its topic's messages.
     /// A recall stays, because its timer may have been stored again since.
     pub(crate) fn is_purged(&self, store: &MessageStore, position: i64) -> bool {
         (self.is_delayed() || self.retried_by().is_some())
             && !self.is_recall
-            && [self.topic(), self.place].iter().any(|topic| position < store.cutoff(&copies_of(topic)))
+            && [(self.topic(), self.first_position(position)), (self.place, position)]
+                .iter()
+                .any(|(topic, position)| *position < store.cutoff(&copies_of(topic)))
     }
 }
 

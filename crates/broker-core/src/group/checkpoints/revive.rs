@@ -193,6 +193,7 @@ fn copy_messages(
             properties::set(&mut text, name::FIRST_POP_TIME, &checkpoint.pop_time.to_string());
         }
         properties::set(&mut text, name::ORIGIN_GROUP, group);
+        properties::set(&mut text, name::FIRST_POSITION, &copied.first_position(entry.physical_offset).to_string());
         if let Some(reason) = checkpoint.failure() {
             failure::record(&mut text, reason);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
-use rocketmq_store::{Keep, StoreError, TopicUsage, copies_of};
+use rocketmq_store::{Keep, MessageStore, StoreError, TopicUsage, copies_of};
 use serde::Serialize;
 
 use super::background::in_background;
@@ -106,7 +106,24 @@ pub fn preview_purge(
 /// The positions of the delayed messages and retries of a topic that were stored before a time, and that no purge has dropped yet.
 fn waiting_before(core: &Core, topic: &str, before_ms: i64) -> Result<Range<i64>, StoreError> {
     let end_of = |end: i64, place: String| Ok::<_, StoreError>(end.max(position_at(core, &place, before_ms)?));
-    Ok(core.store.cutoff(&copies_of(topic))..waiting_copies::places(core, topic).try_fold(0, end_of)?)
+    // The message that a POP retry repeats may be purged already, so that only the log knows where it was.
+    let in_log = log_position_at(&core.store, before_ms)?;
+    let mut places = waiting_copies::places(core, topic).chain([topic.to_owned()]);
+    Ok(core.store.cutoff(&copies_of(topic))..places.try_fold(in_log, end_of)?)
+}
+
+/// A position after the last record of the log that was stored before a time, and not after any later one; 0 without such a record.
+fn log_position_at(store: &MessageStore, before_ms: i64) -> Result<i64, StoreError> {
+    let near = store.position_at_time(before_ms)?;
+    let mut end = if near > store.min_physical_offset() { near } else { 0 };
+    store.walk_log(near, u64::MAX, |record| {
+        let is_before = record.store_timestamp() < before_ms;
+        if is_before {
+            end = record.physical_offset() + 1;
+        }
+        is_before
+    })?;
+    Ok(end)
 }
 
 /// The position before which the messages of a topic were stored before a time, also after the clock was ahead.

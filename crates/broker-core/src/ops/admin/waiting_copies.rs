@@ -1,6 +1,6 @@
 //! The delayed messages and the retries of a topic, which wait in other topics. A purge counts them, and drops them on request.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 
 use rocketmq_codec::message::properties::{self, java_string_hash, name};
@@ -53,6 +53,8 @@ pub(super) fn places(core: &Core, topic: &str) -> impl Iterator<Item = String> {
 pub(super) fn count(core: &Core, topic: &str, positions: Range<i64>) -> Attempt<WaitingCopies> {
     // A timer has several records once it was rolled or recalled.
     let (mut counts, mut timers) = (WaitingCopies::default(), HashMap::new());
+    // A POP retry that is revived meanwhile is seen twice.
+    let mut popped = HashSet::new();
     counts.is_partial = !visit(core, topic, positions, MAX_EXAMINED, |record, _| {
         let origin = Origin::of(record);
         match origin.id.filter(|_| origin.place == topic && record.topic == names::TIMER_TOPIC) {
@@ -61,14 +63,18 @@ pub(super) fn count(core: &Core, topic: &str, positions: Range<i64>) -> Attempt<
                 *timers.entry((id.to_owned(), due)).or_default() |= origin.is_recall;
             }
             None if origin.place == topic => counts.delayed += 1,
-            None => counts.retries += 1,
+            None => {
+                let first = |group: &str| (group.to_owned(), origin.first_position(record.physical_offset));
+                counts.retries += usize::from(origin.popped_by.is_none_or(|group| popped.insert(first(group))));
+            }
         }
     })?;
     counts.delayed += timers.values().filter(|is_recalled: &&bool| !**is_recalled).count();
     Ok(counts)
 }
 
-/// Shows `each` the records of those at these positions, decoded and as bytes. Returns false if it has stopped at its `limit`. Blocks.
+/// Shows `each` the records of those whose [first position](Origin::first_position) is among these, decoded and as bytes. Returns
+/// false if it has stopped at its `limit`. Blocks.
 pub(super) fn visit(
     core: &Core,
     topic: &str,
@@ -79,11 +85,13 @@ pub(super) fn visit(
     let (Core { store, meta, .. }, retry_topics) = (core, retry_topics(core, topic));
     let mut buffer = Vec::new();
     let mut examine = |position: i64, group: Option<&str>| -> Attempt<bool> {
-        if positions.contains(&position) && limit > 0 {
+        // Only its record tells how old a retry is.
+        if position >= positions.start && (position < positions.end || group.is_some()) && limit > 0 {
             limit -= 1;
             read_record(store, position, &mut buffer)?;
             if let Ok((record, _)) = decode_record(&buffer, false)
                 && let origin = Origin::of(&record)
+                && positions.contains(&origin.first_position(position))
                 && [origin.topic(), origin.place].contains(&topic)
                 && !store.is_deleted(origin.place, position)
                 && group.map_or_else(
@@ -98,6 +106,7 @@ pub(super) fn visit(
     };
     let is_in_range = |entry: &QueueEntry| entry.physical_offset < positions.end;
     for (group, name) in &retry_topics {
+        let is_popped = *name != names::retry_topic(group);
         for queue_id in store.queues_of(name).iter().map(|queue| queue.queue_id()) {
             let unread = meta.offsets.query(group, name, queue_id).unwrap_or(0);
             let in_flight = core.groups.checkpoints.offsets_in_flight(&SourceName::new(group, name, queue_id));
@@ -107,7 +116,7 @@ pub(super) fn visit(
                 }
             }
             visit_entries(store, (name, queue_id), unread, |it| {
-                Ok(is_in_range(it) && examine(it.physical_offset, Some(group))?)
+                Ok((is_popped || is_in_range(it)) && examine(it.physical_offset, Some(group))?)
             })?;
         }
     }
