@@ -85,6 +85,33 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
     assert.deepEqual(member.bodies, ['first', 'old', 'second'])
   })
 
+  it('a broadcasting member reads a topic from its first message that was recreated while it was stopped', async () => {
+    const topic = 'RecreatedStopped'
+    using directory = new TemporaryDirectory()
+    const errors: string[] = []
+    const runUntil = async (body: string): Promise<string[]> => {
+      await using member = await TestConsumer.start(server(), {
+        topic,
+        consumerGroup: topic,
+        instanceName: topic,
+        messageModel: 'BROADCASTING',
+        localOffsetStoreDir: directory.path,
+        onError: error => void errors.push(error.message)
+      })
+      await until(`${body} arrives`, () => member.bodies.includes(body))
+      return member.bodies
+    }
+    await topicWith(producer, topic, 1, ['old'])
+    await runUntil('old')
+    await admin.topics.delete(topic)
+    const [queue] = await topicWith(producer, topic, 1, ['first', 'second'])
+    await untilEndsAt(queue!, 2)
+    assert.deepEqual(await runUntil('second'), ['first', 'second'])
+    await producer.send({ topic, body: 'third' })
+    assert.deepEqual(await runUntil('third'), ['third'])
+    assert.equal(errors.filter(text => text.includes('was recreated')).length, 1)
+  })
+
   it('a new group begins at consumeTimestamp', async () => {
     const [queue] = await topicWith(producer, 'FromTime', 1, ['old', 'old'])
     await sleep(200)

@@ -3,20 +3,26 @@ import { mkdir, open, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { ProtocolError, toError } from '../../errors.js'
-import type { MessageQueue } from '../../message/message-queue.js'
+import { MessageQueue } from '../../message/message-queue.js'
 import { renameFile } from '../../rename.js'
 import { parseOffsetTable } from '../../route/queue-table.js'
+import type { MessageIdentity } from './store.js'
 import { OffsetStore } from './store.js'
+
+/** Our addition to the file, as plain JSON. Apache's client and earlier releases skip it, and drop it when they write. */
+const LAST_MESSAGES = /"lastMessages"\s*:(.*)\}\s*$/s
 
 /**
  * The offsets of a broadcasting consumer, stored locally in `offsets.json` in Apache's format
  * (`client/consumer/store/LocalFileOffsetStore.java`). The previous version is kept as `.bak`. Completed writes survive
- * a power failure.
+ * a power failure. The file also names the last message that was read from each queue, because no broker removes these
+ * offsets when it deletes a topic or is restored.
  */
 export class LocalFileOffsetStore extends OffsetStore {
   readonly #path: string
   /** The contents of the file. */
   readonly #stored = new Map<string, { mq: MessageQueue; offset: number }>()
+  readonly #lastMessages = new Map<string, MessageIdentity | undefined>()
   #written = ''
   #writes: Promise<unknown> = Promise.resolve()
 
@@ -54,6 +60,10 @@ export class LocalFileOffsetStore extends OffsetStore {
     return this.#stored.get(mq.key)?.offset ?? -1
   }
 
+  override lastMessageOf(mq: MessageQueue): MessageIdentity | undefined {
+    return this.#lastMessages.get(mq.key)
+  }
+
   async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
     for (const { mq, offset } of this.entriesOf(queueKeys)) this.#stored.set(mq.key, { mq, offset })
     if (this.#stored.size === 0) return []
@@ -71,12 +81,28 @@ export class LocalFileOffsetStore extends OffsetStore {
     const offsets = parseOffsetTable(text)
     if (offsets === undefined)
       throw new ProtocolError(`there is no complete offsetTable in its ${text.length} characters`)
+    const lastMessages = parseLastMessages(text)
     for (const [mq, offset] of offsets) this.#stored.set(mq.key, { mq, offset })
+    for (const [mq, last] of lastMessages) this.#lastMessages.set(mq.key, last)
+  }
+
+  #text(): string {
+    const stored = [...this.#stored.values()]
+    const entries = stored.map(({ mq, offset }) => `${JSON.stringify(mq)}:${offset}`)
+    const lastMessages = stored.flatMap(({ mq }) => {
+      const last = this.#lastMessages.get(mq.key)
+      return last === undefined ? [] : JSON.stringify({ queue: mq, ...last })
+    })
+    return `{\n\t"offsetTable":{${entries.join(',\n\t\t')}\n\t},\n\t"lastMessages":[${lastMessages.join(',\n\t\t')}\n\t]\n}`
   }
 
   async #write(): Promise<void> {
-    const entries = [...this.#stored.values()].map(({ mq, offset }) => `${JSON.stringify(mq)}:${offset}`)
-    const text = `{\n\t"offsetTable":{${entries.join(',\n\t\t')}\n\t}\n}`
+    // Not in `commit`: a rewind commits before it replaces the reader, whose last message is no longer in the queue.
+    for (const { mq } of this.#stored.values()) {
+      const continuity = this.continuityOf(mq)
+      if (continuity !== undefined) this.#lastMessages.set(mq.key, continuity.last)
+    }
+    const text = this.#text()
     if (text === this.#written) return
     const directory = dirname(this.#path)
     await mkdir(directory, { recursive: true })
@@ -89,6 +115,16 @@ export class LocalFileOffsetStore extends OffsetStore {
     if (process.platform !== 'win32') await synced(directory, 'r')
     this.#written = text
   }
+}
+
+/** @throws if the file has them, and they are damaged */
+function parseLastMessages(text: string): [MessageQueue, MessageIdentity][] {
+  const entries = JSON.parse(LAST_MESSAGES.exec(text)?.[1] ?? '[]') as (MessageIdentity & { queue: MessageQueue })[]
+  return entries.map(({ queue, offset, storeTimestamp, msgId }) => {
+    if (!Number.isSafeInteger(offset) || !Number.isSafeInteger(storeTimestamp) || typeof msgId !== 'string')
+      throw new ProtocolError('an entry of its lastMessages is incomplete')
+    return [new MessageQueue(queue.topic, queue.brokerName, queue.queueId), { offset, storeTimestamp, msgId }]
+  })
 }
 
 /** The directory of a member's offsets. Windows forbids the `|` of a group name and the `:` of an IPv6 client id. */

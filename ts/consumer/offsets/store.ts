@@ -3,6 +3,13 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 
+/** What tells a message from another one that later has its offset. */
+export interface MessageIdentity {
+  readonly offset: number
+  readonly storeTimestamp: number
+  readonly msgId: string
+}
+
 /** The offset of a queue (`store/ControllableOffset.java`). */
 export interface OffsetEntry {
   readonly mq: MessageQueue
@@ -24,6 +31,8 @@ export abstract class OffsetStore {
   verify: (mq: MessageQueue, address: string) => Promise<boolean> | undefined = () => undefined
   /** Called when a broker refuses the generation of a queue, because another member has taken it. */
   superseded: (mq: MessageQueue, generation: number | undefined) => void = () => undefined
+  /** What a queue's reader has read last; undefined while it has no reader. */
+  continuityOf: (mq: MessageQueue) => { readonly last: MessageIdentity | undefined } | undefined = () => undefined
   /** By queue key: the number with which this package's broker fences the commits of a queue's former owners. */
   readonly generations = new Map<string, number>()
   protected readonly table = new Map<string, OffsetEntry>()
@@ -116,6 +125,9 @@ export abstract class OffsetStore {
   persistAll(queueKeys: ReadonlySet<string>): void {
     void this.flush(queueKeys)
   }
+
+  /** The message that was last read from a queue, if the store keeps that beside the offset. */
+  lastMessageOf?(mq: MessageQueue): MessageIdentity | undefined
 
   /** The connection to a broker has closed. */
   disconnected?(): void

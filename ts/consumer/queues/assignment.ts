@@ -2,7 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
-import type { Continuity } from './continuity.js'
+import { Continuity } from './continuity.js'
 import type { HandOver } from './hand-over.js'
 import { pause } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
@@ -65,6 +65,7 @@ export class Assignment {
 
   constructor(context: AssignmentContext) {
     this.#context = context
+    context.offsets.continuityOf = ({ key }) => (this.#readers.get(key) ?? this.#leaving.get(key)?.reader)?.continuity
   }
 
   /** The readers. */
@@ -294,8 +295,15 @@ export class Assignment {
     const isNewGroup = offsets.readFromMemory(mq) < 0
     // Recorded now, so that the next owner continues here if nothing is consumed until then.
     if (!explicitCommit) offsets.update(mq, offset, false)
-    const continuity = previous?.continuity ?? this.#formerQueues.get(mq.key)
+    const continuity = previous?.continuity ?? this.#formerQueues.get(mq.key) ?? this.#storedContinuity(mq)
     this.#startReader(mq, { offset, isNewGroup, continuity }, previous)
+  }
+
+  /** A queue may have been replaced while this member was stopped. */
+  #storedContinuity(mq: MessageQueue): Continuity | undefined {
+    const { offsets } = this.#context
+    const last = offsets.lastMessageOf?.(mq)
+    return last && new Continuity(() => offsets.generations.has(mq.key), last)
   }
 
   /** Discards what was fetched and reads from `offset`. Unlike Java, it does not wait for the next rebalance. */

@@ -5,6 +5,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { PulledBatch } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
+import type { MessageIdentity } from '../offsets/store.js'
 
 /** After this long without a pull the queue may have been replaced unnoticed. */
 const GAP_MS = 100
@@ -31,15 +32,22 @@ export class Continuity {
   topicWasMissing = false
   /** Whether a connection was lost since the last check. The broker tells only connected members of a deletion. */
   wasDisconnected = false
-  #last: { readonly offset: number; readonly storeTimestamp: number; readonly msgId: string } | undefined
+  #last: MessageIdentity | undefined
   #needsCheck: boolean
   #lastResponseMs = timers.now()
   #intervalMs = PROBE_MS
   readonly #hasGeneration: () => boolean
 
-  constructor(hasGeneration: () => boolean) {
+  /** @param last what an earlier process has read last */
+  constructor(hasGeneration: () => boolean, last?: MessageIdentity) {
+    this.#last = last
     this.#hasGeneration = hasGeneration
     this.#needsCheck = !hasGeneration()
+  }
+
+  /** The newest message that was read. */
+  get last(): MessageIdentity | undefined {
+    return this.#last
   }
 
   /** Whether the master must pass a probe before the next pull. @param blocked the queue is full or paused */

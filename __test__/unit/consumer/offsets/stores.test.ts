@@ -6,6 +6,7 @@ import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import { CLIENT_OPTIONS } from '../../../../ts/client/client-config.js'
 import { LocalFileOffsetStore, offsetDirectory } from '../../../../ts/consumer/offsets/local-file-store.js'
+import { parseOffsetTable } from '../../../../ts/route/queue-table.js'
 import { RemoteBrokerOffsetStore } from '../../../../ts/consumer/offsets/broker-store.js'
 import type { StoredOffset } from '../../../../ts/consumer/config/offset-storage.js'
 import { CustomOffsetStore } from '../../../../ts/consumer/offsets/custom-store.js'
@@ -181,6 +182,22 @@ describe('offsets in a file', () => {
     assert.match(readFileSync(join(directory, 'offsets.json.bak'), 'utf8'), /"queueId":1,"topic":"T"\}:5/)
   })
 
+  it('keep the last message of a queue, where a reader of the table alone skips it', async t => {
+    const directory = temporaryDirectory(t)
+    const last = { offset: 4, storeTimestamp: 1_000, msgId: 'an "id":7}' }
+    const first = await load(directory)
+    first.continuityOf = () => ({ last })
+    first.update(MQ, 5, true)
+    await first.persist(MQ)
+    assert.deepEqual(parseOffsetTable(readFileSync(join(directory, 'offsets.json'), 'utf8')), [[MQ, 5]])
+    // It does not read that queue.
+    const second = await load(directory)
+    second.update(OTHER, 9, true)
+    await second.persist(OTHER)
+    const third = await load(directory)
+    assert.deepEqual([third.lastMessageOf(MQ), third.lastMessageOf(OTHER)], [last, undefined])
+  })
+
   // Made by OffsetSerializeWrapper#toJson(true) of 5.5.0 with fastjson2, and with fastjson 1 as before 5.1.
   const java = [
     '{\n\t"offsetTable":{\n\t\t{\n\t\t\t"brokerName":"a",\n\t\t\t"queueId":1,\n\t\t\t"topic":"T"\n\t\t}:5000000000,\n\t\t{\n\t\t\t"brokerName":"b-x",\n\t\t\t"queueId":2,\n\t\t\t"topic":"NS%T"\n\t\t}:7\n\t}\n}',
@@ -203,6 +220,8 @@ describe('offsets in a file', () => {
     ['cut in its second queue', good.slice(0, -50)],
     ['cut in a number', good.slice(0, good.indexOf('00000,'))],
     ['without its last brace', good.slice(0, -1)],
+    ['cut in its last messages', '{"offsetTable":{},"lastMessages":[{"queue":{}'],
+    ['with an incomplete last message', '{"offsetTable":{},"lastMessages":[{"offset":1}]}'],
     ['empty', ''],
     ['of zeros', Buffer.alloc(200)],
     ['an array', '[]'],
