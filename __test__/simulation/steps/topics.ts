@@ -1,4 +1,3 @@
-import { rmSync } from 'node:fs'
 import * as fc from 'fast-check'
 import { PRIORITY_TOPIC, TOPICS } from '../model/model.js'
 import { Topic } from '../model/topic.js'
@@ -51,10 +50,6 @@ export async function deleteTopic(world: World, topic: Topic): Promise<void> {
     if (await brokerHas(world, name)) await world.admin.topics.delete(name)
   })
   world.model.topicDeleted(topic)
-  // No broker can delete the offset file of a stopped broadcasting member. That is the operator's job.
-  for (const { isRunning, options } of world.members) {
-    if (!isRunning) rmSync(options.localOffsetStoreDir, { recursive: true, force: true })
-  }
 }
 
 async function update(world: World, topic: Topic, readQueueNums: number, writeQueueNums: number): Promise<void> {
