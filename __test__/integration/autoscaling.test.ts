@@ -38,6 +38,14 @@ async function lagMetric(server: Server): Promise<number | undefined> {
   return sample === undefined ? undefined : Number(sample.split(' ').at(-1))
 }
 
+/** Samples as input for promtool, with the label that Prometheus adds. */
+function seriesOf(lines: readonly string[], instance: string): object[] {
+  return lines.map(line => ({
+    series: line.replace(/\}.*/, `,instance="${instance}"}`),
+    values: line.split(' ').at(-1)
+  }))
+}
+
 describe('messages that the filter rejects', { concurrency: true }, () => {
   for (const [kind, expression] of [
     ['tags', 'wanted'],
@@ -67,11 +75,12 @@ describe('messages that the filter rejects', { concurrency: true }, () => {
     await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     await admin.apply({ topics: { [topic]: { queues: 1 } } })
-    await using _consumer = await TestConsumer.start(server, { topic, consumerGroup, expression: 'wanted' })
+    await using consumer = await TestConsumer.start(server, { topic, consumerGroup, expression: 'wanted' })
     await until('the metric leaves out what the offset has not passed', async () => {
       await producer.send({ topic, body: 'rejected' })
       return (await lagMetric(server)) === 0 && (await admin.groups.lag(consumerGroup, { topic })).lag.gt(3)
     })
+    assert.deepEqual(consumer.received, [])
   })
 })
 
@@ -110,11 +119,6 @@ describe('a group that declares its topics', { concurrency: true }, () => {
       await sendTexts(t.producer, topic, numbered('job', 3))
       const scraped = await samples(t.server)
       const ofSlave = scraped.map(line => line.replace(/^(rocketmq_broker_id.*) 0$/, '$1 1'))
-      const seriesOf = (lines: string[], instance: string) =>
-        lines.map(line => ({
-          series: line.replace(/\}.*/, `,instance="${instance}"}`),
-          values: line.split(' ').at(-1)
-        }))
       const input_series = [...seriesOf(scraped, 'mq-0'), ...('brokerRole' in config ? seriesOf(ofSlave, 'mq-1') : [])]
       const expr = /^ +query: >-\n((?: {10}.*\n)+)/m.exec(
         readFileSync(join(repositoryRoot, 'docs/kubernetes.md'), 'utf8')

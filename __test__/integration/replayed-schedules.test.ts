@@ -9,6 +9,10 @@ import { keyOf, setUpSecured } from './helpers/secured-setup.js'
 const topic = 'Reports'
 const SEND = 310
 
+function listener(): never {
+  throw new NonRetryableError('the database is down')
+}
+
 /** A schedule has sent one job, which is a dead letter of the group `g`. */
 async function setUp() {
   const secured = await setUpSecured([topic, 'Other', '%DLQ%h'], { clock: 'virtual' })
@@ -17,13 +21,11 @@ async function setUp() {
   const team = new Admin({ namesrvAddr, credentials: keyOf('team') })
   await team.start()
   await team.schedules.set('nightly', { everyMs: 60_000, message: { topic, body: 'job' } })
-  const listener = (): never => {
-    throw new NonRetryableError('the database is down')
-  }
   const options = { topic, consumerGroup: 'g', credentials: keyOf('team'), listener, onError: () => undefined }
-  await using _worker = await TestConsumer.start(server, options)
+  await using worker = await TestConsumer.start(server, options)
   server.clock.advance(60_000)
   await until('the job is a dead letter', async () => (await admin.messages.countDeadLetters('g')) === 1)
+  await worker.consumer.shutdown()
   const last = async (name = topic): Promise<MessageExt> => {
     const all = []
     for await (const message of admin.messages.read(name)) all.push(message)

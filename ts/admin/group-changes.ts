@@ -37,7 +37,12 @@ export function fieldChanges(settings: AllGroupSettings): GroupSettings {
   return givenGroupSettings(others)
 }
 
-/** The changes for those that they keep as attributes. @param present undefined for a new group @throws InvalidArgumentError */
+/**
+ * The changes for those that they keep as attributes.
+ *
+ * @param present undefined for a new group
+ * @throws InvalidArgumentError
+ */
 export function attributeChanges(
   group: string,
   settings: AllGroupSettings,

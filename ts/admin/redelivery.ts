@@ -43,7 +43,11 @@ interface SentIds {
   readonly offsetMsgId: string
 }
 
-/** Sends a new message. @param extra flags and encoded properties that applications cannot set, and the broker to try first */
+/**
+ * Sends a new message.
+ *
+ * @param extra flags and encoded properties that applications cannot set, and the broker to try first
+ */
 export async function sendMessage(
   requests: AdminRequests,
   message: Message,
@@ -81,7 +85,8 @@ export function sendCopy(
   const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, priority, properties })
   // Keeps the compression type, and the flag of a body that could not be decompressed.
   const sysFlag = message.sysFlag & COMPRESSION_FLAGS
-  // The broker takes the schedule of an ordinary user's copy from the stored message, so it has to be the one that has that.
+  // The broker takes the schedule of an ordinary user's copy from the stored message, so it has to be the one that has
+  // that.
   const brokerName = message.schedule && message.brokerName
   return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties, brokerName })
 }

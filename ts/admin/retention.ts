@@ -68,7 +68,8 @@ export interface PurgeOptions extends AdminCallOptions {
    * Also drops the delayed messages and retries that were stored before that time. Dead letters stay.
    *
    * The broker stores a message with a long delay again every 2 days, and `before` is compared with the latest of those
-   * times. A POP retry is as old as its job. A popped job stays in its topic until its first retry is due, so until then a purge drops it even without this option.
+   * times. A POP retry is as old as its job. A popped job stays in its topic until its first retry is due, so
+   * until then a purge drops it even without this option.
    * @default false
    */
   readonly includeWaiting?: boolean | undefined

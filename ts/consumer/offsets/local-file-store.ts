@@ -9,7 +9,7 @@ import { parseOffsetTable } from '../../route/queue-table.js'
 import type { MessageIdentity } from './store.js'
 import { OffsetStore } from './store.js'
 
-/** Our addition to the file, as plain JSON. Apache's client and earlier releases skip it, and drop it when they write. */
+/** Our addition, as plain JSON. Apache's client and earlier releases skip it, and drop it when they write. */
 const LAST_MESSAGES = /"lastMessages"\s*:(.*)\}\s*$/s
 
 /**
@@ -93,7 +93,8 @@ export class LocalFileOffsetStore extends OffsetStore {
       const last = this.#lastMessages.get(mq.key)
       return last === undefined ? [] : JSON.stringify({ queue: mq, ...last })
     })
-    return `{\n\t"offsetTable":{${entries.join(',\n\t\t')}\n\t},\n\t"lastMessages":[${lastMessages.join(',\n\t\t')}\n\t]\n}`
+    const table = `"offsetTable":{${entries.join(',\n\t\t')}\n\t}`
+    return `{\n\t${table},\n\t"lastMessages":[${lastMessages.join(',\n\t\t')}\n\t]\n}`
   }
 
   async #write(): Promise<void> {

@@ -15,7 +15,8 @@ use crate::context::Core;
 use crate::pipeline::throttle::MAX_WAIT;
 use crate::pipeline::waiters::{Interest, Waiter};
 
-/// How long after its arrival a pull may keep its group's offset behind what it has read. The next pull commits that offset.
+/// How long after its arrival a pull may keep its group's offset behind what it has read. The next pull commits that
+/// offset.
 pub(super) const COMMIT_TIME: Duration = Duration::from_millis(500);
 
 /// The result of one read.
@@ -218,8 +219,8 @@ impl<R: Request> Waiter for Held<R> {
         true
     }
 
-    /// Its group can commit past the message only after a response. That comes with the next scan for deadlines, so that a flow of
-    /// such messages does not cost a request for each.
+    /// Its group can commit past the message only after a response. That comes with the next scan for deadlines, so
+    /// that a flow of such messages does not cost a request for each.
     fn pass_over(&mut self) {
         if !self.interest.group.is_empty() {
             self.interest.deadline = self.interest.deadline.min(self.since + COMMIT_TIME);

@@ -82,8 +82,9 @@ impl<'a> Origin<'a> {
         [names::RMQ_SYS_SCHEDULE_TOPIC, names::TIMER_TOPIC].contains(&self.stored_in)
     }
 
-    /// The position of the commit log by which a purge of its topic judges the record at `position`. A POP retry is as old as the
-    /// message that it repeats: each attempt stores it again, so it would escape a purge whose time was chosen just before.
+    /// The position of the commit log by which a purge of its topic judges the record at `position`. A POP retry is as
+    /// old as the message that it repeats: each attempt stores it again, so it would escape a purge whose time was
+    /// chosen just before.
     pub(crate) fn first_position(&self, position: i64) -> i64 {
         self.first_position.filter(|_| self.popped_by.is_some()).and_then(|text| text.parse().ok()).unwrap_or(position)
     }

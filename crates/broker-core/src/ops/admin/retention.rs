@@ -112,7 +112,8 @@ fn waiting_before(core: &Core, topic: &str, before_ms: i64) -> Result<Range<i64>
     Ok(core.store.cutoff(&copies_of(topic))..places.try_fold(in_log, end_of)?)
 }
 
-/// A position after the last record of the log that was stored before a time, and not after any later one; 0 without such a record.
+/// A position after the last record of the log that was stored before a time, and not after any later one; 0 without
+/// such a record.
 fn log_position_at(store: &MessageStore, before_ms: i64) -> Result<i64, StoreError> {
     let near = store.position_at_time(before_ms)?;
     let mut end = if near > store.min_physical_offset() { near } else { 0 };

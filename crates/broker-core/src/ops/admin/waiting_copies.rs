@@ -73,8 +73,8 @@ pub(super) fn count(core: &Core, topic: &str, positions: Range<i64>) -> Attempt<
     Ok(counts)
 }
 
-/// Shows `each` the records of those whose [first position](Origin::first_position) is among these, decoded and as bytes. Returns
-/// false if it has stopped at its `limit`. Blocks.
+/// Shows `each` the records of those whose [first position](Origin::first_position) is among these, decoded and as
+/// bytes. Returns false if it has stopped at its `limit`. Blocks.
 pub(super) fn visit(
     core: &Core,
     topic: &str,

@@ -1,5 +1,5 @@
-//! The schedule of a message that an ordinary user sends again. Such a user may not name a schedule, so a copy gets that of the
-//! stored record which it repeats.
+//! The schedule of a message that an ordinary user sends again. Such a user may not name a schedule, so a copy gets
+//! that of the stored record which it repeats.
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::{self, name};
@@ -34,15 +34,15 @@ pub(super) fn properties_for(
     {
         return Ok(None);
     }
-    // A consumer's copy keeps its schedule anyway, because its original may be gone or on another broker. It reaches only the
-    // consumer's own group, and the mark keeps a replay from passing that schedule on to the others.
+    // A consumer's copy keeps its schedule anyway, because its original may be gone or on another broker. It reaches
+    // only the consumer's own group, and the mark keeps a replay from passing that schedule on to the others.
     let mut mark = String::new();
     properties::append(&mut mark, name::SCHEDULE_CLAIMED, "true");
     Ok(Some(mark))
 }
 
-/// The schedule of a stored message of `topic` that a copy names, if that has the copy's tags and body. A copy names a dead letter,
-/// a first message, or as `failed` its own id, with the topic that may have its earlier retries.
+/// The schedule of a stored message of `topic` that a copy names, if that has the copy's tags and body. A copy names a
+/// dead letter, a first message, or as `failed` its own id, with the topic that may have its earlier retries.
 fn of_repeated(
     core: &Core,
     topic: &str,
