@@ -5,6 +5,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Arrivals, HeldMessages } from '../queues/arrivals.js'
 import { consumeDirectly, queueOf } from './consume-directly.js'
+import { Fifo } from './fifo.js'
 import { ConsumeTimeoutError, stillRunningError } from './timeout-error.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
@@ -18,9 +19,6 @@ const TIMED_OUT = 3
 
 /** The time that a call gets to end after its `timeoutSignal` has fired. */
 const ABORT_GRACE_MS = 1_000
-
-/** The waiting list is compacted after this many consumed entries. */
-const COMPACT_AFTER = 256
 
 /** Messages that wait for the listener. */
 interface Pulled {
@@ -49,9 +47,8 @@ export class ConsumeConcurrentlyService
   implements Arrivals
 {
   readonly #options: ConsumeServiceOptions
-  /** A FIFO queue; entries before `#first` are consumed. */
-  #waiting: Pulled[] = []
-  #first = 0
+  /** Oldest first. */
+  readonly #waiting = new Fifo<Pulled>()
   /** Replaced workers whose calls have not ended. */
   readonly #overdue = new Set<Worker>()
 
@@ -67,17 +64,16 @@ export class ConsumeConcurrentlyService
   /** How many more messages could start right now. */
   get capacity(): number {
     let free = Math.min(this.idle.length * this.#options.batchMaxSize, this.limiter?.available() ?? Infinity)
-    for (const { messages, position } of this.#waiting.slice(this.#first)) free -= messages.length - position
+    for (const { messages, position } of this.#waiting.toArray()) free -= messages.length - position
     return free
   }
 
   /** Removes and returns the messages that arrived before this time and have not started. */
   withdraw(beforeMs: number): MessageExt[] {
-    const waiting = this.#waiting.slice(this.#first)
+    const waiting = this.#waiting.toArray()
     const isStale = ({ processQueue }: Pulled): boolean => processQueue.heldSinceMs < beforeMs
     if (!waiting.some(isStale)) return []
-    this.#waiting = waiting.filter(pulled => !isStale(pulled))
-    this.#first = 0
+    this.#waiting.replace(waiting.filter(pulled => !isStale(pulled)))
     this.#options.onCapacity?.()
     return waiting.filter(isStale).flatMap(({ messages, position }) => messages.slice(position))
   }
@@ -90,8 +86,7 @@ export class ConsumeConcurrentlyService
   }
 
   override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
-    this.#waiting = []
-    this.#first = 0
+    this.#waiting.replace([])
     return super.stop(deadlineMs, signal)
   }
 
@@ -105,10 +100,9 @@ export class ConsumeConcurrentlyService
   }
 
   protected assign(worker: Worker): boolean {
-    while (this.#first < this.#waiting.length) {
-      const pulled = this.#waiting[this.#first]!
+    for (let pulled; (pulled = this.#waiting.first) !== undefined;) {
       if (pulled.processQueue.dropped) {
-        this.#shift()
+        this.#waiting.shift()
         continue
       }
       const { messages, position } = pulled
@@ -121,7 +115,7 @@ export class ConsumeConcurrentlyService
       worker.messages = position === 0 && end === messages.length ? messages : messages.slice(position, end)
       this.watchTimeouts()
       worker.source = pulled
-      if (end === messages.length) this.#shift()
+      if (end === messages.length) this.#waiting.shift()
       else pulled.position = end
       this.inFlight.began(pulled.processQueue)
       return true
@@ -142,7 +136,7 @@ export class ConsumeConcurrentlyService
   }
 
   protected hasWaiting(): boolean {
-    return this.#first < this.#waiting.length
+    return this.#waiting.first !== undefined
   }
 
   /**
@@ -216,13 +210,5 @@ export class ConsumeConcurrentlyService
     this.#options.onCapacity?.()
     if (kept.length > 0) this.after(REFUSED_RETRY_MS, () => this.take(kept, queue))
     this.inFlight.ended(queue)
-  }
-
-  #shift(): void {
-    this.#first++
-    if (this.#first === this.#waiting.length || this.#first === COMPACT_AFTER) {
-      this.#waiting = this.#waiting.slice(this.#first)
-      this.#first = 0
-    }
   }
 }

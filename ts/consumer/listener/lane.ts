@@ -1,8 +1,6 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { HeldMessages } from '../queues/arrivals.js'
-
-/** The list is compacted after this many committed messages. */
-const COMPACT_AFTER = 256
+import { Fifo } from './fifo.js'
 
 /** Messages of a queue that are consumed in order, one listener call at a time. */
 export class OrderlyLane {
@@ -15,10 +13,9 @@ export class OrderlyLane {
   pause: NodeJS.Timeout | undefined
   /** Replaces this lane, once it is free, after its queue's reader has restarted. */
   successor: OrderlyLane | undefined
-  #messages: MessageExt[] = []
-  /** Messages from here up to `#next` were delivered and are not committed. */
-  #first = 0
-  #next = 0
+  readonly #waiting = new Fifo<MessageExt>()
+  /** Those that were delivered and are not committed. */
+  #taken: MessageExt[] = []
 
   constructor(processQueue: HeldMessages, id: string | undefined) {
     this.processQueue = processQueue
@@ -27,45 +24,45 @@ export class OrderlyLane {
 
   /** Whether there are messages for the listener. */
   get waits(): boolean {
-    return this.#next < this.#messages.length
+    return this.#waiting.length > 0
   }
 
   /** Whether all messages are committed. */
   get empty(): boolean {
-    return this.#first === this.#messages.length
+    return !this.waits && this.#taken.length === 0
   }
 
   add(message: MessageExt): void {
-    this.#messages.push(message)
+    this.#waiting.push(message)
   }
 
   /** Takes the next messages for the listener. */
   take(count: number): MessageExt[] {
-    const taken = this.#messages.slice(this.#next, this.#next + count)
-    this.#next += taken.length
+    const taken: MessageExt[] = []
+    while (taken.length < count && this.waits) taken.push(this.#waiting.shift())
+    for (const message of taken) this.#taken.push(message)
     return taken
   }
 
   /** Commits and returns all messages that were taken. */
   commit(): MessageExt[] {
-    const done = this.#messages.slice(this.#first, this.#next)
-    this.#first = this.#next
-    if (this.#first === this.#messages.length || this.#first >= COMPACT_AFTER) {
-      this.#messages = this.#messages.slice(this.#first)
-      this.#first = 0
-      this.#next = 0
-    }
+    const done = this.#taken
+    this.#taken = []
     return done
   }
 
   /** Requeues these messages of the last batch, and discards the rest of that batch. */
   again(messages: readonly MessageExt[], taken: number): void {
-    this.#next -= taken
-    this.#messages.splice(this.#next, taken, ...messages)
+    this.#taken.length -= taken
+    this.#requeue(messages)
   }
 
   /** Requeues all uncommitted messages. */
   rollback(): void {
-    this.#next = this.#first
+    this.#requeue(this.#taken.splice(0))
+  }
+
+  #requeue(messages: readonly MessageExt[]): void {
+    this.#waiting.replace([...messages, ...this.#waiting.toArray()])
   }
 }
