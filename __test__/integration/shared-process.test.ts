@@ -1,16 +1,25 @@
 /** What a consumer owes the application that it runs in: turns of the event loop, a bounded memory, and clean async contexts. */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { once } from 'node:events'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Admin, MessageStore, PushConsumer, type Server, compressBody, startServer } from '../../ts/index.js'
+import {
+  Admin,
+  type MessageExt,
+  MessageStore,
+  PushConsumer,
+  type Server,
+  compressBody,
+  startServer
+} from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { startProducer } from './helpers/clients.js'
-import { type Backlog, type Handler, LIMIT_MIB, WAYS } from './helpers/ways-to-receive.js'
+import { type Backlog, CONCURRENCY, type Handler, LIMIT_MIB, WAYS } from './helpers/ways-to-receive.js'
 
 const MIB = 1024 * 1024
 const COUNT = 96
@@ -152,7 +161,7 @@ for (const [name, { isListener }] of Object.entries(WAYS)) {
 describe('a push consumer', () => {
   it('keeps to its limit if each of many queues has a message that is larger than its share', async () => {
     const grown = await growthOf('a listener', 'Spread')
-    assert.ok(grown > 1 && grown < 3 * LIMIT_MIB, `${Math.round(grown)} MiB`)
+    assert.ok(grown > 1 && grown < LIMIT_MIB + CONCURRENCY + 4, `${Math.round(grown)} MiB`)
   })
 
   it('gets messages that are larger than its whole limit', async () => {
@@ -163,14 +172,50 @@ describe('a push consumer', () => {
     await until('all have arrived', () => count === COUNT)
   })
 
-  it('gives the event loop its turn between the calls of a slow deserializer', async () => {
-    using turns = watchTurns()
-    await using consumer = consumerOf('typed', { deserializer: { deserialize: turns.call } })
+  it('goes on with the other queues while a failing message takes its whole limit', async () => {
+    await using consumer = consumerOf('stuck', { pullThresholdSizeForTopic: 1, onError: () => undefined })
     let count = 0
-    consumer.subscribe('Small', '*', () => void count++)
+    const handle = ({ queueId }: MessageExt): void => {
+      if (queueId === 0) throw new Error('stuck')
+      count++
+    }
+    consumer.subscribe('Large', '*', handle, { orderly: true })
+    await consumer.start()
+    await until('three of four queues are consumed', () => count === (COUNT / 4) * 3)
+  })
+
+  it('goes on with the other messages of a queue while a slow one keeps its response', async () => {
+    await using consumer = consumerOf('slow', { pullThresholdSizeForQueue: 4 })
+    let count = 0
+    consumer.subscribe('Large', '*', async (_message, { signal }) => {
+      if (count++ === 0) await once(signal, 'abort')
+    })
     await consumer.start()
     await until('all have arrived', () => count === COUNT)
-    assert.ok(turns.most <= MOST_CALLS_IN_A_TURN, `${turns.most} calls in a row`)
+  })
+
+  for (const consumeMode of ['PULL', 'POP']) {
+    it(`gives the event loop its turn within a slow deserializer, and keeps batches whole, in ${consumeMode} mode`, async () => {
+      using turns = watchTurns()
+      const options = { consumeMode, consumeMessageBatchMaxSize: 8, deserializer: { deserialize: turns.call } }
+      await using consumer = consumerOf(`typed-${consumeMode}`, options)
+      const sizes: number[] = []
+      consumer.subscribe('Small')
+      consumer.registerMessageListener(messages => void sizes.push(messages.length))
+      await consumer.start()
+      await until('all have arrived', () => sizes.reduce((sum, size) => sum + size, 0) === COUNT)
+      assert.ok(turns.most <= MOST_CALLS_IN_A_TURN, `${turns.most} calls in a row`)
+      assert.ok(sizes.length <= COUNT / 4, `batches of ${sizes.join()}`)
+    })
+  }
+
+  it('clones a body as the listener has changed it', async () => {
+    await using consumer = consumerOf('editing')
+    const clones: string[] = []
+    consumer.subscribe('Small', '*', message => void clones.push((message.body.fill('*'), `${message.clone().body}`)))
+    await consumer.start()
+    await until('all have arrived', () => clones.length === COUNT)
+    assert.deepEqual(new Set(clones), new Set(['*'.repeat(200)]))
   })
 
   it('starts a lazy result in the context that its call has set', async () => {

@@ -287,6 +287,7 @@ export class MessageExt {
   withTopic(topic: string): MessageExt {
     const same = new MessageExt(this.#buffer, this.#start, { ...this.#from, topic }, this.#view)
     same.#redeliveries = this.#redeliveries
+    same.#body = this.#body
     return same
   }
 
@@ -295,6 +296,8 @@ export class MessageExt {
     const copy = new MessageExt(Buffer.from(this.#buffer.subarray(this.#start, this.#start + this.storeSize)), 0, {
       ...this.#from
     })
+    // The application may have changed its copy of the body.
+    this.#body?.copy(copy.#buffer, copy.#bodyLengthAt + 4)
     copy.#redeliveries = this.#redeliveries
     if (this.#redeliveries > 0) copy.#properties = this.#properties
     return copy

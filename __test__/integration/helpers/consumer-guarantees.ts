@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { readFileSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { MessageQueue, Producer, Server } from '../../../ts/index.js'
@@ -83,6 +85,37 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
     member.consumer.subscribe(topic)
     await until('the second message arrives', () => member.bodies.includes('second'))
     assert.deepEqual(member.bodies, ['first', 'old', 'second'])
+  })
+
+  it('a stopped broadcasting member notices a recreated topic even if its filter had rejected every message', async () => {
+    const topic = 'RecreatedFiltered'
+    using directory = new TemporaryDirectory()
+    const start = () =>
+      TestConsumer.start(server(), {
+        topic,
+        expression: 'wanted',
+        consumerGroup: topic,
+        instanceName: topic,
+        messageModel: 'BROADCASTING',
+        localOffsetStoreDir: directory.path,
+        persistConsumerOffsetInterval: 50,
+        onError: () => undefined
+      })
+    await topicWith(producer, topic, 1, ['old'])
+    {
+      await using _member = await start()
+      const files = () => readdirSync(directory.path, { recursive: true, encoding: 'utf8' })
+      const hasIdentity = (file: string) =>
+        file.endsWith('offsets.json') && readFileSync(join(directory.path, file), 'utf8').includes('storeTimestamp')
+      await until('it has stored an identity', () => files().some(hasIdentity))
+    }
+    await admin.topics.delete(topic)
+    const [queue] = await topicWith(producer, topic, 1, [])
+    for (const body of ['first', 'second']) await producer.send({ topic, body, tags: 'wanted' })
+    await untilEndsAt(queue!, 2)
+    await using member = await start()
+    await until('the second arrives', () => member.bodies.includes('second'))
+    assert.deepEqual(member.bodies, ['first', 'second'])
   })
 
   it('a broadcasting member reads a topic from its first message that was recreated while it was stopped', async () => {

@@ -73,6 +73,10 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     return this.workers.filter(worker => worker.timedOut).length
   }
 
+  get idleWorkers(): number {
+    return this.hasWaiting() ? 0 : this.idle.length
+  }
+
   /** Sets a worker's next messages and their source. If none may start now, marks it idle and returns false. */
   next(worker: ListenerWorker<From, Context>): boolean {
     if (this.hasWaiting() && this.#mayCall() && this.assign(worker)) return true

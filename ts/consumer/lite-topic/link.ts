@@ -38,7 +38,8 @@ export interface LinkOwner {
   /** How many more bytes one pop may add to what it holds. */
   readonly roomBytes: number
   readonly popSize: PopSize
-  received(batch: Batch, retryLimit: number): void
+  /** Holds the batch at once, and resolves when it has passed it on. */
+  received(batch: Batch, retryLimit: number): Promise<void>
 }
 
 /** A member's link to one broker. It keeps the broker's copy of the member's subscriptions up to date, and pops messages. */
@@ -174,7 +175,7 @@ export class Link {
     })
     const hasRetries = batches.some(batch => batch.messages.some(each => each.reconsumeTimes > 0))
     const retryLimit = hasRetries ? await member.retryLimit(brokerName) : Infinity
-    for (const batch of batches) this.#owner.received(batch, retryLimit)
+    await Promise.all(batches.map(batch => this.#owner.received(batch, retryLimit)))
     return true
   }
 

@@ -3,6 +3,7 @@ import { PermName } from '../../route/topic-route-data.js'
 import { coalesced, timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping } from '../member/popping.js'
+import { faultsOf } from '../pop/intake.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
 import type { Batch } from './batch.js'
 import type { Change, LinkOwner } from './link.js'
@@ -103,12 +104,15 @@ export class Links implements Popping, LinkOwner {
     return this.#freeBytes * Math.min(MAX_SHARE, 1 / this.#links.size)
   }
 
-  received(batch: Batch, retryLimit: number): void {
+  async received(batch: Batch, retryLimit: number): Promise<void> {
     const { messages, checkpoint } = batch
     const { leases } = this.#service
     for (const message of messages) leases.hold(message, checkpoint, timers.now())
-    if (this.#hasSubscribed && !this.names.has(checkpoint.liteTopic!)) leases.release(messages)
-    else this.#service.add(batch, retryLimit)
+    const isWanted = (): boolean => !this.#isStopped && (!this.#hasSubscribed || this.names.has(checkpoint.liteTopic!))
+    if (!isWanted()) return leases.release(messages)
+    const faults = await faultsOf(messages, retryLimit, this.#config, this.member.report)
+    if (isWanted()) this.#service.add(batch, faults)
+    else leases.release(messages)
   }
 
   update(): void {

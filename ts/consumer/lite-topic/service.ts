@@ -12,7 +12,7 @@ import { CONCURRENT_STATUSES } from '../listener/results.js'
 import { statusError } from '../listener/types.js'
 import type { GroupMember } from '../member/group-member.js'
 import { REFUSED_RETRY_MS } from '../member/send-back.js'
-import { faultOf } from '../pop/intake.js'
+import type { Faults } from '../pop/intake.js'
 import { Leases } from '../pop/leases.js'
 import { PopRequests } from '../pop/requests.js'
 import { retryDelayMs } from '../pop/retries.js'
@@ -57,7 +57,7 @@ export class LiteService extends LaneService<Context> implements Arrivals {
   }
 
   /** Takes the next messages of one lite topic. The caller already holds their leases. */
-  add({ messages, checkpoint, isSuspect }: Batch, retryLimit: number): void {
+  add({ messages, checkpoint, isSuspect }: Batch, faults: Faults): void {
     if (this.stopped) return this.leases.release(messages)
     const name = checkpoint.liteTopic!
     const [first] = this.#names.get(name)?.messages ?? []
@@ -65,7 +65,7 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     if (first?.brokerName === checkpoint.brokerName) this.drop(name)
     const held = this.#names.get(name) ?? new HeldName(this.#member, this.leases, checkpoint, timers.now())
     const wanted = messages.filter(message => {
-      const fault = faultOf(message, retryLimit, this.#config, this.#member.report)
+      const fault = faults.get(message)
       if (fault === 'skip') this.leases.finish([message])
       else if (fault !== undefined) this.#faults.set(message, fault)
       return fault !== 'skip'

@@ -19,6 +19,11 @@ export type ReadingOptions = Pick<PushConsumerConfig, 'deserializer' | 'whenUnre
   readonly schemas?: Schemas
 }
 
+/** Whether messages may have to be deserialized. */
+export function isTyped({ deserializer, schemas }: ReadingOptions): boolean {
+  return deserializer !== undefined || schemas?.hasSchemas === true
+}
+
 /** Sets the `value` of a message. Returns the error if the message must be kept from the application. */
 export function readValue(
   message: MessageExt,
@@ -56,7 +61,7 @@ export class Deserializing {
   readonly #member: GroupMember
   readonly #options: ReadingOptions
   /** The messages that wait to be deserialized, oldest first. */
-  readonly #waiting: { messages: readonly MessageExt[]; readonly queue: ProcessQueue }[] = []
+  readonly #waiting: { readonly messages: readonly MessageExt[]; readonly queue: ProcessQueue }[] = []
 
   constructor(member: GroupMember, options: ReadingOptions) {
     this.#member = member
@@ -64,37 +69,36 @@ export class Deserializing {
   }
 
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
-    const isUntyped = this.#options.deserializer === undefined && this.#options.schemas?.hasSchemas !== true
-    if (isUntyped && messages.every(isReadable) && this.#waiting.length === 0) {
+    if (!isTyped(this.#options) && messages.every(isReadable) && this.#waiting.length === 0) {
       return this.#member.arrivals.take(messages, queue)
     }
     this.#waiting.push({ messages, queue })
     if (this.#waiting.length === 1) void this.#readWaiting()
   }
 
-  /** A deserializer is the application's code, and may be as slow as a listener. */
   async #readWaiting(): Promise<void> {
-    for (let first; (first = this.#waiting[0]) !== undefined;) {
-      if (mustYield()) await ownTurn()
-      const isWanted = !first.queue.dropped && !this.inFlight.signal.aborted
-      if (isWanted) first.messages = first.messages.slice(this.#readSome(first.messages, first.queue))
-      if (!isWanted || first.messages.length === 0) this.#waiting.shift()
+    for (let first; (first = this.#waiting[0]) !== undefined; this.#waiting.shift()) {
+      const { messages, queue } = first
+      const unreadable = new Map<MessageExt, Error>()
+      const isWanted = (): boolean => !queue.dropped && !this.inFlight.signal.aborted
+      for (const message of messages) {
+        // A deserializer is the application's code, and may be as slow as a listener.
+        if (mustYield()) await ownTurn()
+        if (!isWanted()) break
+        // The reader has reported the bodies that it could not decompress.
+        const error = isReadable(message)
+          ? readValue(message, this.#options, this.#member.report)
+          : decompressionError()
+        if (error !== undefined) unreadable.set(message, error)
+      }
+      if (isWanted()) this.#passOn(messages, unreadable, queue)
     }
   }
 
-  /** Passes on the first messages, until the event loop needs its turn. Returns how many they were. */
-  #readSome(messages: readonly MessageExt[], queue: ProcessQueue): number {
+  /** A response is passed on as a whole, because a listener's batch never spans two. */
+  #passOn(messages: readonly MessageExt[], unreadable: ReadonlyMap<MessageExt, Error>, queue: ProcessQueue): void {
     const { arrivals, clustering, config } = this.#member
-    const readable: MessageExt[] = []
-    const unreadable = new Map<MessageExt, Error>()
-    for (const message of messages) {
-      // The reader has reported the bodies that it could not decompress.
-      const error = isReadable(message) ? readValue(message, this.#options, this.#member.report) : decompressionError()
-      if (error === undefined) readable.push(message)
-      else unreadable.set(message, error)
-      if (mustYield()) break
-    }
-    arrivals.take(readable, queue)
+    arrivals.take(unreadable.size === 0 ? messages : messages.filter(each => !unreadable.has(each)), queue)
     queue.stats.failed += unreadable.size
     // A group that reads its own dead letters would copy an unreadable one forever.
     const dropsAll = !clustering || queue.messageQueue.topic === deadLetterTopicOf(config.consumerGroup)
@@ -102,7 +106,6 @@ export class Deserializing {
       if (dropsAll || (this.#options.whenUnreadable === 'skip' && isReadable(message))) this.#done(message, queue)
       else void this.#deadLetter(message, queue, error)
     }
-    return readable.length + unreadable.size
   }
 
   /** Sets the `value` of a message that an administrator has sent. */

@@ -2,12 +2,13 @@ import type { SubscriptionData } from '../../client/heartbeat.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { hasAttempt } from '../config/attempts.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { ReadingOptions } from '../member/deserializing.js'
-import { decompressionError, readValue } from '../member/deserializing.js'
+import { decompressionError, isTyped, readValue } from '../member/deserializing.js'
 import { DEAD_LETTER } from '../member/send-back.js'
 import type { Leases } from './leases.js'
 import type { PoppedMessages } from './popped-messages.js'
@@ -28,26 +29,23 @@ export class Intake {
   }
 
   /** Returns the messages for the application. @param retryLimit how many retries a message gets */
-  admit(
+  async admit(
     messages: readonly MessageExt[],
     queue: PoppedMessages,
     { tagsSet }: SubscriptionData,
     retryLimit: number
-  ): MessageExt[] {
+  ): Promise<MessageExt[]> {
     // Brokers compare only the hashes of tags.
     const matching = tagsSet.length === 0 ? messages : messages.filter(({ tags }) => tagsSet.includes(tags ?? ''))
     const picked = this.#member.pick(matching, queue.userQueue) ?? matching
     if (picked.length < messages.length) this.#leases.finish(messages.filter(message => !picked.includes(message)))
-    return picked.filter(message => this.#isDeliverable(message, queue, retryLimit))
-  }
-
-  #isDeliverable(message: MessageExt, queue: PoppedMessages, retryLimit: number): boolean {
-    const fault = faultOf(message, retryLimit, this.#options, this.#member.report)
-    if (fault === undefined) return true
-    if (fault === 'skip') this.#leases.finish([message])
-    else this.#deadLetter(message, fault)
-    queue.stats.failed++
-    return false
+    const faults = await faultsOf(picked, retryLimit, this.#options, this.#member.report)
+    for (const [message, fault] of faults) {
+      if (fault === 'skip') this.#leases.finish([message])
+      else this.#deadLetter(message, fault)
+    }
+    queue.stats.failed += faults.size
+    return picked.filter(message => !faults.has(message))
   }
 
   #deadLetter(message: MessageExt, error: Error): void {
@@ -59,8 +57,26 @@ export class Intake {
   }
 }
 
-/** Reports and returns why the application must not get a popped message, or else sets its `value`. */
-export function faultOf(
+/** Why the application must not get some popped messages. */
+export type Faults = ReadonlyMap<MessageExt, Error | 'skip'>
+
+/** Reports and returns the faults of popped messages, and sets the `value` of the others. */
+export async function faultsOf(
+  messages: readonly MessageExt[],
+  retryLimit: number,
+  options: ReadingOptions,
+  report: ErrorReporter
+): Promise<Faults> {
+  const faults = new Map<MessageExt, Error | 'skip'>()
+  for (const message of messages) {
+    if (isTyped(options) && mustYield()) await ownTurn()
+    const fault = faultOf(message, retryLimit, options, report)
+    if (fault !== undefined) faults.set(message, fault)
+  }
+  return faults
+}
+
+function faultOf(
   message: MessageExt,
   retryLimit: number,
   options: ReadingOptions,

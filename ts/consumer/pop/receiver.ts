@@ -314,13 +314,18 @@ export class PopReceiver implements Popping {
     // When Apache's broker revives a dead letter, it keeps the count of the group that failed.
     const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
     const retryLimit = isLimited && this.#state === 'running' ? await member.retryLimit(brokerName) : Infinity
+    const isWanted = (): boolean =>
+      this.#state === 'running' && !member.suspended && member.subscriptions.current.has(subscription.topic)
+    const admitted = new Map<PoppedMessages, readonly MessageExt[]>()
     for (const [checkpoint, messages] of grouped) {
-      if (this.#state !== 'running' || member.suspended || !member.subscriptions.current.has(subscription.topic)) {
-        this.leases.release(messages)
-        continue
-      }
       const queue = new PoppedMessages(member, this.leases, checkpoint, nowMs)
-      this.#sink.take(this.#intake.admit(messages, queue, subscription, retryLimit), queue)
+      if (isWanted()) admitted.set(queue, await this.#intake.admit(messages, queue, subscription, retryLimit))
+      else this.leases.release(messages)
+    }
+    // All at once, so that a `receive()` gets the whole response.
+    for (const [queue, messages] of admitted) {
+      if (isWanted()) this.#sink.take(messages, queue)
+      else this.leases.release(messages)
     }
   }
 

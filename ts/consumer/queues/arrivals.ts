@@ -36,6 +36,8 @@ export interface Arrivals {
   readonly maxSpan: number
   /** See `ConsumerHealth.overdueCalls`. */
   readonly overdueCalls?: number | undefined
+  /** How many workers of a listener have nothing to do. */
+  readonly idleWorkers?: number
   /** Whether more may be pulled from a queue; always, if absent. */
   wants?(queue: ProcessQueue): boolean
   /** Accepts messages of one queue, in offset order. The queue holds them until they are finished ({@link ProcessQueue.remove}). */

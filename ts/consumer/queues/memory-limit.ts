@@ -10,6 +10,8 @@ interface Waiter {
 export class MemoryLimit {
   readonly #limitBytes: number
   #usedBytes = 0
+  /** By broker: the number of pulls whose responses are counted in advance. */
+  readonly #reservations = new Map<string, number>()
   /** Oldest first, so that a busy queue cannot keep the room that it frees. */
   readonly #waiting = new Set<Waiter>()
 
@@ -21,9 +23,28 @@ export class MemoryLimit {
     return this.#limitBytes < Infinity
   }
 
-  /** A pull may begin until then, whatever its size. So a message that is larger than the limit arrives too. */
   get isReached(): boolean {
     return this.#usedBytes >= this.#limitBytes
+  }
+
+  /**
+   * Whether a queue may begin a pull, whatever its size. So a message that is larger than the limit arrives too.
+   *
+   * The memory may be taken by messages that fail again and again, or be reserved for a broker that hangs. That must not stop the
+   * other queues, so one that holds nothing may always fetch work for a worker that has none.
+   */
+  admits(brokerName: string, holdsNothing: boolean, idleWorkers: number): boolean {
+    return !this.isReached || (holdsNothing && idleWorkers > (this.#reservations.get(brokerName) ?? 0))
+  }
+
+  /** Counts a response in advance. Returns the function that ends that. */
+  reserve(brokerName: string, bytes: number): () => void {
+    this.#reservations.set(brokerName, (this.#reservations.get(brokerName) ?? 0) + 1)
+    this.add(bytes)
+    return () => {
+      this.#reservations.set(brokerName, this.#reservations.get(brokerName)! - 1)
+      this.release(bytes)
+    }
   }
 
   add(bytes: number): void {

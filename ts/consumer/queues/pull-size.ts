@@ -6,6 +6,9 @@ const MAX_RESPONSE_BYTES = 4 * 1024 * 1024
 /** A smaller pull is not worth its request. */
 const MIN_RESPONSE_BYTES = 16 * 1024
 
+/** One slow or failing message keeps its whole response. That must leave room for the other messages of its queue. */
+const RESPONSES_PER_QUEUE = 8
+
 /** The limits of one queue. They depend on the number of queues. */
 export interface Thresholds {
   messages: number
@@ -39,8 +42,9 @@ export function pullSizeOf(
 ): PullSize {
   const freeCount = Math.min(thresholds.messages - queue.messageCount, maxSpan - queue.maxSpan)
   const wanted = Math.max(config.pullBatchSize, Math.min(config.catchUpBatchSize ?? 0, behind, freeCount))
-  const freeBytes = Math.max(MIN_RESPONSE_BYTES, thresholds.bytes - queue.heldBytes)
-  const roomBytes = Math.min(freeBytes, Math.max(MAX_RESPONSE_BYTES, config.pullBatchSizeInBytes))
+  const freeBytes = Math.min(thresholds.bytes - queue.heldBytes, thresholds.bytes / RESPONSES_PER_QUEUE)
+  const mostBytes = Math.max(MAX_RESPONSE_BYTES, config.pullBatchSizeInBytes)
+  const roomBytes = Math.floor(Math.min(Math.max(freeBytes, MIN_RESPONSE_BYTES), mostBytes))
   if (messageBytes === undefined) return { count: wanted, roomBytes, expectedBytes: MAX_RESPONSE_BYTES }
   // Brokers count compressed bytes. What does not fit once it is inflated would have to be fetched again.
   const count = Math.max(1, Math.min(wanted, Math.floor(roomBytes / messageBytes)))

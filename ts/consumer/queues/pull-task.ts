@@ -136,7 +136,7 @@ export class PullTask implements QueueReader {
     this.processQueue.stats.sample(nowMs)
     const blocked = this.#isBlocked()
     const { memoryLimit } = this.#context
-    if (memoryLimit.isReached) memoryLimit.wait(this)
+    if (blocked && memoryLimit.isReached) memoryLimit.wait(this)
     else memoryLimit.stopWaiting(this)
     const wantsProbe = (this.continuity.needsProbe(blocked) && this.#nextOffset > 0) || blocked
     if (blocked && !this.continuity.isProbeDue) {
@@ -180,7 +180,7 @@ export class PullTask implements QueueReader {
     // A pull that has reserved memory must not wait at the broker, because other queues may wait for that memory.
     const longPoll = mayWait && !(memoryLimit.isSet && this.#hasBacklog)
     // For the same reason a broker that has failed, and may hang again, gets none.
-    const reservedBytes = longPoll || isProbe || this.error !== undefined ? 0 : expectedBytes
+    const reserves = memoryLimit.isSet && !longPoll && !isProbe && this.error === undefined
     const fields = isProbe
       ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset), generation)
       : pullFields(config, mq, subscription, {
@@ -193,7 +193,7 @@ export class PullTask implements QueueReader {
         })
     const tags = isProbe || subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
     const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
-    memoryLimit.add(reservedBytes)
+    const endReservation = reserves ? memoryLimit.reserve(mq.brokerName, expectedBytes) : undefined
     instance.remoting.pull(
       { address, extFields: fields, tags, timeoutMs, roomBytes: isProbe ? PROBE_ROOM_BYTES : roomBytes },
       {
@@ -204,11 +204,11 @@ export class PullTask implements QueueReader {
           if (this.#isCurrent(round) && isFollowed) this.read()
           else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
           // Only now does the queue count the response itself.
-          memoryLimit.release(reservedBytes)
+          endReservation?.()
         },
         onFailed: error => {
           if (this.#isCurrent(round)) this.#failed(error)
-          memoryLimit.release(reservedBytes)
+          endReservation?.()
         }
       }
     )
@@ -229,7 +229,7 @@ export class PullTask implements QueueReader {
       this.#context.isSuspended() ||
       messageCount > thresholds.messages ||
       heldBytes > thresholds.bytes ||
-      memoryLimit.isReached ||
+      !memoryLimit.admits(this.#mq.brokerName, messageCount === 0, arrivals.idleWorkers ?? 0) ||
       maxSpan > arrivals.maxSpan ||
       arrivals.wants?.(this.processQueue) === false
     )
@@ -317,6 +317,9 @@ export class PullTask implements QueueReader {
         new MessagesDamagedError(this.processQueue.userQueue, this.#nextOffset, next),
         `pulling ${this.#mq.toString()}`
       )
+    // Nobody removes a broadcaster's offset with its topic, so it needs the identity of some message, even if its filter wants none.
+    const lacksIdentity = this.#context.config.messageModel === 'BROADCASTING' && this.continuity.last === undefined
+    if (lacksIdentity && batch.messageCount === 0 && next > this.#nextOffset) this.continuity.requireCheck()
     this.#isNewGroup = false
     this.#brokerId = batch.suggestWhichBrokerId
     this.#nextOffset = next
