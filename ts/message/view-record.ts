@@ -2,6 +2,7 @@ import { ProtocolError, addonError } from '../errors.js'
 import { decodePulledBody } from '../native.js'
 import type { ReceivedFrom } from './message-ext.js'
 import { MessageExt } from './message-ext.js'
+import { isReadable } from './sys-flag.js'
 
 /** The limit of a decompressed body: sixteen times a broker's default maximum message size. */
 const MAX_BODY_BYTES = 64 * 1024 * 1024
@@ -10,13 +11,15 @@ const MAX_BODY_BYTES = 64 * 1024 * 1024
  * A single message that did not come from a pull, with its body decompressed.
  *
  * @param record one record in the layout of the commit log
- * @throws ProtocolError if the record is malformed
+ * @throws ProtocolError if the record is malformed, or its body cannot be decompressed
  */
 export function viewRecord(record: Buffer, from: Pick<ReceivedFrom, 'brokerName' | 'transactionCheck'>): MessageExt {
   const inflated = inflateRecords(record)
   if (inflated.length === 0) throw new ProtocolError('the response contains no message')
   const unknown = { offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
-  return new MessageExt(inflated, 0, { ...unknown, ...from })
+  const message = new MessageExt(inflated, 0, { ...unknown, ...from })
+  if (!isReadable(message)) throw new ProtocolError(`the body of ${message.toString()} cannot be decompressed`)
+  return message
 }
 
 /**

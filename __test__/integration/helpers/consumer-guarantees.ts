@@ -103,11 +103,12 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
       })
     await topicWith(producer, topic, 1, ['old'])
     {
-      await using _member = await start()
+      await using first = await start()
       const files = () => readdirSync(directory.path, { recursive: true, encoding: 'utf8' })
       const hasIdentity = (file: string) =>
         file.endsWith('offsets.json') && readFileSync(join(directory.path, file), 'utf8').includes('storeTimestamp')
       await until('it has stored an identity', () => files().some(hasIdentity))
+      assert.deepEqual(first.bodies, [])
     }
     await admin.topics.delete(topic)
     const [queue] = await topicWith(producer, topic, 1, [])
