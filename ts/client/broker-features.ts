@@ -16,10 +16,10 @@ export interface Features {
 
 /** The features in the response to a heartbeat. Brokers up to 5dd27e00 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
+  if (isBefore5(version)) return { isBefore5: true, takesSharedFrames: false, isOwn: false }
   const { sharedSends } = extFields
-  if (sharedSends !== undefined) return { isBefore5: false, takesSharedFrames: sharedSends === 'true', isOwn: true }
-  const isOld = isBefore5(version)
-  return { isBefore5: isOld, takesSharedFrames: false, isOwn: isOld ? false : undefined }
+  if (sharedSends === undefined) return { isBefore5: false, takesSharedFrames: false, isOwn: undefined }
+  return { isBefore5: false, takesSharedFrames: sharedSends === 'true', isOwn: true }
 }
 
 /** The features of each connected broker. They come with its first heartbeat, and end with its connection. */
