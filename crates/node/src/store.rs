@@ -228,6 +228,7 @@ impl NativeMessageStore {
     /// As `get`, for the newest messages with a key or unique key that were stored between two times. The head has the place
     /// and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
     #[napi(catch_unwind)]
+    #[allow(clippy::too_many_arguments, reason = "an object would cost more than the lookup")]
     pub fn query(
         &self,
         topic: String,
