@@ -86,7 +86,10 @@ impl<'a> Origin<'a> {
     /// old as the message that it repeats: each attempt stores it again, so it would escape a purge whose time was
     /// chosen just before.
     pub(crate) fn first_position(&self, position: i64) -> i64 {
-        self.first_position.filter(|_| self.popped_by.is_some()).and_then(|text| text.parse().ok()).unwrap_or(position)
+        if self.popped_by.is_none() {
+            return position;
+        }
+        self.first_position.and_then(|text| text.parse().ok()).unwrap_or(position)
     }
 
     /// Whether it is a delayed message or a retry, at this position of the commit log, that a purge has dropped with its topic's messages.

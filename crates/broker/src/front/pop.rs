@@ -110,7 +110,7 @@ fn typed(
         subscription: pop::subscription(core, &request.topic, expression, request.exp_type.as_deref())?,
         queue_id: Some(request.queue_id).filter(|queue_id| *queue_id >= 0),
         max_messages: request.max_msg_nums.try_into().unwrap_or_default(),
-        min_priority: request.min_priority.filter(|_| request.poll_time <= 0).unwrap_or_default(),
+        min_priority: if request.poll_time > 0 { 0 } else { request.min_priority.unwrap_or_default() },
         invisible_time: request.invisible_time,
         wait: Duration::from_millis(request.poll_time.try_into().unwrap_or_default()),
         from_start: request.init_mode == 0,

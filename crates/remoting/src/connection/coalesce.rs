@@ -40,7 +40,10 @@ impl Connection {
     pub fn send_coalesced_parts(self: &Arc<Self>, parts: [&[u8]; 2]) {
         UNWRITTEN.with_borrow_mut(|unwritten| {
             let can_wait = self.is_open() && self.outbound_bytes() + parts[0].len() + parts[1].len() < FLUSH_BYTES;
-            let Some(unwritten) = unwritten.as_mut().filter(|_| can_wait) else { return self.send_parts(parts) };
+            if !can_wait {
+                return self.send_parts(parts);
+            }
+            let Some(unwritten) = unwritten else { return self.send_parts(parts) };
             if let Err(error) = self.buffer(parts) {
                 return self.write_failed(&error);
             }

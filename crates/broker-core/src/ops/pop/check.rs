@@ -122,7 +122,7 @@ pub(super) fn check_pop(core: &Core, request: &PopRequest) -> Result<CheckedPop,
     let priority_factor =
         || group_config.attributes.get(attributes::PRIORITY_FACTOR).and_then(|factor| factor.parse().ok());
     let by_priority = topic.has_priorities() && !request.orderly && percent < priority_factor().unwrap_or(100);
-    let lowest_queue = topic.lowest_queue(&config).filter(|_| by_priority);
+    let lowest_queue = if by_priority { topic.lowest_queue(&config) } else { None };
     let mut topics = vec![PopTopic { topic, retry: RetryKind::None }];
     topics.extend(retries::pop_topics(&core.meta, group, name).map(|(topic, retry)| PopTopic { topic, retry }));
     let retries_first = match by_priority {
