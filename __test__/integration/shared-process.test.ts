@@ -224,7 +224,7 @@ describe('a push consumer', () => {
     const matches: boolean[] = []
     consumer.subscribe('Small', '*', ({ msgId }) => {
       context.enterWith(msgId)
-      // oxlint-disable-next-line unicorn/no-thenable
+      // oxlint-disable-next-line unicorn/no-thenable -- a lazy thenable is what this test is about
       return { then: (resolve: () => void) => void (matches.push(context.getStore() === msgId), resolve()) }
     })
     await consumer.start()

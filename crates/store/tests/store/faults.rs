@@ -9,6 +9,7 @@ use rocketmq_log::LogError;
 use rocketmq_store::{FlushDiskType, FlushError, MessageStore, PutBatch, PutError, StoreConfig, StoreError};
 
 use crate::common::*;
+use crate::index::until;
 
 const EIO: i32 = 5;
 
@@ -230,7 +231,7 @@ fn large_appends_get_no_prepared_space_and_small_ones_go_through_a_mapping() {
     while fs.calls_of(Operation::MappedWrite) == 0 {
         assert!(store.max_physical_offset() < 60 << 20, "no space is prepared");
         expected.extend(fill(&store, 1, 1));
-        std::thread::sleep(Duration::from_millis(20));
+        until("space is prepared", || fs.calls_of(Operation::BringIn) > 0);
     }
     expected.extend(fill(&store, 30, 1));
     assert!(read_all(&store, "Topic", 0) == expected);
@@ -242,12 +243,8 @@ fn a_mapping_that_fails_fails_no_put() {
         let fs = FaultFs::new();
         let store = with_large_files(&fs);
         fail(&fs, operation, "commitlog", 0, 1);
-        let mut expected = Vec::new();
-        while fs.has_failures_left() {
-            assert!(store.max_physical_offset() < 60 << 20, "no space is prepared");
-            expected.extend(fill(&store, 1, 1));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let mut expected = fill(&store, 1, 2);
+        until("the thread that prepares space has met the failure", || !fs.has_failures_left());
         expected.extend(fill(&store, 1, 1));
         assert!(read_all(&store, "Topic", 0) == expected, "{operation:?}");
     }

@@ -65,7 +65,7 @@ fn assert_found(store: &MessageStore, places: &[i64]) {
     assert_eq!(find(store, &format!("order-{}", places.len())), NOTHING);
 }
 
-fn until(what: &str, mut condition: impl FnMut() -> bool) {
+pub(super) fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
     while !condition() {
         assert!(began.elapsed() < Duration::from_secs(60), "never happened: {what}");
