@@ -177,7 +177,7 @@ export class MessageExt {
     return this.#view.getInt32(this.#bodyLengthAt)
   }
 
-  /** The body. It stays valid for good. Keeping it, or posting it to a worker thread, does not take other messages along. */
+  /** The body. It stays valid for good. Keeping it, or posting it to a worker thread, does not take its whole response along. */
   get body(): Buffer {
     return (this.#body ??= withoutNeighbours(this.bodyView))
   }

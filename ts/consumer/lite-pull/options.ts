@@ -74,7 +74,7 @@ const OWN_OPTIONS = {
   pullThresholdForAll: int(10_000, 1),
   /** Pulling from a queue pauses while more than this many of its messages are buffered. @default 1000 */
   pullThresholdForQueue: PUSH_CONSUMER_OPTIONS.pullThresholdForQueue,
-  /** Pulling from a queue pauses while more than this many MiB of it are buffered. @default 100 */
+  /** Pulling from a queue pauses while its responses with unfinished messages take more than this many MiB, decompressed. @default 100 */
   pullThresholdSizeForQueue: PUSH_CONSUMER_OPTIONS.pullThresholdSizeForQueue,
   /** Pulling from a queue pauses while the offsets of its unacknowledged messages span more than this. @default 2000 */
   consumeMaxSpan: int(2_000, 1, 65_535),
