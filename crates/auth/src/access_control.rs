@@ -28,6 +28,11 @@ use crate::user_file::{UserFile, encode, parse};
 pub struct AccessControl {
     config: AclConfig,
     nodes: NodeUsers,
+    /// The first broker name of this node's set.
+    set: String,
+    /// The users of the cluster, with the differences of all sets.
+    shared: ArcSwap<Users>,
+    /// Those that apply on this node.
     users: ArcSwap<Users>,
     version: AtomicU64,
     /// Counts changes and copies, also those that changed nothing.
@@ -61,15 +66,26 @@ impl AccessControl {
             let path = file.path();
             warnings.push(format!("the users in {} are not checked: set authenticationEnabled=true", path.display()));
         }
+        let users = Arc::new(users);
         Ok(Self {
             config,
             nodes,
-            users: ArcSwap::from_pointee(users),
+            set: String::new(),
+            shared: ArcSwap::new(Arc::clone(&users)),
+            users: ArcSwap::new(users),
             version: AtomicU64::new(0),
             updates: AtomicU64::new(0),
             hash: Mutex::default(),
             file: Mutex::new(file),
         })
+    }
+
+    /// For a node whose first broker has this name: where its set of nodes differs from the cluster, the set's version applies.
+    #[must_use]
+    pub fn in_set(mut self, set: &str) -> Self {
+        set.clone_into(&mut self.set);
+        self.publish(Users::clone(&self.shared.load()));
+        self
     }
 
     /// Fails and warns as [`open`](Self::open) would, but changes nothing.
@@ -106,9 +122,9 @@ impl AccessControl {
         }
         let file = self.file.lock();
         self.updates.fetch_add(1, Ordering::AcqRel);
-        let mut users = Users::clone(&self.users.load());
+        let mut users = Users::clone(&self.shared.load());
         let by_super_user = !self.config.authentication_enabled
-            || caller.is_some_and(|caller| users.reauthenticate(caller).is_ok_and(|caller| caller.is_super));
+            || caller.is_some_and(|caller| self.users().reauthenticate(caller).is_ok_and(|caller| caller.is_super));
         let name = change.apply(&mut users, by_super_user)?;
         self.nodes.complete(&mut users);
         file.save(&users)?;
@@ -117,7 +133,10 @@ impl AccessControl {
     }
 
     fn publish(&self, users: Users) {
-        self.users.store(Arc::new(users));
+        let shared = Arc::new(users);
+        let has_own_versions = shared.differences().any(|(_, set)| set == self.set);
+        self.users.store(if has_own_versions { Arc::new(shared.as_in(&self.set)) } else { Arc::clone(&shared) });
+        self.shared.store(shared);
         self.version.fetch_add(1, Ordering::Release);
     }
 
@@ -129,10 +148,18 @@ impl AccessControl {
     /// All users and policies for a slave of an earlier release, encrypted for the nodes' pair that `requester` signed with. Such a
     /// slave needs that pair in its table too.
     pub fn export(&self, requester: &User) -> Result<Vec<u8>, SecurityError> {
-        let (file, pair) = (self.file.lock(), Arc::new(self.nodes.pair_for(requester)?.clone()));
-        let users = self.users.load();
-        let pair = users.get(&pair.name).is_some_and(|user| user.is_node).then_some(&pair);
-        self.nodes.seal(encode(users.stored().chain(pair), &file.imported), requester)
+        let file = self.file.lock();
+        let pair = self.nodes.pair_for(requester)?;
+        let mut users = self.own_users();
+        if users.get(&pair.name).is_some_and(|user| user.is_node) {
+            users.insert(User::new(&pair.name, &pair.password, true).map_err(SecurityError::Settings)?);
+        }
+        self.nodes.seal(encode(&users, &file.imported), requester)
+    }
+
+    /// The users that apply here, without the versions of other sets.
+    fn own_users(&self) -> Users {
+        Users { differences: Default::default(), ..Users::clone(&self.users()) }
     }
 
     /// Replaces all users and policies by the master's [`export`](Self::export), and returns whether they differed. Blocks.
@@ -149,7 +176,7 @@ impl AccessControl {
     pub fn export_users(&self, selection: &Selection, requester: &User) -> Result<ExportedUsers, SecurityError> {
         let part = {
             let file = self.file.lock();
-            Part::select(selection, &self.users.load(), &file.imported)
+            Part::select(selection, &self.shared.load(), &file.imported)
         };
         Ok(ExportedUsers { sealed: self.nodes.seal(json::to_vec(&part), requester)?, next: part.next() })
     }
@@ -165,10 +192,36 @@ impl AccessControl {
         self.adopt(&mut self.file.lock(), part)
     }
 
+    /// Records where a page of the [exported users](Self::export_users) of a further `set` differs from the cluster's. Blocks until that
+    /// is on disk.
+    pub fn note_differences(&self, set: &str, sealed: &[u8]) -> Result<(), SecurityError> {
+        let Part { scope, content } = parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?;
+        let theirs = content.decode().map_err(unreadable)?.0.as_in(set);
+        let file = self.file.lock();
+        self.updates.fetch_add(1, Ordering::AcqRel);
+        let before = self.shared.load_full();
+        let mut users = Users::clone(&before);
+        for name in before.by_name.keys().chain(before.differences.keys()).chain(theirs.by_name.keys()) {
+            if scope.contains(name) && !before.get(name).is_some_and(|user| user.is_node) {
+                let mut versions = users.versions(name);
+                versions.insert(set.to_owned(), theirs.get(name).cloned());
+                users.set_versions(name, versions);
+            }
+        }
+        file.save(&users)?;
+        self.publish(users);
+        Ok(())
+    }
+
+    /// The user with which this node signs its requests to the others.
+    pub fn own_user(&self) -> Option<&User> {
+        self.nodes.pairs().first()
+    }
+
     /// `users.json` for a backup, encrypted with the password of `requester`; [`unseal`](crate::unseal) reads it. Blocks.
     pub fn export_file(&self, requester: &User) -> Result<Vec<u8>, SecurityError> {
         let file = self.file.lock();
-        seal(requester.password.expose(), encode(self.users.load().stored(), &file.imported))
+        seal(requester.password.expose(), encode(&self.own_users(), &file.imported))
     }
 
     /// How many changes and copies there were since the start, including those that changed nothing.
@@ -202,7 +255,7 @@ impl AccessControl {
     fn hash(&self) -> Digest {
         let (mut cached, version) = (self.hash.lock(), self.version());
         let current = cached.filter(|(of, _)| *of == version).map(|(_, hash)| hash);
-        let hash = current.unwrap_or_else(|| digest(&SHA256, &encode(self.users.load().stored(), &BTreeSet::new())));
+        let hash = current.unwrap_or_else(|| digest(&SHA256, &encode(&self.shared.load(), &BTreeSet::new())));
         *cached = Some((version, hash));
         hash
     }
@@ -210,13 +263,15 @@ impl AccessControl {
     fn adopt(&self, file: &mut UserFile, Part { scope, content }: Part) -> Result<bool, SecurityError> {
         let (mut users, mut imported) = content.decode().map_err(unreadable)?;
         self.updates.fetch_add(1, Ordering::AcqRel);
-        let before = self.users.load_full();
+        let before = self.shared.load_full();
         let kept = before.stored().filter(|user| !scope.contains(&user.name));
         users.by_name.extend(kept.map(|user| (user.name.clone(), Arc::clone(user))));
+        let kept = before.differences.iter().filter(|(name, _)| !scope.contains(name));
+        users.differences.extend(kept.map(|(name, versions)| (name.clone(), versions.clone())));
         imported.extend(file.imported.iter().filter(|name| !scope.contains(name)).cloned());
         self.nodes.complete(&mut users);
-        let encoded = encode(users.stored(), &imported);
-        if !file.is_outdated && encoded == encode(before.stored(), &file.imported) {
+        let encoded = encode(&users, &imported);
+        if !file.is_outdated && encoded == encode(&before, &file.imported) {
             return Ok(false);
         }
         // The master has it on disk, and a disk that fails or hangs here must not hold up a revocation.
@@ -230,7 +285,16 @@ impl AccessControl {
 
 fn keyed_digest(pair: &User, hash: &[u8]) -> String {
     let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, pair.password.expose().as_bytes()), hash);
-    tag.as_ref()
+    hex(tag.as_ref())
+}
+
+/// A digest of what holds no secret.
+pub fn digest_of(bytes: &[u8]) -> String {
+    hex(digest(&SHA256, bytes).as_ref())
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes
         .iter()
         .flat_map(|byte| [byte >> 4, byte & 15])
         .filter_map(|digit| char::from_digit(digit.into(), 16))

@@ -1,10 +1,12 @@
 //! Administrative changes to users and policies (`AuthenticationMetadataManagerImpl`, `AuthorizationMetadataManagerImpl`).
 
 use std::fmt;
+use std::sync::Arc;
 
 use rocketmq_codec::body::{AclInfo, Secret, UserInfo};
 use rocketmq_codec::json;
 
+use crate::differences::Versions;
 use crate::error::SecurityError;
 use crate::policy::{PolicyType, Rule};
 use crate::resource::Pattern;
@@ -33,6 +35,13 @@ pub enum Change {
         policy_type: Option<String>,
         /// Default: all rules of the user.
         resource: Option<String>,
+    },
+    /// Ends the differences between the sets of a cluster in one user.
+    Choose {
+        /// The user's name.
+        username: String,
+        /// The set whose version all get. Default: the cluster's.
+        set: Option<String>,
     },
 }
 
@@ -78,7 +87,8 @@ impl Change {
         match self {
             Self::CreateUser(UserInfo { username, .. })
             | Self::UpdateUser(UserInfo { username, .. })
-            | Self::DeleteUser(username) => username,
+            | Self::DeleteUser(username)
+            | Self::Choose { username, .. } => username,
             Self::PutAcl(AclInfo { subject, .. }) | Self::DeleteAcl { subject, .. } => {
                 subject.split_once(':').map_or(subject, |(_, name)| name)
             }
@@ -87,8 +97,11 @@ impl Change {
 
     /// Returns the name of the affected user.
     pub(crate) fn apply(&self, users: &mut Users, by_super_user: bool) -> Result<String, ChangeError> {
-        let (name, next) = self.result(users).map_err(ChangeError::Invalid)?;
-        let mut versions = users.get(&name).map(|user| &**user).into_iter().chain(&next);
+        let name = self.user_name().to_owned();
+        let before = users.versions(&name);
+        let (next, others) = self.results(users, &before).map_err(ChangeError::Invalid)?;
+        let mut versions =
+            users.get(&name).into_iter().chain(&next).chain(before.values().chain(others.values()).flatten());
         if !by_super_user && versions.any(|user| user.is_super) {
             return Err(ChangeError::NeedsSuperUser(name));
         }
@@ -101,9 +114,10 @@ impl Change {
         let has_administrator = |users: &Users| users.iter().any(|user| user.is_super && user.is_enabled);
         let had_administrator = has_administrator(users);
         match next {
-            Some(user) => users.insert(user),
+            Some(user) => drop(users.by_name.insert(name.clone(), user)),
             None => drop(users.by_name.remove(&name)),
         }
+        users.set_versions(&name, others);
         if had_administrator && !has_administrator(users) {
             return Err(ChangeError::Invalid(format!(
                 "User:{name} is the last enabled super user: create another one first"
@@ -112,10 +126,39 @@ impl Change {
         Ok(name)
     }
 
-    /// The name of the affected user, and its next version.
-    fn result(&self, users: &Users) -> Result<(String, Option<User>), String> {
+    /// The cluster's next version of the user, and those of the sets that differ. It is enough that the change applies to one of them,
+    /// so that a user which only one set has can be revoked. But no set gets a user that the cluster has with another password.
+    fn results(&self, users: &Users, before: &Versions) -> Result<(Option<Arc<User>>, Versions), String> {
+        let of_cluster = self.result(users);
+        if matches!(self, Self::Choose { .. }) {
+            return Ok((of_cluster?, Versions::new()));
+        }
+        let mut others = before.clone();
+        let mut applies_to_a_set = false;
+        for version in others.values_mut() {
+            let mut alone = Users::default();
+            alone.by_name.extend(version.iter().map(|user| (user.name.clone(), Arc::clone(user))));
+            if let Ok(next) = self.result(&alone) {
+                *version = next;
+                applies_to_a_set = true;
+            }
+        }
+        match of_cluster {
+            Err(_) if applies_to_a_set && !matches!(self, Self::CreateUser(_)) => {
+                Ok((users.get(self.user_name()).cloned(), others))
+            }
+            of_cluster => Ok((of_cluster?, others)),
+        }
+    }
+
+    /// The next version of the user among `users`.
+    fn result(&self, users: &Users) -> Result<Option<Arc<User>>, String> {
         let user = match self {
-            Self::DeleteUser(name) => return Ok((name.clone(), None)),
+            Self::DeleteUser(_) => return Ok(None),
+            Self::Choose { username, set: None } => return Ok(users.get(username).cloned()),
+            Self::Choose { username, set: Some(set) } => {
+                return Ok(users.versions(username).remove(set).unwrap_or_else(|| users.get(username).cloned()));
+            }
             Self::CreateUser(info) if users.get(&info.username).is_some() => {
                 return Err(format!("User:{} already exists", info.username));
             }
@@ -156,7 +199,7 @@ impl Change {
                 user
             }
         };
-        Ok((user.name.clone(), Some(user)))
+        Ok(Some(Arc::new(user)))
     }
 }
 
@@ -171,6 +214,9 @@ impl fmt::Display for Change {
                 write!(f, "{verb} User:{} ({})", info.username, members.join(", "))
             }
             Self::DeleteUser(name) => write!(f, "deleted User:{name}"),
+            Self::Choose { username, set } => {
+                write!(f, "chose User:{username} as {} has it", set.as_deref().unwrap_or("the first set"))
+            }
             Self::PutAcl(acl) => {
                 write!(f, "set policies of {}", acl.subject)?;
                 acl.policies.iter().flat_map(|policy| &policy.entries).try_for_each(|entry| {

@@ -10,6 +10,7 @@ mod access_control;
 mod audit;
 mod change;
 mod config;
+mod differences;
 mod error;
 mod node_users;
 mod plain_acl;
@@ -22,7 +23,7 @@ mod text_file;
 mod user;
 mod user_file;
 
-pub use access_control::AccessControl;
+pub use access_control::{AccessControl, digest_of};
 pub use audit::{AuditKind, AuditLine, AuditLog};
 pub use change::{Change, ChangeError};
 pub use config::{AclConfig, ClientAuth, Credentials, PreAuthLimits, SecurityConfig, TlsConfig, TlsFiles, TlsMode};

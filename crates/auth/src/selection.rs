@@ -1,7 +1,6 @@
-//! A part of the users on its way from a master to a slave.
+//! A part of the users on its way from one node to another.
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
 
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
@@ -12,7 +11,7 @@ use crate::user_file::{Content, StoredUser};
 /// A page ends with the user that takes it beyond this size.
 const PAGE_BYTES: usize = 1024 * 1024;
 
-/// Which users a slave asks for.
+/// Which users a node asks for.
 #[derive(Debug, Clone)]
 pub enum Selection {
     /// These names, whether or not such users exist.
@@ -55,28 +54,39 @@ pub(crate) struct Part {
 
 impl Part {
     pub(crate) fn select(selection: &Selection, all: &Users, imported: &BTreeSet<String>) -> Self {
-        let (scope, users) = match selection {
+        let mut content = Content { imported: BTreeSet::new(), users: Vec::new(), differences: Vec::new() };
+        // Returns the bytes that it has added.
+        let mut add = |name: &str| {
+            let user = all.get(name).filter(|user| !user.is_node).map(|user| StoredUser::of(user));
+            let differences: Vec<_> = all.stored_differences(name).collect();
+            let bytes = json::to_vec(&(&user, &differences)).len();
+            content.users.extend(user);
+            content.differences.extend(differences);
+            bytes
+        };
+        let scope = match selection {
             Selection::Names(names) => {
-                let found = names.iter().filter_map(|name| all.get(name)).filter(|user| !user.is_node);
-                (Scope::Names(names.clone()), found.map(|user| StoredUser::of(user)).collect())
+                for name in names {
+                    add(name);
+                }
+                Scope::Names(names.clone())
             }
             Selection::After(after) => {
-                let rest = all.by_name.range::<str, _>((Bound::Excluded(after.as_str()), Bound::Unbounded));
-                let (mut users, mut bytes, mut last) = (Vec::new(), 0, None);
-                for (name, user) in rest.filter(|(_, user)| !user.is_node) {
-                    let user = StoredUser::of(user);
-                    bytes += json::to_vec(&user).len();
-                    users.push(user);
+                let names: BTreeSet<_> = all.by_name.keys().chain(all.differences.keys()).collect();
+                let mut bytes = 0;
+                let mut last = None;
+                for name in names.into_iter().filter(|name| *name > after) {
+                    bytes += add(name);
                     if bytes >= PAGE_BYTES {
                         last = Some(name.clone());
                         break;
                     }
                 }
-                (Scope::Range { after: after.clone(), last }, users)
+                Scope::Range { after: after.clone(), last }
             }
         };
-        let imported = imported.iter().filter(|name| scope.contains(name)).cloned().collect();
-        Self { scope, content: Content { imported, users } }
+        content.imported = imported.iter().filter(|name| scope.contains(name)).cloned().collect();
+        Self { scope, content }
     }
 
     pub(crate) fn next(&self) -> Option<String> {

@@ -8,6 +8,7 @@ use rocketmq_codec::body::{AclInfo, Secret, UserInfo};
 use rocketmq_codec::{Refusal, Signer, response_code};
 
 use crate::config::{AclConfig, Credentials};
+use crate::differences::Versions;
 use crate::policy::{Decision, Rules};
 use crate::resource::{Actions, Resource};
 use crate::text_file::by_name;
@@ -140,6 +141,11 @@ impl User {
         self.is_super
     }
 
+    /// Whether it is the user with which the nodes sign their requests to each other.
+    pub fn is_node(&self) -> bool {
+        self.is_node
+    }
+
     /// Whether it may sign in.
     pub fn is_enabled(&self) -> bool {
         self.is_enabled
@@ -195,6 +201,8 @@ pub struct Users {
     pub(crate) by_name: BTreeMap<String, Arc<User>>,
     /// Users from the settings whose name is in `by_name` with another password.
     pub(crate) namesakes: Vec<Arc<User>>,
+    /// The [versions of further sets](crate::differences), by the name of the user.
+    pub(crate) differences: BTreeMap<String, Versions>,
 }
 
 impl Users {

@@ -13,6 +13,7 @@ use rocketmq_env::Fs;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::differences::StoredDifference;
 use crate::error::SecurityError;
 use crate::policy::Rule;
 use crate::text_file::{MAX_FILE_BYTES, read_text};
@@ -24,21 +25,24 @@ pub(crate) struct Content {
     #[serde(default)]
     pub(crate) imported: BTreeSet<String>,
     pub(crate) users: Vec<StoredUser>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) differences: Vec<StoredDifference>,
 }
 
 impl Content {
     /// The users and the imported names.
     pub(crate) fn decode(self) -> Result<(Users, BTreeSet<String>), String> {
         let mut users = Users::default();
-        for StoredUser { username, password, user_type, user_status, policies } in self.users {
-            let info = UserInfo { username, password: Some(password), user_type, user_status };
-            let invalid = |cause: String| format!("user {:?}: {cause}", info.username);
-            if users.get(&info.username).is_some() {
-                return Err(invalid("it is listed twice".to_owned()));
+        for stored in self.users {
+            let user = stored.decode()?;
+            if users.get(&user.name).is_some() {
+                return Err(format!("user {:?}: it is listed twice", user.name));
             }
-            let mut user = User::from_info(&info).map_err(invalid)?;
-            user.rules.put(Rule::parse_all(&policies).map_err(invalid)?);
             users.insert(user);
+        }
+        for StoredDifference { username, set, user } in self.differences {
+            let version = user.map(StoredUser::decode).transpose()?.map(Arc::new);
+            users.differences.entry(username).or_default().insert(set, version);
         }
         Ok((users, self.imported))
     }
@@ -52,10 +56,11 @@ pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     })
 }
 
-pub(crate) fn encode<'a>(users: impl Iterator<Item = &'a Arc<User>>, imported: &BTreeSet<String>) -> Vec<u8> {
+pub(crate) fn encode(users: &Users, imported: &BTreeSet<String>) -> Vec<u8> {
     json::to_vec_pretty(&Content {
         imported: imported.clone(),
-        users: users.map(|user| StoredUser::of(user)).collect(),
+        users: users.stored().map(|user| StoredUser::of(user)).collect(),
+        differences: users.differences.keys().flat_map(|name| users.stored_differences(name)).collect(),
     })
 }
 
@@ -71,6 +76,15 @@ pub(crate) struct StoredUser {
 }
 
 impl StoredUser {
+    fn decode(self) -> Result<User, String> {
+        let Self { username, password, user_type, user_status, policies } = self;
+        let info = UserInfo { username, password: Some(password), user_type, user_status };
+        let invalid = |cause: String| format!("user {:?}: {cause}", info.username);
+        let mut user = User::from_info(&info).map_err(invalid)?;
+        user.rules.put(Rule::parse_all(&policies).map_err(invalid)?);
+        Ok(user)
+    }
+
     pub(crate) fn of(user: &User) -> Self {
         let UserInfo { username, user_type, user_status, .. } = user.info();
         Self { username, password: user.password.clone(), user_type, user_status, policies: user.rules.info("") }
@@ -113,7 +127,7 @@ impl UserFile {
     }
 
     pub(crate) fn save(&self, users: &Users) -> Result<(), SecurityError> {
-        self.write(&encode(users.stored(), &self.imported))
+        self.write(&encode(users, &self.imported))
     }
 
     pub(crate) fn write(&self, encoded: &[u8]) -> Result<(), SecurityError> {

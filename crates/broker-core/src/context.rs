@@ -54,6 +54,8 @@ pub struct Core {
     pub(crate) throttle: Arc<Throttle>,
     /// Set when the shutdown begins.
     pub(crate) stopping: AtomicBool,
+    /// Set while its node lacks the users and settings of the cluster.
+    pub(crate) awaits_cluster_state: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
     pub(crate) scheduler: Scheduler,

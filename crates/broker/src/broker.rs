@@ -10,8 +10,10 @@ use rocketmq_broker_core::config::{BrokerConfig, MetricsExporterType};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_broker_core::meta::cluster::TakeOver;
 use rocketmq_broker_core::meta::routes::{RouteRequests, RouteUpdates};
 use rocketmq_broker_core::metrics::tables::unserved_static_topics;
+use rocketmq_broker_core::ops::admin::cluster::{note_take_over, set_awaited};
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clocks, Fs, sleep};
@@ -23,8 +25,8 @@ use crate::cluster::node::Node;
 use crate::cluster::registration::Registrar;
 use crate::cluster::repair;
 use crate::cluster::replication::Replication;
-use crate::cluster::site::fence::Fence;
-use crate::cluster::user_sync::UserSync;
+use crate::cluster::site::{self, fence};
+use crate::cluster::state::ClusterState;
 use crate::front::context::Front;
 use crate::front::oneways::COUNTING;
 use crate::grpc::{Grpc, GrpcServer, advertisement};
@@ -94,13 +96,15 @@ impl Broker {
         clocks: Clocks,
     ) -> Result<Broker, BrokerError> {
         let security = Security::load(&mut config, &fs, &clocks.messages)?;
-        let fence = Fence::load(&fs, &config.store.root)?;
+        let take_over = site::load_take_over(&fs, &config.store.root)?;
         let (routes, route_requests) = RouteUpdates::channel();
         let runtime = Arc::new(Runtime::open(config, &fs, &clocks, routes)?);
-        Self::serve(Arc::clone(&runtime), first, route_requests, security, fence, &fs, loops).inspect_err(|_error| {
-            // The first error is the one to report; what the store cannot write now it recovers from its log.
-            let _ = runtime.close();
-        })
+        Self::serve(Arc::clone(&runtime), first, route_requests, security, take_over, &fs, loops).inspect_err(
+            |_error| {
+                // The first error is the one to report; what the store cannot write now it recovers from its log.
+                let _ = runtime.close();
+            },
+        )
     }
 
     fn serve(
@@ -108,38 +112,48 @@ impl Broker {
         first: Option<&Broker>,
         route_requests: RouteRequests,
         Security { audit, admission, outgoing_tls, mut warnings }: Security,
-        fence: Option<Fence>,
+        take_over: Option<TakeOver>,
         fs: &Arc<dyn Fs>,
         loops: &Arc<EventLoops>,
     ) -> Result<Broker, BrokerError> {
         let (core, parts) = (runtime.core(), runtime.core_parts());
         let (config, clock) = (core.config(), Arc::clone(core.connection_clock()));
         warnings.extend(unserved_static_topics(core));
-        // Only now, because the store's lock guards the user file too.
         let SecurityConfig { acl, name_server_credentials, .. } = &config.security;
-        let access = match first {
-            Some(first) => first.access_control(),
-            None => Arc::new(AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?),
-        };
         let credentials = name_server_credentials.as_ref().or(acl.inner_credentials.as_ref());
         let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
         let master = MasterLocation::new(runtime.core_parts());
-        let client = Client::new(Arc::clone(loops), Arc::clone(&clock), options);
-        let client = Arc::new(client.with_credentials(credentials));
+        let signing_as = |credentials| {
+            Arc::new(Client::new(Arc::clone(loops), Arc::clone(&clock), options.clone()).with_credentials(credentials))
+        };
+        let (client, node_client) =
+            (signing_as(credentials), signing_as(acl.inner_credentials.as_ref().or(credentials)));
+        let state = match first {
+            Some(first) => Arc::clone(&first.front.state),
+            None => {
+                // Only now, because the store's lock guards the user file too.
+                let access = AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?;
+                ClusterState::new(
+                    &runtime,
+                    &Arc::new(access.in_set(&config.broker_name)),
+                    &audit,
+                    &master,
+                    &node_client,
+                )
+            }
+        };
+        set_awaited(core, config.replication.controller_mode);
         let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref());
         let certificates = Certificates { admission: Arc::clone(&admission), outgoing: outgoing_tls.clone() };
         let front = Front::new(
             Arc::clone(core),
-            access,
+            Arc::clone(&state),
             Arc::clone(&audit),
             Arc::downgrade(&client),
             master,
             outgoing,
             certificates,
         );
-        if config.has_neighbors() {
-            front.first_group.get_or_init(|| Arc::downgrade(first.map_or(&front, |first| &first.front)));
-        }
         let listen = |address| {
             Server::bind_with(
                 address,
@@ -157,6 +171,7 @@ impl Broker {
         let grpc_listener = config.grpc_port.map(bind_grpc).transpose()?;
         runtime.start(local_address)?;
         first.inspect(|first| core.join(first.runtime.core()));
+        state.mirror();
         let mut servers = vec![server];
         if let Some(address) = vip_address(local_address) {
             match listen(address) {
@@ -174,13 +189,9 @@ impl Broker {
             let grpc = Grpc::new(core, &front.access, &audit, &client, &front.master, &front.outgoing, advertised);
             GrpcServer::start(listener, grpc, Arc::clone(&admission), loops, &tasks)
         });
-        let user_sync = front.user_sync.get_or_init(|| UserSync::new(&runtime, &front.access, &audit, &front.master));
-        let follows_users = acl.authentication_enabled && config.replication.controller_mode && first.is_none();
-        if let Some(credentials) = acl.inner_credentials.as_ref().filter(|_| follows_users) {
-            let options = ChannelOptions { tls: outgoing_tls.clone(), ..Default::default() };
-            let client =
-                Client::new(Arc::clone(loops), Arc::clone(&clock), options).with_credentials(Some(credentials));
-            tasks.spawn("users", Arc::clone(user_sync).run(client));
+        if first.is_none() {
+            tasks.spawn("cluster state", Arc::clone(&state).run(node_client));
+            tasks.spawn("admission", Arc::clone(&state).open_after_patience());
         }
         let registrar = Registrar::new(Arc::clone(&parts.meta), Arc::clone(&client), Arc::clone(&clock), advertised);
         let node = Arc::new(Node {
@@ -190,6 +201,7 @@ impl Broker {
             master: Arc::clone(&front.master),
             access: Arc::clone(&front.access),
             audit,
+            state: Arc::clone(&state),
             admission,
             outgoing_tls,
             fs: Arc::clone(fs),
@@ -197,13 +209,18 @@ impl Broker {
             has_had_slave: false.into(),
             registered_run: Default::default(),
         });
-        if let Some(fence) = fence {
-            front.take_over.get_or_init(|| fence.start(&node, &client, &tasks));
+        if let Some(take_over) = &take_over {
+            note_take_over(state.first(), take_over);
+            tasks.spawn("take-over", fence::record(Arc::clone(&node), take_over.clone()));
         }
         let replicate = || {
             Replication::start(Arc::clone(&node), &tasks, Arc::clone(&front.role_hint), registrar.master.subscribe())
         };
         let replication = config.replication.is_enabled().then(replicate).transpose()?;
+        // Only now, because replication has loaded the id of the store's cluster.
+        if first.is_none() && (config.replication.controller_mode || take_over.is_some()) {
+            tasks.spawn("fence", fence::keep_up(Arc::clone(&node), Arc::clone(&client), take_over.is_some()));
+        }
         let repairs =
             Mutex::new(Some(repair::start(&node, replication.as_ref().and_then(|it| it.controller.clone()))?));
         let replication = Mutex::new(replication);

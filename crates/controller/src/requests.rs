@@ -51,13 +51,14 @@ impl Response {
         Ok(Self::new((), serde_json::to_vec(body).map_err(Refusal::system_error)?))
     }
 
-    /// With `cluster`, it tells one of this package's brokers the cluster's id and its controllers.
+    /// With `cluster`, it tells one of this package's brokers the cluster's id, its controllers and its keeper.
     pub(crate) fn send(self, responder: &Responder, cluster: Option<&Consensus>) {
         responder.send(&responder.frame(self.code, self.remark, |frame| {
             self.header.encode(frame);
             self.clock.inspect(|verdict| frame.ext_str(CLOCK_VERDICT_FIELD, &verdict.to_string()));
             cluster.and_then(|own| own.storage.cluster_id()).inspect(|id| frame.ext_str(CLUSTER_ID_FIELD, id));
             cluster.and_then(Consensus::changed_peers).inspect(|peers| frame.ext_str(CONTROLLERS_FIELD, peers));
+            cluster.and_then(Consensus::keeper).inspect(|keeper| keeper.encode(frame));
             frame.begin_body().extend_from_slice(&self.body);
         }));
     }

@@ -24,6 +24,7 @@ pub(crate) enum Key {
     User(String),
     Schedule(String),
     Quota(Subject),
+    Cluster,
     Version(Item),
 }
 

@@ -34,6 +34,8 @@ struct Update {
 #[derive(Debug)]
 pub(crate) struct LiveConfig {
     current: ArcSwap<BrokerConfig>,
+    /// The settings without the updates.
+    started: ArcSwap<BrokerConfig>,
     /// `config/updatedSettings.json`, by key. Held over an update.
     updates: Mutex<BTreeMap<String, Update>>,
     file: TableFile,
@@ -56,12 +58,13 @@ impl LiveConfig {
     /// `config`, with what was updated since it was written.
     pub(crate) fn load(mut config: BrokerConfig, file: TableFile) -> Result<Self, BrokerError> {
         let mut updates: BTreeMap<String, Update> = file.file().load()?.unwrap_or_default();
+        let started = ArcSwap::from_pointee(config.clone());
         updates.retain(|key, update| {
             let setting = SETTINGS.iter().find(|setting| setting.key == key && setting.changes_while_running);
             let setting = setting.filter(|setting| (setting.show)(&config) == update.instead_of);
             setting.is_some_and(|setting| change(&mut config, setting, &update.value).is_ok())
         });
-        Ok(Self { current: ArcSwap::from_pointee(config), updates: Mutex::new(updates), file: file.loaded() })
+        Ok(Self { current: ArcSwap::from_pointee(config), started, updates: Mutex::new(updates), file: file.loaded() })
     }
 
     /// The settings as they are now.
@@ -71,49 +74,74 @@ impl LiveConfig {
 
     /// Applies settings in `broker.conf` format, all or none. Returns the old and the new configuration.
     pub(crate) fn update(&self, text: &str) -> Result<[Arc<BrokerConfig>; 2], UpdateError> {
-        let mut updates = self.updates.lock();
-        let before = self.current.load_full();
-        let mut config = (*before).clone();
-        let mut next = updates.clone();
+        let mut values = Vec::new();
         for property in parse_properties(text).map_err(ConfigError::from)? {
-            let (key, value) = (property.key, property.value.trim());
-            if BLACK_LIST.contains(&key.as_str()) {
-                return Err(UpdateError::BlackList);
-            }
-            if SecurityConfig::keys().any(|known| known == key) {
-                return Err(UpdateError::NeedsStart(key));
-            }
-            let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
-                return Err(UpdateError::Unknown(without_effect(&key)));
+            let value = property.value.trim();
+            self.parse(changeable(&property.key)?, value, property.line)?;
+            values.push((property.key, Some(value.to_owned())));
+        }
+        self.set(values)
+    }
+
+    /// Checks a change without making it. Returns the value as this broker would show it, and the one that it was started with.
+    pub(crate) fn check(&self, key: &str, value: Option<&str>) -> Result<(Option<String>, String), UpdateError> {
+        let setting = changeable(key)?;
+        let value = value.map(|value| self.parse(setting, value.trim(), 1)).transpose()?;
+        Ok((value, (setting.show)(&self.started.load())))
+    }
+
+    fn parse(&self, setting: &Setting, value: &str, line: usize) -> Result<String, UpdateError> {
+        let mut config = BrokerConfig::clone(&self.started.load());
+        (setting.set)(&mut config, value)
+            .map_err(|expected| bad_value(line, setting.key.to_owned(), value, expected))?;
+        Ok((setting.show)(&config))
+    }
+
+    /// As [`update`](Self::update), by key. `None` goes back to the value that the broker was started with.
+    pub(crate) fn set(&self, values: Vec<(String, Option<String>)>) -> Result<[Arc<BrokerConfig>; 2], UpdateError> {
+        let mut updates = self.updates.lock();
+        let started = self.started.load_full();
+        let mut next = updates.clone();
+        for (key, value) in values {
+            let (shown, instead_of) = self.check(&key, value.as_deref())?;
+            match value {
+                Some(value) if shown.as_ref() != Some(&instead_of) => next.insert(key, Update { value, instead_of }),
+                _ => next.remove(&key),
             };
-            if !setting.changes_while_running {
-                return Err(UpdateError::NeedsStart(key));
-            }
-            let instead_of = next.remove(&key).map_or_else(|| (setting.show)(&config), |update| update.instead_of);
-            change(&mut config, setting, value)
-                .map_err(|expected| bad_value(property.line, key.clone(), value, expected))?;
-            if (setting.show)(&config) != instead_of {
-                next.insert(key, Update { value: value.to_owned(), instead_of });
-            }
+        }
+        let mut config = BrokerConfig::clone(&started);
+        for (key, Update { value, .. }) in &next {
+            change(&mut config, changeable(key)?, value)
+                .map_err(|expected| bad_value(1, key.clone(), value, expected))?;
         }
         *updates = next;
         self.file.changed("", false);
         let config = Arc::new(config);
-        self.current.store(Arc::clone(&config));
-        Ok([before, config])
+        Ok([self.current.swap(Arc::clone(&config)), config])
+    }
+
+    /// The current value of a setting.
+    pub(crate) fn value(&self, key: &str) -> Option<String> {
+        SETTINGS.iter().find(|setting| setting.key == key).map(|setting| (setting.show)(&self.get()))
+    }
+
+    /// The keys of the settings that were changed since `broker.conf` was written.
+    pub(crate) fn updated_keys(&self) -> Vec<String> {
+        self.updates.lock().keys().cloned().collect()
     }
 
     /// See [`Meta::follow_controllers`](super::Meta::follow_controllers).
-    pub(crate) fn follow_controllers(&self, controllers: Vec<String>) {
+    pub(crate) fn follow_controllers(&self, controllers: &[String]) {
         let _updates = self.updates.lock();
-        let mut config = (**self.current.load()).clone();
-        let former = std::mem::replace(&mut config.replication.controllers, controllers);
-        if former.iter().all(|address| config.namesrv_addrs.contains(address)) {
-            let current = &config.replication.controllers;
-            config.namesrv_addrs.retain(|address| !former.contains(address) && !current.contains(address));
-            config.namesrv_addrs.extend(current.iter().cloned());
+        for stored in [&self.current, &self.started] {
+            let mut config = BrokerConfig::clone(&stored.load());
+            let former = std::mem::replace(&mut config.replication.controllers, controllers.to_vec());
+            if former.iter().all(|address| config.namesrv_addrs.contains(address)) {
+                config.namesrv_addrs.retain(|address| !former.contains(address) && !controllers.contains(address));
+                config.namesrv_addrs.extend(controllers.iter().cloned());
+            }
+            stored.store(Arc::new(config));
         }
-        self.current.store(Arc::new(config));
     }
 
     /// Runs `then` when the updates are in the file or could not be written, see [`TableFile::when_written`].
@@ -133,6 +161,23 @@ impl Table for LiveConfig {
     fn unsaved_changes(&self) -> Option<String> {
         self.file.unsaved_changes("settings")
     }
+}
+
+/// The setting with this key, if a request may change it.
+fn changeable(key: &str) -> Result<&'static Setting, UpdateError> {
+    if BLACK_LIST.contains(&key) {
+        return Err(UpdateError::BlackList);
+    }
+    if SecurityConfig::keys().any(|known| known == key) {
+        return Err(UpdateError::NeedsStart(key.to_owned()));
+    }
+    let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
+        return Err(UpdateError::Unknown(without_effect(key)));
+    };
+    if !setting.changes_while_running {
+        return Err(UpdateError::NeedsStart(key.to_owned()));
+    }
+    Ok(setting)
 }
 
 fn change(config: &mut BrokerConfig, setting: &Setting, value: &str) -> Result<(), &'static str> {

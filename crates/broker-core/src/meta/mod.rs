@@ -3,6 +3,7 @@
 pub mod advertised;
 pub mod attributes;
 pub mod checkpoint;
+pub mod cluster;
 pub(crate) mod consumer_filters;
 pub mod creators;
 pub(crate) mod deduplication;
@@ -50,6 +51,7 @@ use crate::persist::table_file::TableFile;
 use crate::stats::BrokerStats;
 use advertised::Advertised;
 use checkpoint::TableCheckpoint;
+use cluster::ClusterTable;
 use consumer_filters::ConsumerFilters;
 use creators::Creators;
 use delay_offsets::DelayOffsets;
@@ -80,7 +82,7 @@ pub(crate) enum WritePolicy {
 /// All tables.
 #[derive(Debug)]
 pub struct Meta {
-    pub(crate) live_config: LiveConfig,
+    pub(crate) live_config: Arc<LiveConfig>,
     /// Topics.
     pub topics: TopicConfigManager,
     /// Queue mappings of static topics.
@@ -95,6 +97,8 @@ pub struct Meta {
     pub(crate) schedules: Schedules,
     /// Quotas of users and topics.
     pub(crate) quotas: Quotas,
+    /// What else belongs to the whole cluster.
+    pub(crate) cluster: ClusterTable,
     /// Who has created the topics, groups and schedules.
     pub(crate) creators: Creators,
     /// Queue locks of orderly consumers.
@@ -122,8 +126,6 @@ pub struct Meta {
     pub cluster_id: Mutex<Option<String>>,
     /// Whether this broker, as a slave, gets its users from its master.
     pub copies_users: AtomicBool,
-    /// Set when a slave's users were changed by a request, so that it copies the master's again.
-    pub has_own_users: AtomicBool,
     /// Negative until a controller has assigned a role.
     broker_id: AtomicI64,
 }
@@ -131,7 +133,7 @@ pub struct Meta {
 impl Meta {
     /// Replaces `controllerAddr` for this run. If the former controllers were all in `namesrvAddr`, they are replaced there too.
     pub fn follow_controllers(&self, controllers: Vec<String>) {
-        self.live_config.follow_controllers(controllers);
+        self.live_config.follow_controllers(&controllers);
         self.routes.publish(None);
     }
 
@@ -144,6 +146,7 @@ impl Meta {
         writer: &Unparker,
         routes: RouteUpdates,
     ) -> Result<Self, BrokerError> {
+        let live_config = Arc::new(live_config);
         let config = live_config.get();
         let table_file = |name| TableFile::new(file(name), writer.clone());
         let delays = file("delayOffset.json").after_flush_of(store);
@@ -168,6 +171,7 @@ impl Meta {
             versions: Versions::load(table_file("versions.json"))?,
             schedules: Schedules::load(schedules, journal.clone())?,
             quotas: Quotas::load(table_file("quotas.json"), journal.clone())?,
+            cluster: ClusterTable::load(table_file("clusterState.json"), Arc::clone(&live_config))?,
             creators: Creators::load(table_file("creators.json"), journal.clone())?,
             locks: RebalanceLockManager::load(clocks.clone(), table_file("queueLocks.json"), journal.clone()),
             offsets: ConsumerOffsetManager::load(&config, offsets, journal.clone())?,
@@ -185,7 +189,6 @@ impl Meta {
             cluster_id: Mutex::default(),
             timer_checkpoint: Mutex::default(),
             copies_users: AtomicBool::new(false),
-            has_own_users: AtomicBool::new(false),
             broker_id: AtomicI64::new(if config.replication.controller_mode { -1 } else { config.broker_id }),
         })
     }
@@ -194,7 +197,7 @@ impl Meta {
     pub(crate) fn tables<'a>(&'a self, stats: &'a BrokerStats) -> Vec<(&'a dyn Table, WritePolicy)> {
         use WritePolicy::{OnChange, Periodic};
         vec![
-            (&self.live_config, OnChange),
+            (&*self.live_config, OnChange),
             (&self.topics.unfinished, OnChange),
             (&self.topics, OnChange),
             (&self.static_topics, OnChange),
@@ -204,6 +207,7 @@ impl Meta {
             (&self.locks, OnChange),
             (&self.schedules, OnChange),
             (&self.quotas, OnChange),
+            (&self.cluster, OnChange),
             (&self.creators, OnChange),
             (&self.offsets, Periodic),
             (&self.order_infos, Periodic),

@@ -19,18 +19,8 @@ use crate::quota::{Account, Quota, Subject};
 /// Above this many accounts, those of users without a connection are forgotten.
 const KEPT_ACCOUNTS: usize = 4_096;
 
-/// A quota with its version.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
-    #[serde(flatten)]
-    pub(crate) quota: Quota,
-    /// Among the replica groups of a node the highest wins. A removed quota stays as an empty one for that.
-    #[serde(default)]
-    pub(crate) counter: i64,
-}
-
 /// By subject.
-pub type QuotaTable = BTreeMap<Subject, Entry>;
+pub type QuotaTable = BTreeMap<Subject, Quota>;
 
 #[derive(Default, Serialize, Deserialize)]
 struct QuotasFile {
@@ -48,7 +38,7 @@ struct State {
 
 impl State {
     fn apply_to(&self, account: &Account) {
-        let quota = |subject| self.table.get(subject).map(|entry| &entry.quota);
+        let quota = |subject| self.table.get(subject);
         let default = quota(&Subject::Default).filter(|_| matches!(account.subject, Subject::User(_)));
         account.apply(quota(&account.subject).unwrap_or(&Quota::default()), default);
     }
@@ -75,7 +65,7 @@ impl Quotas {
         Ok(quotas)
     }
 
-    pub(crate) fn get(&self, subject: &Subject) -> Option<Entry> {
+    pub(crate) fn get(&self, subject: &Subject) -> Option<Quota> {
         self.state.lock().table.get(subject).cloned()
     }
 
@@ -83,9 +73,8 @@ impl Quotas {
         self.state.lock().table.clone()
     }
 
-    /// How many have a limit.
     pub(crate) fn count(&self) -> usize {
-        self.state.lock().table.values().filter(|entry| !entry.quota.limits.is_empty()).count()
+        self.state.lock().table.len()
     }
 
     /// Changes whenever a quota does.
@@ -93,8 +82,9 @@ impl Quotas {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Adds, replaces or removes an entry.
-    pub(crate) fn put(&self, subject: &Subject, entry: Option<Entry>) {
+    /// Adds, replaces or removes an entry. One without limits is removed.
+    pub(crate) fn put(&self, subject: &Subject, entry: Option<Quota>) {
+        let entry = entry.filter(|quota| !quota.limits.is_empty());
         let mut state = self.state.lock();
         if state.table.get(subject) != entry.as_ref() {
             self.apply(&mut state, |table| {
@@ -106,18 +96,26 @@ impl Quotas {
         }
     }
 
-    pub(crate) fn replace(&self, of_master: QuotaTable) {
+    /// Makes the table equal to that of the master, or of the cluster.
+    pub(crate) fn replace(&self, other: QuotaTable) {
         let mut state = self.state.lock();
-        if state.table != of_master {
-            self.apply(&mut state, |table| *table = of_master);
-            self.file.changed("", false);
+        if state.table == other {
+            return;
         }
+        // Slaves of an earlier release get quotas only from their own master's log.
+        for subject in state.table.keys().chain(other.keys()).filter(|it| state.table.get(it) != other.get(it)) {
+            self.journal.note(|| Key::Quota(subject.clone()));
+        }
+        self.apply(&mut state, |table| *table = other);
+        self.file.changed("", false);
     }
 
     fn apply(&self, state: &mut State, change: impl FnOnce(&mut QuotaTable)) {
         change(&mut state.table);
+        // Earlier releases keep a removed quota as an empty one.
+        state.table.retain(|_, quota| !quota.limits.is_empty());
         let (known, mut topics) = (self.topics.load(), HashMap::new());
-        for (subject, _) in state.table.iter().filter(|(_, entry)| !entry.quota.limits.is_empty()) {
+        for subject in state.table.keys() {
             if let Subject::Topic(name) = subject {
                 let account = known.get(name).cloned().unwrap_or_else(|| Arc::new(Account::new(subject.clone())));
                 topics.insert(name.clone(), account);

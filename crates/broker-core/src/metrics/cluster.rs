@@ -6,6 +6,7 @@ use rocketmq_codec::body::{ReplicaIdentity, ReplicasInfo};
 
 use super::sends::{NOT_MASTER, TOO_FEW_REPLICAS, send_obstacle};
 use crate::context::Core;
+use crate::ops::admin::cluster::check_not_awaited;
 use crate::stats::page::{Kind, Page};
 
 /// With fixed roles there is no in-sync set. A slave that keeps up under load is still behind by what is in flight.
@@ -69,6 +70,7 @@ impl ClusterView {
         if core.writer.replicas.drain.is_on() {
             return Err("it is being drained; restart it, or run `drain --cancel`".to_owned());
         }
+        check_not_awaited(core).map_err(|refusal| refusal.remark)?;
         if config.controller_mode && config.is_learner && !core.is_master() {
             return check_slave(core).and_then(|()| match core.writer.replicas.lag().unwrap_or_default() {
                 lag if lag > MAX_STANDBY_LAG => Err(format!("this standby is {} s behind its master", lag.as_secs())),

@@ -24,8 +24,7 @@ pub struct Usage {
 
 /// The quotas that have a limit.
 pub fn all(core: &Core) -> BTreeMap<Subject, Quota> {
-    let entries = core.meta.quotas.all().into_iter().filter(|(_, entry)| !entry.quota.limits.is_empty());
-    entries.map(|(subject, entry)| (subject, entry.quota)).collect()
+    core.meta.quotas.all()
 }
 
 /// For the users that have a quota of their own or have connected since the start, and the topics of this broker that have a quota.

@@ -14,15 +14,15 @@ use serde::{Deserialize, Serialize};
 use super::batch::{Batch, InnerMessage};
 use super::delivery::{CHUNK, first_offset_from, read_record};
 use super::store_error;
+use crate::meta::Meta;
 use crate::meta::creators::Kind;
 use crate::meta::generation::Generation;
 use crate::meta::journal::Key;
 use crate::meta::request_modes::RequestMode;
 use crate::meta::schedules::Schedule;
 use crate::meta::versions::{Item, Version};
-use crate::meta::{Meta, quotas};
 use crate::names::CHANGE_TOPIC;
-use crate::quota::Subject;
+use crate::quota::{Quota, Subject};
 
 /// A set is closed when it has grown to this size.
 pub(super) const SET_BYTES: usize = 256 * 1024;
@@ -95,8 +95,10 @@ pub(crate) enum Change {
     },
     Quota {
         subject: Subject,
-        entry: Option<quotas::Entry>,
+        entry: Option<Quota>,
     },
+    /// The cluster's record has changed. As with a user, a slave fetches it before it acknowledges this.
+    Cluster,
     /// Comes with the item's value, so that a slave never has a version before the value that it stands for.
     Version {
         item: Item,
@@ -138,6 +140,7 @@ impl Change {
                 Self::Schedule { schedule: meta.schedules.get(&name), creator, name }
             }
             Key::Quota(subject) => Self::Quota { entry: meta.quotas.get(&subject), subject },
+            Key::Cluster => Self::Cluster,
             Key::Version(item) => {
                 let version = meta.versions.get(&item);
                 let key = match item.clone() {

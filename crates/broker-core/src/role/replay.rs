@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rocketmq_codec::Refusal;
 
+use super::slave::Named;
 use crate::event::BrokerEvent;
 use crate::group::checkpoints::replay_pops_before;
 use crate::meta::creators::Kind;
@@ -32,11 +33,12 @@ pub(super) fn recover(writer: &Writer) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Applies the records that the tables in memory lack, and returns the users that those name.
-pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
-    let (meta, mut users) = (&writer.meta, BTreeSet::new());
+/// Applies the records that the tables in memory lack, and returns what those only name.
+pub(super) fn catch_up(writer: &Writer) -> Result<Named, Refusal> {
+    let meta = &writer.meta;
+    let mut named = Named::default();
     let Some((tables_at, progress_at)) = meta.checkpoint.applied().zip(meta.offsets.position()) else {
-        return Ok(users);
+        return Ok(named);
     };
     let mut unreadable = 0;
     let apply = |set: ChangeSet| {
@@ -57,7 +59,7 @@ pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
             if matches!(change, Change::Offset { .. }) && !std::mem::replace(&mut has_replayed_pops, true) {
                 replay_pops_before(writer, set.start)?;
             }
-            apply(writer, change, &mut users)?;
+            apply(writer, change, &mut named)?;
         }
         meta.checkpoint.set_applied(tables_at.max(set.end));
         meta.offsets.set_position(Some(progress_at.max(set.end)));
@@ -71,10 +73,10 @@ pub(super) fn catch_up(writer: &Writer) -> Result<BTreeSet<String>, Refusal> {
         );
         meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
     }
-    Ok(users)
+    Ok(named)
 }
 
-fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Result<(), Refusal> {
+fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refusal> {
     let Writer { store, meta, .. } = writer;
     match change {
         Change::Topic { name, config, mapping, is_deleting, cutoff, creator } => {
@@ -109,14 +111,19 @@ fn apply(writer: &Writer, change: Change, users: &mut BTreeSet<String>) -> Resul
             meta.topics.forget_queues(&topic);
         }
         Change::Purge { topic, position } => store.purge(&topic, position).map_err(store_error)?,
-        Change::User { name } => drop(users.insert(name)),
+        Change::User { name } => drop(named.users.insert(name)),
+        Change::Cluster => named.has_shared_state = true,
         Change::Schedule { name, schedule, creator } => {
             meta.creators.put(Kind::Schedule, &name, creator);
             meta.schedules.put(&name, schedule);
         }
-        Change::Quota { subject, entry } => meta.quotas.put(&subject, entry),
+        Change::Quota { subject, entry } => {
+            meta.quotas.put(&subject, entry);
+            // The other replica groups of this node get it from the fetch.
+            named.has_shared_state = true;
+        }
         Change::Version { item, version, value } => {
-            apply(writer, *value, users)?;
+            apply(writer, *value, named)?;
             meta.versions.set(item, version);
         }
     }

@@ -25,6 +25,15 @@ pub struct Copied {
     pub has_changes: bool,
 }
 
+/// The changes of the cluster's state that records of the change log name. A slave fetches them before it acknowledges those.
+#[derive(Debug, Default)]
+pub struct Named {
+    /// The names of changed users.
+    pub users: BTreeSet<String>,
+    /// Whether anything else has changed.
+    pub has_shared_state: bool,
+}
+
 impl Runtime {
     /// See [`MessageStore::append_copy`](rocketmq_store::MessageStore::append_copy).
     pub fn append_copy(&self, position: i64, bytes: &[u8], copied: &mut Copied) -> Result<usize, StoreError> {
@@ -75,8 +84,8 @@ impl Runtime {
         waiters.wake_arrived(&mut Vec::new());
     }
 
-    /// Applies the new records of the change log, and returns the users that they name.
-    pub fn apply_changes(&self) -> Result<BTreeSet<String>, String> {
+    /// Applies the new records of the change log, and returns what they only name.
+    pub fn apply_changes(&self) -> Result<Named, String> {
         replay::catch_up(&self.core.writer).map_err(|refusal| refusal.remark)
     }
 

@@ -17,12 +17,13 @@ pub(super) const TOPICS: &str = "config/topics.json";
 const GROUPS: &str = "config/subscriptionGroup.json";
 const SCHEDULES: &str = "config/schedules.json";
 const QUOTAS: &str = "config/quotas.json";
+const CLUSTER: &str = "config/clusterState.json";
 const CREATORS: &str = "config/creators.json";
 pub(super) const OFFSETS: &str = "config/consumerOffset.json";
 const CUTOFFS: &str = "config/topicCutoffs.json";
 const DELETIONS: &str = "config/deletedTopics.json";
-pub(super) const FILES: [&str; 9] =
-    [TOPICS, GROUPS, SCHEDULES, QUOTAS, CREATORS, OFFSETS, CUTOFFS, DELETIONS, "config/changeLog.json"];
+pub(super) const FILES: [&str; 10] =
+    [TOPICS, GROUPS, SCHEDULES, QUOTAS, CLUSTER, CREATORS, OFFSETS, CUTOFFS, DELETIONS, "config/changeLog.json"];
 
 /// All that the records of the change log change.
 pub(super) struct ChangeLog;
@@ -49,6 +50,7 @@ impl DerivedState for ChangeLog {
                 Some("groups may start as new ones, and repeat or skip messages")
             }
             QUOTAS if is_lost => Some("quotas have to be set again"),
+            CLUSTER if is_lost => Some("the cluster's settings may have to be set again"),
             CREATORS if is_lost => Some("existing topics, groups and schedules no longer count against quotas"),
             CUTOFFS if is_lost => Some("purged messages may be readable again until the purge is repeated"),
             DELETIONS if is_lost => Some("the waiting messages and queues of deleted topics may return"),

@@ -13,7 +13,7 @@ pub(crate) mod replication;
 mod route_waiters;
 pub(crate) mod site;
 mod slave;
+pub(crate) mod state;
 mod store_identity;
 pub(crate) mod survey;
 pub(crate) mod topic_routes;
-pub(crate) mod user_sync;

@@ -18,6 +18,7 @@ use rocketmq_store::FlushDiskType;
 use tokio::sync::watch;
 
 use super::master_location::MasterLocation;
+use super::state::ClusterState;
 
 /// Shorter failures are part of every failover, and are only logged.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
@@ -35,6 +36,7 @@ pub(crate) struct Node {
     pub(crate) master: Arc<MasterLocation>,
     pub(crate) access: Arc<AccessControl>,
     pub(crate) audit: Arc<AuditLog>,
+    pub(crate) state: Arc<ClusterState>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) outgoing_tls: Option<TlsClient>,
     pub(crate) fs: Arc<dyn Fs>,

@@ -12,10 +12,14 @@ use rocketmq_remoting::Client;
 use rocketmq_store::StoreError;
 
 use super::node::{Attempt, Node, successful};
-use super::user_sync::replicas_at;
 use crate::fields::Fields;
+use rocketmq_codec::body::ClusterInfo;
+use rocketmq_codec::request_code::GET_BROKER_CLUSTER_INFO;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Short, because the machine that has failed often runs a name server.
+const LIST_TIMEOUT: Duration = Duration::from_millis(750);
 
 /// For one round of requests.
 pub(super) struct Peers<'n> {
@@ -33,7 +37,9 @@ impl<'n> Peers<'n> {
         let (config, client) = (node.core.meta.config(), node.client(node.access.config().inner_credentials.as_ref()));
         let mut addresses: BTreeSet<_> = known.iter().flatten().cloned().collect();
         for name_server in config.namesrv_addrs.iter().filter(|_| known.is_none() && node.config.is_enabled()) {
-            addresses.extend(replicas_at(&client, name_server, &config.broker_name).await.unwrap_or_default());
+            addresses.extend(
+                replicas_at(&client, name_server, std::slice::from_ref(&config.broker_name)).await.unwrap_or_default(),
+            );
         }
         addresses.remove(&node.core.meta.advertised().address());
         // Apache's sample file for a single broker names the role of an asynchronous master.
@@ -83,4 +89,12 @@ impl Drop for Peers<'_> {
     fn drop(&mut self) {
         self.client.close();
     }
+}
+
+/// The addresses of the replicas of these groups that are registered with a name server.
+pub(super) async fn replicas_at(client: &Client, name_server: &str, groups: &[String]) -> Option<Vec<String>> {
+    let response = client.invoke(name_server, GET_BROKER_CLUSTER_INFO, &(), &[], LIST_TIMEOUT).await.ok()?;
+    let mut info: ClusterInfo = rocketmq_codec::json::from_slice(&response.body).ok()?;
+    let brokers = groups.iter().filter_map(|group| info.broker_addr_table.remove(group));
+    Some(brokers.flat_map(|broker| broker.broker_addrs.into_values()).collect())
 }

@@ -1,5 +1,6 @@
 //! Asks the controllers for their states and this broker's replica group, when a probe or a scrape needs them.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -102,11 +103,20 @@ async fn state_by_metadata(client: &Client, address: &str) -> ControllerState {
     }
 }
 
-/// Only the leader describes a group.
 async fn group_at(client: &Client, address: &str, broker_name: &str) -> Option<ReplicasInfo> {
-    let names = json::to_vec(&[broker_name]);
-    let response = client.invoke(address, CONTROLLER_GET_SYNC_STATE_DATA, &(), &names, TIMEOUT).await.ok()?;
-    body_of::<BrokerReplicasInfo>(&response)?.replicas_info_table.remove(broker_name)
+    groups_at(client, address, &[broker_name.to_owned()], TIMEOUT).await?.remove(broker_name)
+}
+
+/// The replica groups with these names. Only the leader describes them.
+pub(super) async fn groups_at(
+    client: &Client,
+    address: &str,
+    names: &[String],
+    timeout: Duration,
+) -> Option<BTreeMap<String, ReplicasInfo>> {
+    let response =
+        client.invoke(address, CONTROLLER_GET_SYNC_STATE_DATA, &(), &json::to_vec(&names), timeout).await.ok()?;
+    Some(body_of::<BrokerReplicasInfo>(&response)?.replicas_info_table)
 }
 
 fn body_of<T: serde::de::DeserializeOwned>(response: &OwnedCommand) -> Option<T> {

@@ -1,6 +1,7 @@
 //! Quotas: 21050 and 21051. Apache's broker has none.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rocketmq_auth::{AuditKind, User};
 use rocketmq_broker_core::context::Core;
@@ -8,11 +9,12 @@ use rocketmq_broker_core::metrics::quotas::{self, Usage};
 use rocketmq_broker_core::ops;
 use rocketmq_broker_core::quota::{Quota, Subject};
 use rocketmq_codec::{Command, Refusal, response_code};
-use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_json};
+use rocketmq_remoting::reply::{Handled, Written, field, json_body, succeed_with_json};
 use serde::Serialize;
 
 use super::context::{Call, Front};
 use super::deferred::respond_when_written;
+use super::keeper_relay::{after_mirroring, pass_on};
 
 #[derive(Serialize)]
 struct Found {
@@ -51,10 +53,25 @@ pub(super) fn set_quota(call: Call<'_>) -> Handled {
         Some(cause) => Err(invalid(format!("broker {broker} cannot set the quota of {subject}: {cause}"))),
         None => Ok(()),
     };
-    let then = respond_when_written(connection, request);
-    let quota = ops::admin::quotas::set(core, (&subject, &json_body(request)?), allow, then)?;
+    let then = once_in_force(core, subject.clone(), respond_when_written(connection, request));
+    if !front.state.is_keeper() {
+        let text = format!("{caller} changed the quota of {subject}: {:.500}", String::from_utf8_lossy(request.body));
+        return pass_on(&call, line(text), then);
+    }
+    let _held = front.state.hold_own_state()?;
+    let then = after_mirroring(&call, then);
+    let quota = ops::admin::quotas::set(front.state.first(), (&subject, &json_body(request)?), allow, then)?;
     front.audit.record(AuditKind::Change, || line(format!("{caller} set the quota of {subject}: {quota}")));
     Ok(())
+}
+
+/// Each master measures its own share of a topic.
+fn once_in_force(core: &Arc<Core>, subject: Subject, then: Written) -> Written {
+    let core = Arc::clone(core);
+    Box::new(move |outcome| match outcome {
+        Ok(()) => ops::admin::quotas::when_in_force(&core, &subject, then),
+        failed => then(failed),
+    })
 }
 
 /// Why a quota for this subject would limit nobody.

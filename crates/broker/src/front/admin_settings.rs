@@ -14,6 +14,10 @@ pub(super) fn get_broker_config(Call { core, request, out, .. }: Call<'_>) -> Ha
     let version = String::from_utf8_lossy(&json::to_vec(&version)).into_owned();
     succeed(request, out, |frame| {
         frame.ext_str("version", &version);
+        // Not Apache's.
+        if request.ext.get("withSources") == Some("true") {
+            frame.ext_str("sources", &String::from_utf8_lossy(&json::to_vec(&ops::admin::settings::sources(core))));
+        }
         frame.begin_body().extend_from_slice(text.as_bytes());
     })
 }

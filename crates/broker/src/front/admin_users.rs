@@ -10,11 +10,11 @@ use rocketmq_codec::{Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
-use super::context::{Call, Front};
+use super::cluster_state;
+use super::context::Call;
 use super::deferred::respond_when_written;
-use super::master_users;
-use super::user_relay::{BY_SUPER_USER, pass_on, resource_of};
-use crate::cluster::user_sync;
+use super::keeper_relay::{BY_SUPER_USER, pass_on};
+use crate::cluster::state::{ClusterState, PART};
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
     apply(&call, Change::CreateUser(user_info(call.request)?))
@@ -54,9 +54,8 @@ pub(super) fn check_password(Call { front, request, out, user: caller, .. }: Cal
 }
 
 pub(super) fn list_users(call: Call<'_>) -> Handled {
-    // Without authentication, no broker copies users.
-    if let Some(user) = call.user.filter(|_| call.request.ext.get(user_sync::PART).is_some()) {
-        return master_users::serve(&call, Arc::clone(user));
+    if call.request.ext.get(PART).is_some() {
+        return cluster_state::serve(&call);
     }
     let Call { front, request, out, .. } = call;
     let (users, filter) = (front.access.users(), request.ext.get("filter").unwrap_or_default());
@@ -109,56 +108,64 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 
 /// Responds once the change is on disk, in force and confirmed. Changes are applied in order of arrival, off the event loop.
 ///
-/// A slave takes them too, because tools send them to every replica, as Apache's do not replicate users. `asMaster` is not Apache's:
-/// the caller takes this broker for the master.
-fn apply(call: &Call<'_>, change: Change) -> Handled {
+/// A master that is not the keeper passes them on. A slave of the first replica group takes them until it next fetches the users,
+/// because tools send them to every replica, as Apache's do not replicate users. Two fields are not Apache's: with `asMaster` the caller
+/// takes this broker for the master, and with `isRepeated` it has sent the change before.
+pub(super) fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, connection, request, user, .. } = *call;
-    let first = front.first_group.get().map(|first| first.upgrade().ok_or_else(|| core.not_master())).transpose()?;
-    if let Some(first) = first.as_ref().filter(|first| !first.core.is_master()) {
-        return pass_on(call, Arc::clone(first), &change);
-    }
-    let (core, by_super_user) = (first.as_ref().map_or(core, |first| &first.core), request.ext.get(BY_SUPER_USER));
-    let needs_master = first.is_some() || by_super_user.is_some() || request.ext.get("asMaster") == Some("true");
-    let accepted = UserChange::begin(core, needs_master)?;
-    let user = user.filter(|_| by_super_user != Some("false"));
-    let (core, access, audit) = (Arc::clone(core), Arc::clone(&front.access), Arc::clone(&front.audit));
-    let (responder, caller, user) = (Responder::of(connection, request), call.caller(), user.cloned());
+    let (state, caller) = (Arc::clone(&front.state), call.caller());
+    let resource = format!("User:{}", change.user_name());
+    let line = caller.line(resource.clone(), format!("{caller} {change}"));
     let respond = respond_when_written(connection, request);
-    let run = move || match access.apply(&change, user.as_deref()) {
-        Ok(name) => {
-            first.inspect(|first| first.shared_users.applied(&change, core.connection_clock().uptime()));
-            enforce_revocations(&core);
-            audit.record(AuditKind::Change, || caller.line(resource_of(&change), format!("{caller} {change}")));
-            accepted.confirm(name, respond);
-        }
-        // The first of the requests may still wait for its confirmation.
-        Err(ChangeError::Invalid(_))
-            if first.as_ref().is_some_and(|first| is_repeated(first, &change, user.as_deref())) =>
-        {
-            accepted.confirm(change.user_name().to_owned(), respond);
-        }
-        // The master, which gets the same request, says whether the change is valid.
-        Err(ChangeError::Invalid(_)) if accepted.may_have_copied() && is_in_effect(&access, &change) => respond(Ok(())),
-        Err(error) => {
-            audit.record(AuditKind::Refusal, || {
-                caller.line(resource_of(&change), format!("refused a change of users by {caller}: {error}"))
-            });
-            let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));
-            let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::SYSTEM_ERROR };
-            responder.refuse(&Refusal::new(code, error.to_string()));
+    let is_passed_on = request.ext.get(BY_SUPER_USER).is_some();
+    let needs_master = core.config().has_neighbors() || is_passed_on || request.ext.get("asMaster") == Some("true");
+    if !state.is_keeper() && (core.is_master() || core.config().has_neighbors()) {
+        return pass_on(call, line, respond);
+    }
+    let accepted = UserChange::begin(state.first(), needs_master)?;
+    let may_be_repeated = state.has_other_masters() || request.ext.get("isRepeated") == Some("true");
+    let user = if request.ext.get(BY_SUPER_USER) == Some("false") { None } else { user.cloned() };
+    let (responder, audit) = (Responder::of(connection, request), Arc::clone(&front.audit));
+    let run = move || {
+        let _held = match state.hold_own_state() {
+            Ok(held) => held,
+            Err(refusal) => return responder.refuse(&refusal),
+        };
+        match state.access.apply(&change, user.as_deref()) {
+            Ok(name) => {
+                state.relayed.applied(&change, state.first().connection_clock().uptime());
+                enforce_revocations(state.first());
+                audit.record(AuditKind::Change, || line);
+                accepted.confirm(name, respond);
+            }
+            // The first of the requests may still wait for its confirmation.
+            Err(ChangeError::Invalid(_)) if may_be_repeated && is_repeated(&state, &change, user.as_deref()) => {
+                accepted.confirm(change.user_name().to_owned(), respond);
+            }
+            // The master, which gets the same request, says whether the change is valid.
+            Err(ChangeError::Invalid(_)) if accepted.may_have_copied() && is_in_effect(&state.access, &change) => {
+                respond(Ok(()));
+            }
+            Err(error) => {
+                let text = format!("refused a change of users by {caller}: {error}");
+                audit.record(AuditKind::Refusal, || caller.line(resource, text));
+                let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));
+                let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::SYSTEM_ERROR };
+                responder.refuse(&Refusal::new(code, error.to_string()));
+            }
         }
     };
     front.user_changes.push(run)
 }
 
-/// With several replica groups one master gets the requests that a tool sends to each. Whether this one asks for what is in effect.
-fn is_repeated(first: &Front, change: &Change, caller: Option<&User>) -> bool {
+/// Whether a change that the keeper may get several times asks for what is in effect.
+fn is_repeated(state: &ClusterState, change: &Change, caller: Option<&User>) -> bool {
     let by_super_user = caller.is_some_and(User::is_super);
     match change {
         Change::CreateUser(info) => {
-            first.access.users().get(&info.username).is_some_and(|user| user.is_as_created(info, by_super_user))
+            state.access.users().get(&info.username).is_some_and(|user| user.is_as_created(info, by_super_user))
         }
-        _ => first.shared_users.has_revoked(change, first.core.connection_clock().uptime()),
+        _ => state.relayed.has_revoked(change, state.first().connection_clock().uptime()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use rocketmq_auth::{AccessControl, AuditLine, AuditLog, User};
@@ -20,10 +20,10 @@ use super::link::Link;
 use super::oneways::RefusedOneways;
 use super::serial_queue::SerialQueue;
 use super::session_quotas::{SessionQuotas, SlowedOneways};
-use super::shared_users::SharedUsers;
+
 use super::snapshots::Snapshots;
 use crate::cluster::master_location::MasterLocation;
-use crate::cluster::user_sync::UserSync;
+use crate::cluster::state::ClusterState;
 use crate::identity::Identity;
 use crate::outgoing::Outgoing;
 use crate::security::Certificates;
@@ -37,16 +37,11 @@ pub(crate) struct Front {
     pub(super) this: Weak<Front>,
     pub(super) core: Arc<Core>,
     pub(crate) access: Arc<AccessControl>,
-    /// With several replica groups: the front end of the first one in this process, whose users all share.
-    pub(crate) first_group: OnceLock<Weak<Front>>,
+    /// The replica groups of a node share it.
+    pub(crate) state: Arc<ClusterState>,
     pub(super) audit: Arc<AuditLog>,
     pub(crate) user_changes: SerialQueue,
-    pub(super) shared_users: SharedUsers,
-    /// Set once the broker has started. Only the first replica group's is used.
-    pub(crate) user_sync: OnceLock<Arc<UserSync>>,
     pub(super) snapshots: Snapshots,
-    /// `takeOver.json`, if this store has one.
-    pub(crate) take_over: OnceLock<Vec<u8>>,
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
     pub(super) client_calls: Arc<ClientCalls>,
@@ -63,7 +58,7 @@ pub(crate) struct Front {
 impl Front {
     pub(crate) fn new(
         core: Arc<Core>,
-        access: Arc<AccessControl>,
+        state: Arc<ClusterState>,
         audit: Arc<AuditLog>,
         name_server_client: Weak<Client>,
         master: Arc<MasterLocation>,
@@ -75,14 +70,11 @@ impl Front {
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
             core,
-            access,
-            first_group: OnceLock::new(),
+            access: Arc::clone(&state.access),
+            state,
             audit,
             user_changes: SerialQueue::new(),
-            shared_users: SharedUsers::new(),
-            user_sync: OnceLock::new(),
             snapshots: Snapshots::new(),
-            take_over: OnceLock::new(),
             role_hint: Arc::default(),
             client_calls,
             refused_oneways,

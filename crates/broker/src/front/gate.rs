@@ -2,6 +2,7 @@
 
 use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::ops::access::authorize;
+use rocketmq_broker_core::ops::admin::cluster::check_not_awaited;
 use rocketmq_broker_core::ops::verdict::check_role;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
 use rocketmq_codec::{Command, Refusal, Signer, request_code};
@@ -34,6 +35,13 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     let user = users.authenticate(request.access_key(), |key| {
         is_local_send && has_session_proof(connection, request, key) || key.verify(request)
     });
+    // Before a refusal of the user, which the cluster may have.
+    if let Err(awaited) = check_not_awaited(core)
+        && Row::needs_cluster_state(request.code)
+        && !user.as_ref().is_ok_and(|user| user.is_node())
+    {
+        return Err(awaited);
+    }
     match &user {
         Ok(user) => connection.authenticated_as(user.name()),
         Err(_) if config.authentication_whitelist.contains(&request.code) => connection.raise_trust(Trust::Anonymous),

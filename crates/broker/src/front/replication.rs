@@ -1,6 +1,8 @@
 //! Requests of slaves, controllers and tools about replication: 60, 906, 907, 1007, 1008, 21007.
 
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::replica::{self, MasterInfo};
+use rocketmq_broker_core::ops::admin::cluster::with_record;
 use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::repair::RepairRequest;
 use rocketmq_broker_core::role::snapshot;
@@ -9,7 +11,7 @@ use rocketmq_codec::{Refusal, json, response_code};
 use rocketmq_env::panics::FaultDomain;
 use rocketmq_remoting::reply::{Handled, field, succeed, succeed_empty, succeed_with_body, succeed_with_json};
 
-use super::context::Call;
+use super::context::{Call, Front};
 
 pub(super) fn get_broker_ha_status(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_with_json(request, out, &replica::ha_status(core))
@@ -27,8 +29,8 @@ pub(super) fn supersede(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_empty(request, out)
 }
 
-/// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion` and the parts that are
-/// served here are for slaves of an earlier release, which poll.
+/// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion`, the deletions
+/// and the parts with users are for slaves of earlier releases.
 pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, out, user, .. }: Call<'_>) -> Handled {
     let access = &front.access;
     // These parts have the messages of all topics, so they take what copying the log does.
@@ -44,7 +46,7 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         return front.snapshots.read_store(core, connection, request, RepairRequest::serve);
     }
     if request.ext.get("part") == Some("takeOver") {
-        return succeed_with_body(request, out, front.take_over.get().map_or(&[], Vec::as_slice));
+        return succeed_with_body(request, out, &take_over_of(front, core));
     }
     if !core.is_master() {
         return Err(core.not_master());
@@ -78,9 +80,18 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         frame.ext_i64("tablesVersion", master.tables_version);
         frame.ext_bool("hasChangeLog", true);
         frame.ext_bool("hasArchive", true);
+        frame.ext_bool("keepsClusterState", front.state.is_keeper());
         frame.ext_bool("acceptsForwarded", true);
         frame.ext_bool("authenticationEnabled", access.config().authentication_enabled);
         frame.begin_body().extend_from_slice(&body);
+    })
+}
+
+/// The latest take-over of this broker's log, or nothing.
+fn take_over_of(front: &Front, core: &Core) -> Vec<u8> {
+    let name = &core.config().broker_name;
+    with_record(front.state.first(), |record| {
+        record.take_overs.iter().rfind(|each| each.broker_name == *name).map(json::to_vec_strict).unwrap_or_default()
     })
 }
 

@@ -26,7 +26,7 @@ pub(super) enum Class {
     Data,
     /// Served until the connection closes, so that clients can commit offsets and leave.
     Control,
-    /// As `Control`, and written to the audit log. Changes of users and quotas write their own, more detailed lines.
+    /// As `Control`, and written to the audit log. Changes of the cluster's state write their own, more detailed lines.
     Change,
 }
 
@@ -70,6 +70,12 @@ impl Row {
             GET_DELIVERY_STATE,
         ];
         self.class == Class::Data || reads.contains(&code)
+    }
+
+    /// Whether a node that waits for the cluster's state refuses it. The others tell an operator why it waits.
+    pub(super) fn needs_cluster_state(code: i32) -> bool {
+        use rocketmq_codec::request_code::*;
+        ![GET_BROKER_READINESS, GET_BROKER_RUNTIME_INFO, GET_BROKER_CONFIG, GET_BROKER_HA_STATUS].contains(&code)
     }
 
     /// Whether a slave passes it on to its master. Without one it refuses those that [need it](Self::needs_master), and keeps
@@ -237,6 +243,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         }
         RESUME_CHECK_HALF_MESSAGE => row(Change, UPDATE, &[RecordOf("msgId")], send::resume_check_half_message),
         UPDATE_BROKER_CONFIG => row(Change, UPDATE, &[Cluster], admin_settings::update_broker_config),
+        CHANGE_CLUSTER_STATE => row(Control, UPDATE, &[Cluster], super::cluster_state::change),
         GET_BROKER_CONFIG => row(Control, GET, &[Cluster], admin_settings::get_broker_config),
         GET_BROKER_RUNTIME_INFO => row(Control, GET, &[Cluster], admin_stats::get_broker_runtime_info),
         GET_BROKER_HA_STATUS => row(Control, GET, &[Cluster], replication::get_broker_ha_status),

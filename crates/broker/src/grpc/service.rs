@@ -139,6 +139,7 @@ fn admit(
     let header = |name| header(&headers, name);
     let (core, config) = (&grpc.core, grpc.access.config());
     let identity = if config.authentication_enabled {
+        rocketmq_broker_core::ops::admin::cluster::check_not_awaited(core)?;
         let (access_key, signature) = credentials(header("authorization").unwrap_or_default());
         let signed = header("x-mq-date-time").unwrap_or_default().as_bytes();
         let users = grpc.access.users();

@@ -10,6 +10,17 @@ pub const CLUSTER_ID_FIELD: &str = "clusterId";
 pub const CONTROLLERS_FIELD: &str = "controllerAddr";
 
 headers! {
+    /// In the responses to a [`StoreClaim`] from a controller that shares its process with a broker: that broker's replica group, which
+    /// keeps the users, quotas and settings of the cluster.
+    pub struct KeeperHeader<'a> {
+        /// The group's name. It is empty while that broker starts.
+        keeper: Cow<'a, str> = "keeper",
+        /// The epoch of its master.
+        epoch: i32 = "keeperEpoch",
+        /// The address of its master.
+        address: Option<Cow<'a, str>> = "keeperAddress",
+    }
+
     /// Additional fields of every request and heartbeat from a broker to a controller. Apache's controller ignores them.
     pub struct StoreClaim<'a> {
         /// Random for each start of the broker.

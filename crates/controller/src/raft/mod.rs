@@ -30,6 +30,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use openraft::{Config, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
 use parking_lot::Mutex;
+use rocketmq_codec::header::KeeperHeader;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::Client;
 use rocketmq_remoting::task::spawn;
@@ -211,6 +212,19 @@ impl Consensus {
     /// The same for brokers; `None` while the peers that they were started with are right.
     pub(crate) fn changed_peers(&self) -> Option<String> {
         Some(self.address_book()).filter(AddressBook::is_recorded).map(|book| book.peers().join(";"))
+    }
+
+    /// The first replica group of this process, with its master; `None` if the process has no broker.
+    pub(crate) fn keeper(&self) -> Option<KeeperHeader<'static>> {
+        let name = match &*self.store.lock() {
+            Store::NoBroker => return None,
+            Store::Opening => String::new(),
+            Store::Open { broker_name, .. } => broker_name.clone(),
+        };
+        let master =
+            self.storage.read(|state| state.groups.get(&name).map(|it| (it.epochs.master, it.master_address())));
+        let (epoch, address) = master.unwrap_or_default();
+        Some(KeeperHeader { keeper: name.into(), epoch, address: address.map(Into::into) })
     }
 
     /// Raft does not respond while it waits for a write of the log.

@@ -21,7 +21,7 @@ const DELETION_KEPT_MS: i64 = 7 * 24 * 3_600_000;
 const DELETION_GRACE_MS: i64 = 3_000;
 
 /// The neighbors whose tables are a master's or a copy of one. Any other may be outdated, or of another cluster.
-pub(super) fn sources(core: &Core) -> Vec<Arc<Core>> {
+fn sources(core: &Core) -> Vec<Arc<Core>> {
     let mut sources = core.neighbors();
     sources.retain(|other| other.meta.is_master() || other.meta.groups.is_copy());
     sources

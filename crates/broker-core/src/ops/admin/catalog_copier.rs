@@ -19,7 +19,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Default)]
 struct Copier {
     /// The generations of all tables when they last needed no more work.
-    settled: Vec<[u64; 4]>,
+    settled: Vec<[u64; 3]>,
     not_before: Duration,
 }
 
@@ -39,7 +39,6 @@ impl Copier {
         if began < self.not_before {
             return Ok(self.not_before - began);
         }
-        super::quotas::copy(&catalog);
         let (mut is_settled, mut failure) = (true, None);
         for item in metas().flat_map(items).collect::<BTreeSet<_>>() {
             let _lock = core.catalog_lock.lock();
@@ -61,9 +60,9 @@ impl Copier {
 }
 
 /// A change of a mode changes its version.
-fn generations(meta: &Meta) -> [u64; 4] {
+fn generations(meta: &Meta) -> [u64; 3] {
     let groups = meta.groups.data_version().counter.cast_unsigned();
-    [meta.topics.generation(), groups, meta.versions.generation(), meta.quotas.generation()]
+    [meta.topics.generation(), groups, meta.versions.generation()]
 }
 
 fn items(meta: &Meta) -> impl Iterator<Item = Item> + use<> {

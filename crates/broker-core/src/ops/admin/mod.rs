@@ -1,8 +1,9 @@
-//! Changes that administrators make to topics, groups, offsets, settings and users.
+//! Changes that administrators make to topics, groups, offsets, settings, users and the state of the cluster.
 
 mod background;
 mod catalog;
 pub(crate) mod catalog_copier;
+pub mod cluster;
 pub mod delete;
 pub mod drain;
 pub mod groups;

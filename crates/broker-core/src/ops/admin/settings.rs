@@ -1,23 +1,98 @@
 //! Changing settings while the broker runs (`AdminBrokerProcessor#updateBrokerConfig`).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rocketmq_codec::{Refusal, response_code};
+use serde::Serialize;
 
+use crate::config::BrokerConfig;
 use crate::context::Core;
+use crate::event::BrokerEvent;
+use crate::meta::cluster::{ClusterRecord, ClusterSetting};
 use crate::meta::live_config::UpdateError;
 use crate::persist::Written;
 use crate::pipeline::parsed_properties::BrokerProperties;
 
+/// Where the value of a setting comes from, unless it is the default.
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Source {
+    /// It was set for the cluster, or for all replicas of this broker.
+    Cluster,
+    /// It was set on this broker while it ran.
+    Broker,
+    /// It is in `broker.conf`, or in the options of the start.
+    Start,
+}
+
+/// The source of each setting that has one, by key.
+pub fn sources(core: &Core) -> BTreeMap<String, Source> {
+    let (config, live) = (core.config(), &core.meta.live_config);
+    let mut sources: BTreeMap<_, _> = config.given.keys().map(|key| (key.clone(), Source::Start)).collect();
+    sources.extend(live.updated_keys().into_iter().map(|key| (key, Source::Broker)));
+    for (key, setting) in core.meta.cluster.lock().record.settings_of(&config.broker_name) {
+        if live.value(key).as_ref() == Some(&setting.value) {
+            sources.insert(key.to_owned(), Source::Cluster);
+        }
+    }
+    sources
+}
+
 /// Applies lines of a broker.conf, all or none. Calls `then` when they are on disk and the name servers have any
 /// changed routes.
 pub fn update(core: &Core, text: &str, mut then: Written) -> Result<(), Refusal> {
-    let [before, config] = core.meta.live_config.update(text).map_err(|error| {
-        let is_forbidden = matches!(error, UpdateError::BlackList);
-        let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::INVALID_PARAMETER };
-        Refusal::new(code, error.to_string())
-    })?;
     let topics_before = core.meta.topics.generation();
+    reconfigure(core, core.meta.live_config.update(text).map_err(refusal)?);
+    if core.meta.topics.generation() != topics_before {
+        then = core.meta.routes.publish_before(then);
+    }
+    core.meta.live_config.when_written(then);
+    Ok(())
+}
+
+pub(super) fn refusal(error: UpdateError) -> Refusal {
+    let is_forbidden = matches!(error, UpdateError::BlackList);
+    let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::INVALID_PARAMETER };
+    Refusal::new(code, error.to_string())
+}
+
+/// Applies the settings of the cluster that have changed, as [`update`] would. So whichever was set last counts: the cluster's value, this
+/// broker's, or that in `broker.conf`.
+pub(super) fn follow(core: &Core, before: &ClusterRecord, after: &ClusterRecord) {
+    let (config, live) = (Arc::clone(&core.config()), &core.meta.live_config);
+    let (before, after) = (before.settings_of(&config.broker_name), after.settings_of(&config.broker_name));
+    let is_in_force = |setting: &ClusterSetting| live.value(&setting.key).as_ref() == Some(&setting.value);
+    let mut values = Vec::new();
+    for (key, setting) in &before {
+        if !after.contains_key(key) && is_in_force(setting) {
+            values.push((setting.key.clone(), None));
+        }
+    }
+    for (key, setting) in &after {
+        let earlier = before.get(key).copied();
+        // A standby with a longer retention would otherwise delete what it was meant to keep.
+        let differs_on_purpose = config.replication.is_learner
+            && config.given.contains_key(*key)
+            && live.value(key).as_ref() != Some(&setting.instead_of)
+            && !earlier.is_some_and(is_in_force);
+        if earlier != Some(setting) && !differs_on_purpose {
+            values.push((setting.key.clone(), Some(setting.value.clone())));
+        }
+    }
+    // One at a time, so that a setting of a later release keeps no other from applying.
+    for value in values {
+        match live.set(vec![value]) {
+            Ok(configs) => reconfigure(core, configs),
+            Err(error) => {
+                let text = format!("a setting of the cluster does not apply on this broker; upgrade it: {error}");
+                config.events.emit(BrokerEvent::ReplicationProblem { text });
+            }
+        }
+    }
+}
+
+fn reconfigure(core: &Core, [before, config]: [Arc<BrokerConfig>; 2]) {
     core.meta.topics.reconfigure(&before, &config);
     core.meta.offsets.set_version_step(config.consumer_offset_update_version_step);
     core.broker_properties.store(Arc::new(BrokerProperties::new(
@@ -36,9 +111,4 @@ pub fn update(core: &Core, text: &str, mut then: Written) -> Result<(), Refusal>
     if (before.broker_permission, before.priority_order_asc) != (config.broker_permission, config.priority_order_asc) {
         core.meta.topics.republish_all();
     }
-    if core.meta.topics.generation() != topics_before {
-        then = core.meta.routes.publish_before(then);
-    }
-    core.meta.live_config.when_written(then);
-    Ok(())
 }

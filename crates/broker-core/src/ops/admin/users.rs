@@ -35,7 +35,6 @@ impl UserChange {
     pub fn confirm(self, name: String, then: Written) {
         let Self { core, is_master, .. } = self;
         core.writer.user_changed(name);
-        core.meta.has_own_users.fetch_or(!is_master, Ordering::AcqRel);
         (if is_master { core.writer.confirming(then) } else { then })(Ok(()));
     }
 }

@@ -26,6 +26,7 @@ use tokio::sync::{Notify, watch};
 
 use super::node::{Attempt, Node, Retry, parsed, successful};
 use super::slave::follow;
+use super::state::NamedKeeper;
 use api::ControllerApi;
 use archive::complete_from_peers;
 use clock::ClockCheck;
@@ -225,6 +226,7 @@ impl Member<'_> {
         }
         let response = successful(CONTROLLER_GET_REPLICA_INFO, response)?;
         self.clock.adopt(&poll, &response);
+        self.api.node.state.note_keeper(keeper_in(&response));
         let (epoch, master) = (parsed(&response, "masterEpoch").unwrap_or(0), master_in(&response));
         let assigned = Assignment { epoch, master, set: json::from_slice(&response.body)? };
         let (Node { core, runtime, .. }, standing) = (&*self.api.node, &self.api.standing);
@@ -243,6 +245,8 @@ impl Member<'_> {
             }
             RoleChange::Lead => {
                 self.upstream.send_replace(None);
+                let prepared = self.api.node.state.prepare_to_lead(runtime.core()).await;
+                prepared.inspect_err(|_| standing.lock().failed_to_lead(core.connection_clock.running_time()))?;
                 let promoted = runtime.promote(id, epoch, assigned.set.clone());
                 promoted.inspect_err(|_| standing.lock().failed_to_lead(core.connection_clock.running_time()))?;
                 self.api.node.master.role_changed();
@@ -304,6 +308,11 @@ impl Member<'_> {
         }
         is_new
     }
+}
+
+fn keeper_in(response: &OwnedCommand) -> Option<NamedKeeper> {
+    let group = parsed(response, "keeper")?;
+    Some(NamedKeeper { group, epoch: parsed(response, "keeperEpoch")?, address: parsed(response, "keeperAddress") })
 }
 
 fn master_in(response: &OwnedCommand) -> Option<(i64, String)> {

@@ -1,82 +1,108 @@
-//! Tells the controllers of the former cluster that it has been taken over, as soon as each can be reached. Then it tells the brokers
-//! that they name, because the master of a further set of nodes outlives its controllers.
+//! Tells the controllers of a former cluster that it has been taken over, as soon as each can be reached. Then it tells the brokers
+//! that they name, because the master of a further set of nodes outlives its controllers. Every node does that by the cluster's state, so
+//! it does not depend on the one that has taken over.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use rocketmq_broker_core::error::BrokerError;
+use rocketmq_broker_core::meta::cluster::TakeOver;
+use rocketmq_broker_core::ops::admin::cluster::{ClusterChange, with_record};
 use rocketmq_codec::header::CLUSTER_ID_FIELD;
 use rocketmq_codec::request_code::CONTROLLER_SUPERSEDE;
 use rocketmq_codec::response_code::SYSTEM_BUSY;
-use rocketmq_env::{Fs, sleep};
+use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
-use rocketmq_remoting::task::spawn_blocking;
-use rocketmq_store::config_file::ConfigFile;
 
-use super::{TakeOver, file, load};
 use crate::cluster::node::{Node, successful};
 use crate::fields::Fields;
-use crate::tasks::Tasks;
 
 /// Shorter than the time in which nodes that start elect a master.
 const INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a store that has taken over still has to tell.
-pub(crate) struct Fence(TakeOver, ConfigFile);
+/// A controller of a former cluster.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Former {
+    cluster_id: String,
+    controller: String,
+}
 
-impl Fence {
-    /// `None` unless the store in `root` has taken over.
-    pub(crate) fn load(fs: &Arc<dyn Fs>, root: &Path) -> Result<Option<Self>, BrokerError> {
-        let file = file(fs, root);
-        let loaded = load(&file).map_err(|source| BrokerError::ConfigFile { path: file.path().to_owned(), source })?;
-        Ok(loaded.map(|take_over| Self(take_over, file)))
-    }
+fn untold_of(take_over: &TakeOver) -> impl Iterator<Item = Former> {
+    let former = |address: &String| Former { cluster_id: take_over.cluster_id.clone(), controller: address.clone() };
+    take_over.controllers.iter().map(former)
+}
 
-    /// Returns its `takeOver.json`.
-    pub(crate) fn start(self, node: &Arc<Node>, client: &Arc<Client>, tasks: &Tasks) -> Vec<u8> {
-        let Self(take_over, file) = self;
-        let bytes = rocketmq_codec::json::to_vec_strict(&take_over);
-        tasks.spawn("fence", tell_all(Arc::clone(node), Arc::clone(client), take_over, Arc::new(file)));
-        bytes
+/// A store that was taken out of its site may return to the former cluster, if the take-over was a mistake. So the state counts only in
+/// a store that `has_taken_over` itself, or belongs to another cluster.
+fn untold(node: &Node, has_taken_over: bool) -> BTreeSet<Former> {
+    let own = node.core.meta.cluster_id.lock().clone();
+    let is_former = |it: &&TakeOver| own.as_ref().map_or(has_taken_over, |own| *own != it.cluster_id);
+    with_record(node.state.first(), |record| record.take_overs.iter().filter(is_former).flat_map(untold_of).collect())
+}
+
+/// Makes this store's take-over part of the cluster's state.
+pub(crate) async fn record(node: Arc<Node>, take_over: TakeOver) {
+    let change = ClusterChange::TakeOver(take_over);
+    while let Err(cause) = node.state.submit(&change).await {
+        tracing::debug!(%cause, "the take-over is not part of the cluster's state yet");
+        sleep(&node.core.connection_clock, INTERVAL).await;
     }
 }
 
-async fn tell_all(node: Arc<Node>, client: Arc<Client>, mut take_over: TakeOver, file: Arc<ConfigFile>) {
-    let (cluster_id, controllers) = (take_over.cluster_id.clone(), take_over.controllers.clone());
-    let (mut known, tell) = (BTreeSet::new(), |address| tell(&node, &client, address, &cluster_id));
-    let mut telling: FuturesUnordered<_> = controllers.iter().cloned().map(tell).collect();
-    while let Some((address, brokers)) = telling.next().await {
-        if !controllers.contains(&address) {
-            continue;
+/// Tells each controller that the cluster's state lists, until it is dropped.
+pub(crate) async fn keep_up(node: Arc<Node>, client: Arc<Client>, has_taken_over: bool) {
+    let mut started = BTreeSet::new();
+    let mut telling = FuturesUnordered::new();
+    loop {
+        for former in untold(&node, has_taken_over) {
+            if started.insert(former.clone()) {
+                telling.push(tell_cluster(&node, &client, former));
+            }
         }
-        telling.extend(brokers.into_iter().filter(|broker| known.insert(broker.clone())).map(tell));
-        node.inform(format!("{address} no longer serves the former cluster {cluster_id}"));
-        take_over.controllers.retain(|other| *other != address);
-        let (file, bytes) = (Arc::clone(&file), rocketmq_codec::json::to_vec_strict(&take_over));
-        let written = spawn_blocking(move || file.persist(&bytes)).await;
-        if let Err(cause) = written.unwrap_or_else(|error| Err(error.into())) {
-            node.warn(format!("cannot write takeOver.json, so the next start tells {address} again: {cause}"));
+        tokio::select! {
+            Some(()) = telling.next() => {}
+            () = sleep(&node.core.connection_clock, TIMEOUT) => {}
         }
     }
 }
 
-/// Returns the address, and those of the brokers that a controller there knows.
-async fn tell(node: &Node, client: &Client, address: String, cluster_id: &str) -> (String, Vec<String>) {
+async fn tell_cluster(node: &Node, client: &Client, former: Former) {
+    let Former { cluster_id, controller } = &former;
+    let until_told_by_another = async {
+        while untold(node, true).contains(&former) {
+            sleep(&node.core.connection_clock, TIMEOUT).await;
+        }
+    };
+    let brokers = tokio::select! {
+        brokers = tell(node, client, controller, cluster_id) => brokers,
+        () = until_told_by_another => return,
+    };
+    node.inform(format!("{controller} no longer serves the former cluster {cluster_id}"));
+    let recording = async {
+        let change = ClusterChange::Notified { cluster_id: cluster_id.clone(), controller: controller.clone() };
+        while node.state.submit(&change).await.is_err() {
+            sleep(&node.core.connection_clock, TIMEOUT).await;
+        }
+    };
+    tokio::join!(recording, join_all(brokers.iter().map(|broker| tell(node, client, broker, cluster_id))));
+}
+
+/// Returns the addresses of the brokers that a controller there knows.
+async fn tell(node: &Node, client: &Client, address: &str, cluster_id: &str) -> Vec<String> {
     let mut has_warned = false;
     loop {
         let successor = node.core.meta.config().namesrv_addrs.join(";");
         let fields = Fields(&[(CLUSTER_ID_FIELD, cluster_id), ("successor", &successor)]);
         // Without a response it is down, or cut off from this site.
-        if let Ok(response) = client.invoke(&address, CONTROLLER_SUPERSEDE, &fields, &[], TIMEOUT).await
+        if let Ok(response) = client.invoke(address, CONTROLLER_SUPERSEDE, &fields, &[], TIMEOUT).await
             && response.code != SYSTEM_BUSY
         {
             match successful(CONTROLLER_SUPERSEDE, response) {
-                Ok(response) => return (address, serde_json::from_slice(&response.body).unwrap_or_default()),
+                Ok(response) => return serde_json::from_slice(&response.body).unwrap_or_default(),
                 Err(cause) if !std::mem::replace(&mut has_warned, true) => node.warn(format!(
                     "{address} of the former cluster {cluster_id} runs, and there may be two masters; stop that node ({cause})"
                 )),

@@ -7,32 +7,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rocketmq_broker_core::config::BrokerConfig;
-use rocketmq_broker_core::error::Attempt;
+use rocketmq_broker_core::error::{Attempt, BrokerError};
+use rocketmq_broker_core::meta::cluster::TakeOver;
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_env::{Clocks, Fs};
 use rocketmq_store::config_file::ConfigFile;
 use rocketmq_store::{Epoch, EpochFile, MessageStore, StoreConfig, common_end, io_at};
-use serde::{Deserialize, Serialize};
 
 use super::store_identity::{CLUSTER_FILE, REPLICA_FILE, text_of};
 
+/// Has the [`TakeOver`] of a store, which the broker then makes part of the cluster's state.
 const FILE: &str = "takeOver.json";
 /// How the names of the files begin that bind a store to its cluster. Without the first, a repeated command removes only the rest.
 const IDENTITY: [&str; 4] = [CLUSTER_FILE, REPLICA_FILE, "epochFileCheckpoint", "intactRuns.json"];
-
-/// `takeOver.json`: where the history of the former cluster ends in this store.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct TakeOver {
-    cluster_id: String,
-    /// The replica groups of a cluster have logs of their own, and often the same epochs.
-    broker_name: String,
-    /// Those of its controllers that have not been told yet.
-    controllers: Vec<String>,
-    /// Numbers and starts.
-    epochs: Vec<(i32, i64)>,
-    log_end: i64,
-}
 
 fn file(fs: &Arc<dyn Fs>, root: &Path) -> ConfigFile {
     ConfigFile::new(Arc::clone(fs), root.join(FILE))
@@ -40,6 +27,12 @@ fn file(fs: &Arc<dyn Fs>, root: &Path) -> ConfigFile {
 
 fn load(file: &ConfigFile) -> std::io::Result<Option<TakeOver>> {
     Ok(file.load(|bytes| serde_json::from_slice(bytes))?.map(|loaded| loaded.value))
+}
+
+/// `None` unless the store in `root` has taken over.
+pub(crate) fn load_take_over(fs: &Arc<dyn Fs>, root: &Path) -> Result<Option<TakeOver>, BrokerError> {
+    let file = file(fs, root);
+    load(&file).map_err(|source| BrokerError::ConfigFile { path: file.path().to_owned(), source })
 }
 
 /// The id of the store's cluster, and the name of its replica group.
@@ -91,7 +84,7 @@ pub fn unreplicated_from(root: &Path, take_overs: &[Vec<u8>], fs: &Arc<dyn Fs>) 
     if take_overs.is_empty() {
         return Err(format!(
             "{} belongs to broker {broker_name} of cluster {cluster_id}, and no broker that runs at these name servers has taken that \
-             over. Nothing was changed; start the node on which `site take-over` was run",
+             over. Nothing was changed; start a node of that broker at the other site",
             root.display()
         )
         .into());

@@ -14,8 +14,8 @@ use crate::fields::Fields;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct MasterApi {
-    client: Client,
-    address: String,
+    pub(super) client: Client,
+    pub(super) address: String,
     own_id: String,
     pub(super) ha_address: String,
     /// It is this project's broker, and has the extensions of request 906.
@@ -24,6 +24,8 @@ pub(super) struct MasterApi {
     pub(super) has_change_log: bool,
     pub(super) has_archive: bool,
     pub(super) authenticates: bool,
+    /// Whether it is the keeper; `None` for Apache's broker and earlier releases.
+    pub(super) keeps_cluster_state: Option<bool>,
     pub(super) accepts_forwarded: bool,
     /// How many were requested. Locked during each, because the master keeps one for a connection.
     snapshots: tokio::sync::Mutex<u64>,
@@ -42,6 +44,7 @@ impl MasterApi {
             has_change_log: false,
             has_archive: false,
             authenticates: false,
+            keeps_cluster_state: None,
             accepts_forwarded: false,
             snapshots: 0.into(),
         };
@@ -52,6 +55,7 @@ impl MasterApi {
         api.has_change_log = parsed(&info, "hasChangeLog") == Some(true);
         api.has_archive = parsed(&info, "hasArchive") == Some(true);
         api.authenticates = parsed(&info, "authenticationEnabled") == Some(true);
+        api.keeps_cluster_state = parsed(&info, "keepsClusterState");
         api.accepts_forwarded = parsed(&info, "acceptsForwarded") == Some(true);
         Ok(api)
     }

@@ -5,8 +5,8 @@ mod history;
 mod master_api;
 mod polling;
 mod receiver;
+mod state;
 mod tables;
-mod users;
 
 use std::time::Duration;
 

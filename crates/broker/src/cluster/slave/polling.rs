@@ -16,7 +16,7 @@ use rocketmq_codec::request_code::{
 use rocketmq_codec::{json, response_code};
 
 use super::master_api::MasterApi;
-use super::users::{copies_users, users_adopted};
+use super::state::fetch_state;
 use crate::cluster::node::{Attempt, Node, parsed, successful};
 
 #[derive(Default)]
@@ -59,9 +59,7 @@ impl Polling {
             groups,
             modes,
         })?;
-        if copies_users(node, api) {
-            users_adopted(node, node.access.replace(&api.ha_info("users").await?.body)?);
-        }
+        fetch_state(node, api, None).await?;
         *known = version;
         Ok(())
     }

@@ -14,8 +14,9 @@ use rocketmq_store::EpochFile;
 
 use super::master_api::MasterApi;
 use super::polling::{Polling, poll_progress};
-use super::users::{copies_users, copy_all_users, copy_users};
+use super::state::{copies_users, fetch_state};
 use crate::cluster::node::{Attempt, Node, Retry};
+use crate::cluster::state::Link;
 
 /// An earlier release reports in one small response that nothing has changed; Apache's sends all tables each time.
 const NATIVE_INTERVAL: Duration = Duration::from_millis(250);
@@ -68,12 +69,12 @@ pub(super) struct TableCopy<'a> {
     polling: Option<Polling>,
     /// Waits for the log, with the uptime at which it was requested.
     progress: Mutex<Option<(Progress, Duration)>>,
-    /// Whether all users have been copied. Locked during a copy, so that an older one cannot overtake it.
-    has_users: tokio::sync::Mutex<bool>,
+    /// `None` in a further replica group.
+    _link: Option<Link<'a>>,
 }
 
 impl<'a> TableCopy<'a> {
-    /// Adopts the master's tables and users.
+    /// Adopts the master's tables, and the cluster's state.
     pub(super) async fn start(
         node: &'a Node,
         api: Result<&'a MasterApi, &'static str>,
@@ -88,8 +89,11 @@ impl<'a> TableCopy<'a> {
             node.runtime.lower_cutoffs(cutoffs)?;
         }
         let progress = progress.map(|progress| (progress, fetched_at));
-        let copy = Self { node, api, polling, progress: progress.into(), has_users: false.into() };
+        let is_first_group = !node.core.meta.config().is_further_group();
+        let link = if is_first_group { Some(node.state.link(api.is_ok_and(|api| api.is_native))) } else { None };
+        let copy = Self { node, api, polling, progress: progress.into(), _link: link };
         match api {
+            Ok(api) if copy.polling.is_none() => fetch_state(node, api, None).await?,
             Ok(api) => copy.refresh(api).await?,
             Err(_) => node.runtime.expire_by_own_clock(),
         }
@@ -103,11 +107,7 @@ impl<'a> TableCopy<'a> {
         let Node { runtime, .. } = self.node;
         match (&self.polling, self.api) {
             (None, Ok(api)) if copied.has_changes => {
-                let names = runtime.apply_changes()?;
-                if !names.is_empty() && copies_users(self.node, api) {
-                    let _copying = self.has_users.lock().await;
-                    copy_users(self.node, api, names).await?;
-                }
+                fetch_state(self.node, api, Some(runtime.apply_changes()?)).await?
             }
             (None, _) => {}
             (Some(polling), api) => {
@@ -122,18 +122,12 @@ impl<'a> TableCopy<'a> {
         self.adopt_due_progress()
     }
 
-    /// Copies what no record would correct: the tables of a master without a change log, and users that were changed only here.
+    /// Copies the tables of a master without a change log.
     async fn refresh(&self, api: &MasterApi) -> Attempt {
-        if let Some(polling) = &self.polling {
-            return polling.round(self.node, api).await;
+        match &self.polling {
+            Some(polling) => polling.round(self.node, api).await,
+            None => Ok(()),
         }
-        let mut has_users = self.has_users.lock().await;
-        *has_users &= !self.node.core.meta.has_own_users.swap(false, Ordering::AcqRel);
-        if copies_users(self.node, api) && !*has_users {
-            copy_all_users(self.node, api).await?;
-            *has_users = true;
-        }
-        Ok(())
     }
 
     fn adopt_due_progress(&self) -> Attempt {

@@ -1,0 +1,198 @@
+//! Fetches the parts of the state that differ, and adopts them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use rocketmq_auth::{AuditKind, AuditLine, SecurityError, digest_of};
+use rocketmq_broker_core::ops::access::enforce_revocations;
+use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
+use rocketmq_remoting::task::spawn_blocking;
+use rocketmq_remoting::{Client, OwnedCommand};
+
+use super::ClusterState;
+use super::protocol::{
+    DIGESTS, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask, is_member, origin_of, timeout_of,
+};
+use crate::cluster::node::{Attempt, parsed};
+
+/// How a node has come to a source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Path {
+    /// It copies the log of that broker, and waits for the state before it goes on.
+    OwnMaster,
+    /// It has searched for it. Such a copy gives way to one that has come meanwhile, which may have a later revocation.
+    Any,
+}
+
+/// A broker that is the keeper's master, or passes requests on to it.
+pub(super) struct Source<'a> {
+    pub(super) client: &'a Client,
+    pub(super) address: &'a str,
+    pub(super) path: Path,
+}
+
+impl ClusterState {
+    /// A part of the state, if it comes from a master that this node [accepts](Self::accepts).
+    pub(super) async fn request(
+        &self,
+        source: &Source<'_>,
+        part: &str,
+        fields: &[(&str, &str)],
+    ) -> Attempt<OwnedCommand> {
+        let (set, via) = (self.own_group(), self.own_address());
+        let fields = [&[(PART, part), (SET, &*set), ("via", &*via)], fields].concat();
+        let timeout = timeout_of(if source.path == Path::OwnMaster { PAGE } else { part });
+        let response = ask(source.client, source.address, &fields, timeout).await?;
+        let origin = origin_of(&response).ok_or("it does not pass on the cluster's state")?;
+        if !self.accepts(&origin, is_member(&response), source.path) {
+            return Err(format!("it has the cluster's state from a replaced master of {}", origin.group).into());
+        }
+        if part == DIGESTS {
+            cluster::set_origin(&self.core, origin);
+        }
+        Ok(response)
+    }
+
+    /// Makes this node's state that of which the keeper has given these `digests`, or a later one. A master without authentication has
+    /// no digest of users, and one of an earlier release none of the rest.
+    pub(super) async fn copy(self: &Arc<Self>, source: &Source<'_>, digests: &OwnedCommand) -> Attempt {
+        // The keeper has lost its record of this set, and so of what the set keeps. The set's master tells it again.
+        if self.is_in_further_set() && !is_member(digests) {
+            return Err("the keeper does not know this set".into());
+        }
+        if !self.has_users(digests.ext_field(USERS_DIGEST)).await? {
+            self.copy_pages(source, None).await?;
+        }
+        if !self.has_shared_state(digests.ext_field(SHARED_DIGEST)) {
+            self.copy_shared_state(source).await?;
+        }
+        if source.path == Path::OwnMaster {
+            self.saved().await?;
+        }
+        self.fetched();
+        Ok(())
+    }
+
+    pub(super) async fn copy_users(self: &Arc<Self>, source: &Source<'_>, names: BTreeSet<String>) -> Attempt {
+        // One at a time, because a user with its policies can fill half a frame.
+        for name in names {
+            self.copy_pages(source, Some(&name)).await?;
+        }
+        Ok(())
+    }
+
+    /// Copies one user, or all. A master of an earlier release always sends all.
+    async fn copy_pages(self: &Arc<Self>, source: &Source<'_>, name: Option<&str>) -> Attempt {
+        let mut after = Some(String::new());
+        while let Some(last) = after {
+            let updates = self.access.updates();
+            let fields: Vec<_> = [("after", &*last)].into_iter().chain(name.map(|name| ("name", name))).collect();
+            let page = self.request(source, PAGE, &fields).await?;
+            after = parsed(&page, "next");
+            let (this, path, address) = (Arc::clone(self), source.path, source.address.to_owned());
+            let adopt = move || {
+                let adopted = match path {
+                    Path::OwnMaster => this.access.adopt_users(&page.body).map(Some),
+                    Path::Any => this.access.adopt_users_unless_updated(&page.body, updates),
+                };
+                this.users_adopted(adopted, &address)
+            };
+            spawn_blocking(adopt).await??;
+        }
+        Ok(())
+    }
+
+    /// Replaces all users by those of a master of an earlier release, which sends them in one piece. Blocks.
+    pub(in crate::cluster) fn replace_users(&self, exported: &[u8], address: &str) -> Attempt {
+        self.users_adopted(self.access.replace(exported).map(Some), address)
+    }
+
+    fn users_adopted(&self, adopted: Result<Option<bool>, SecurityError>, address: &str) -> Attempt {
+        match adopted {
+            Ok(Some(false)) => Ok(()),
+            Ok(Some(true)) => {
+                enforce_revocations(&self.core);
+                let text = format!("copied the users and policies of the master from {address}");
+                self.audit.record(AuditKind::Change, || AuditLine::new("copy users", text));
+                Ok(())
+            }
+            Ok(None) => self.overtaken(),
+            Err(cause) => {
+                // Users that cannot be written apply all the same.
+                enforce_revocations(&self.core);
+                tracing::warn!(%cause, "the master's users cannot be adopted");
+                Err(cause.into())
+            }
+        }
+    }
+
+    async fn copy_shared_state(&self, source: &Source<'_>) -> Attempt {
+        let requested_at = (source.path == Path::Any).then(|| cluster::version(&self.core));
+        let state: SharedState = serde_json::from_slice(&self.request(source, SHARED, &[]).await?.body)?;
+        if !cluster::adopt(&self.core, state.as_in(&self.own_group()), requested_at) {
+            return self.overtaken();
+        }
+        Ok(())
+    }
+
+    fn overtaken(&self) -> Attempt {
+        self.wake.notify_one();
+        Err("a later change came first".into())
+    }
+
+    async fn saved(&self) -> Attempt {
+        let (done, saved) = tokio::sync::oneshot::channel();
+        // The link may have ended meanwhile.
+        cluster::when_saved(&self.core, Box::new(move |outcome| drop(done.send(outcome))));
+        Ok(saved.await??)
+    }
+
+    /// Gives the node's other replica groups the state of the first.
+    pub(crate) fn mirror(&self) {
+        if self.is_awaited() {
+            return;
+        }
+        let others = self.core.neighbors();
+        let versions = || others.iter().chain([&self.core]).map(|core| cluster::version(core)).collect::<Vec<_>>();
+        let mut mirrored = self.mirrored.lock();
+        if others.is_empty() || *mirrored == versions() {
+            return;
+        }
+        let version = cluster::version(&self.core);
+        let state = SharedState::of(&self.core);
+        for other in &others {
+            cluster::adopt(other, state.clone(), None);
+            cluster::set_awaited(other, false);
+        }
+        // A change of the first group during the copy is left to the next call.
+        *mirrored = others.iter().map(|core| cluster::version(core)).chain([version]).collect();
+    }
+
+    pub(super) fn authenticates(&self) -> bool {
+        self.access.config().authentication_enabled && self.access.own_user().is_some()
+    }
+
+    pub(super) async fn has_users(&self, digest: Option<&str>) -> Attempt<bool> {
+        let Some(digest) = digest.map(str::to_owned) else { return Ok(true) };
+        if !self.access.config().authentication_enabled {
+            return Ok(true);
+        }
+        let access = Arc::clone(&self.access);
+        Ok(spawn_blocking(move || access.has_digest(&digest)).await?)
+    }
+
+    pub(super) fn has_shared_state(&self, digest: Option<&str>) -> bool {
+        digest.is_none_or(|digest| digest == self.shared_digest())
+    }
+
+    pub(super) fn shared_digest(&self) -> String {
+        let mut cached = self.digest.lock();
+        let version = cluster::version(&self.core);
+        if let Some((_, digest)) = cached.as_ref().filter(|(of, _)| *of == version) {
+            return digest.clone();
+        }
+        let digest = digest_of(&SharedState::of(&self.core).into_common_bytes());
+        *cached = Some((version, digest.clone()));
+        digest
+    }
+}

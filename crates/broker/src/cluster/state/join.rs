@@ -1,0 +1,122 @@
+//! A further set begins to follow the keeper. A new one takes the cluster's state as it is. One of an earlier release has its own, and
+//! first has the keeper record where that differs.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use rocketmq_auth::Selection;
+use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange, SharedState};
+use rocketmq_codec::request_code::CHANGE_CLUSTER_STATE;
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_remoting::Client;
+use rocketmq_remoting::task::spawn_blocking;
+use tokio::sync::RwLockReadGuard;
+
+use super::ClusterState;
+use super::copy::{Path, Source};
+use super::protocol::{COMPARE, DIGEST_TIMEOUT, DIGESTS, PART, SET, ask, is_member, origin_of, timeout_of};
+use super::serve::KEEPER;
+use crate::cluster::node::{Attempt, successful};
+use crate::cluster::peers::replicas_at;
+use crate::fields::Fields;
+
+/// The field of request 21055 that names the set of which the body is a page of users.
+pub(crate) const USERS_OF: &str = "usersOf";
+
+impl ClusterState {
+    /// Whether this node belongs to a further set that does not follow the keeper yet. Controllers without a broker of their own, and
+    /// those of earlier releases, name no keeper.
+    pub(super) fn has_to_join(&self) -> bool {
+        let has_other_keeper = self.named.lock().as_ref().is_some_and(|named| named.group != self.own_group());
+        has_other_keeper && self.core.config().placement.founders > 0 && !self.is_in_further_set()
+    }
+
+    /// To be held during a change that is made on this node, so that the keeper learns of it if the set joins.
+    pub(crate) fn hold_own_state(&self) -> Result<RwLockReadGuard<'_, ()>, Refusal> {
+        let joining = || {
+            let set = self.own_group();
+            let remark = format!("the set of broker {set} is joining the cluster's state; repeat the change");
+            Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark)
+        };
+        let held = self.joining.try_read().map_err(|_locked| joining())?;
+        // It has joined since the change arrived.
+        if self.core.is_master() && self.is_in_further_set() {
+            return Err(joining());
+        }
+        Ok(held)
+    }
+
+    pub(super) async fn join_or_report(self: &Arc<Self>, client: &Client) -> Attempt {
+        let joined = self.join(client).await;
+        joined.inspect_err(|cause| tracing::debug!(%cause, "this set keeps its own users, quotas and settings for now"))
+    }
+
+    pub(super) async fn join(self: &Arc<Self>, client: &Client) -> Attempt {
+        let named = self.named.lock().clone().ok_or("the controllers name no keeper")?;
+        let address = named.address.ok_or("the first set's first broker has no master")?;
+        let set = self.own_group();
+        let digests = ask(client, &address, &[(PART, DIGESTS), (SET, &set)], DIGEST_TIMEOUT).await?;
+        if origin_of(&digests).is_none_or(|origin| origin.cluster != self.cluster()) {
+            return Err(format!("{address} does not keep the state of this cluster").into());
+        }
+        if !is_member(&digests) {
+            self.check_releases(client, &[named.group.clone(), set.clone()]).await?;
+        }
+        let _joining = self.joining.write().await;
+        if !is_member(&digests) {
+            self.report_own_state(client, &address).await?;
+        }
+        let source = Source { client, address: &address, path: Path::Any };
+        self.copy(&source, &self.request(&source, DIGESTS, &[]).await?).await?;
+        *self.source.lock() = Some(address);
+        let text = format!("this set follows the users, quotas and settings of {}", named.group);
+        self.core.config().events.emit(BrokerEvent::ReplicationChanged { text });
+        Ok(())
+    }
+
+    /// A replica of an earlier release could become a master, and would know nothing of what the sets keep.
+    async fn check_releases(&self, client: &Client, groups: &[String]) -> Attempt {
+        let name_servers = self.core.config().namesrv_addrs.clone();
+        let lists = join_all(name_servers.iter().map(|address| replicas_at(client, address, groups))).await;
+        let mut replicas: Vec<_> = lists.into_iter().flatten().flatten().collect();
+        replicas.sort();
+        replicas.dedup();
+        let responses = replicas.iter().map(|address| ask(client, address, &[(PART, COMPARE)], DIGEST_TIMEOUT));
+        for (address, response) in replicas.iter().zip(join_all(responses).await) {
+            // An earlier release waits before it responds.
+            if response.map_err(|cause| format!("{address}: {cause}"))?.ext_field(KEEPER).is_none() {
+                return Err(format!("{address} runs an earlier release; upgrade it").into());
+            }
+        }
+        Ok(())
+    }
+
+    async fn report_own_state(&self, client: &Client, keeper: &str) -> Attempt {
+        let has_own_state = self.parts.store.max_physical_offset() > 0 || self.core.is_master();
+        let send = async |fields: &[(&str, &str)], body: &[u8]| {
+            let response = client.invoke(keeper, CHANGE_CLUSTER_STATE, &Fields(fields), body, timeout_of("")).await?;
+            successful(CHANGE_CLUSTER_STATE, response)
+        };
+        let mut after = (has_own_state && self.authenticates()).then(String::new);
+        while let Some(last) = after {
+            let access = Arc::clone(&self.access);
+            let export = move || access.own_user().map(|node| access.export_users(&Selection::After(last), node));
+            let page = spawn_blocking(export).await?.ok_or("the nodes have no credentials")??;
+            send(&[(USERS_OF, &self.own_group())], &page.sealed).await?;
+            after = page.next;
+        }
+        let quotas = has_own_state.then(|| SharedState::of(&self.core).quotas);
+        send(&[], &serde_json::to_vec(&ClusterChange::Join { groups: self.own_groups(), quotas })?).await.map(drop)
+    }
+
+    /// Tells the keeper when the set has got more replica groups, so that a change can name all brokers that lack it.
+    pub(super) async fn report_groups(&self) -> Attempt {
+        let groups = self.own_groups();
+        let known = cluster::with_record(&self.core, |record| record.sets.get(&groups[0]).map(|set| set.groups.len()));
+        if self.core.is_master() && known.is_some_and(|known| known < groups.len()) {
+            self.submit(&ClusterChange::Join { groups, quotas: None }).await?;
+        }
+        Ok(())
+    }
+}

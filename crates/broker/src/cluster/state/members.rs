@@ -1,0 +1,73 @@
+//! Which brokers follow the keeper and where sets differ, for the result of a change and for `doctor`.
+
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use rocketmq_broker_core::ops::admin::cluster;
+use rocketmq_codec::body::ReplicasInfo;
+use rocketmq_remoting::Client;
+use serde::Serialize;
+
+use super::ClusterState;
+use crate::cluster::survey::groups_at;
+
+/// Shorter than a node waits that has passed the request on.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// A replica as the controller knows it, which unlike a name server also knows those that are down.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Member {
+    broker_name: String,
+    address: String,
+    is_alive: bool,
+}
+
+#[derive(Serialize)]
+struct Difference {
+    /// Such as `User:shop` or `Quota:Topic:Orders`.
+    entry: String,
+    set: String,
+}
+
+#[derive(Serialize)]
+pub(super) struct Members {
+    /// The names of all replica groups that follow, and the keeper's.
+    groups: Vec<String>,
+    replicas: Vec<Member>,
+    differences: Vec<Difference>,
+}
+
+impl ClusterState {
+    /// `client` signs for the controllers. Without a leader among them, the replicas are those that were known last.
+    pub(super) async fn members(&self, client: &Client) -> Members {
+        let sets = cluster::with_record(&self.core, |record| record.sets.clone());
+        let mut groups = self.own_groups();
+        let difference = |entry, set: &str| Difference { entry, set: set.to_owned() };
+        let users = self.access.users();
+        let mut differences: Vec<_> =
+            users.differences().map(|(name, set)| difference(format!("User:{name}"), set)).collect();
+        drop(users);
+        for (name, set) in sets {
+            groups.extend(set.groups);
+            differences.extend(set.quotas.keys().map(|subject| difference(format!("Quota:{subject}"), &name)));
+        }
+        let controllers = self.core.config().replication.controllers.clone();
+        let mut responses: FuturesUnordered<_> =
+            controllers.iter().map(|address| groups_at(client, address, &groups, CONTROLLER_TIMEOUT)).collect();
+        while let Some(response) = responses.next().await {
+            if let Some(known) = response {
+                *self.members.lock() = known.into_values().flat_map(members_of).collect();
+                break;
+            }
+        }
+        drop(responses);
+        Members { groups, replicas: self.members.lock().clone(), differences }
+    }
+}
+
+fn members_of(group: ReplicasInfo) -> impl Iterator<Item = Member> {
+    let replicas = group.in_sync_replicas.into_iter().chain(group.not_in_sync_replicas);
+    replicas.map(|it| Member { broker_name: it.broker_name, address: it.broker_address, is_alive: it.alive })
+}

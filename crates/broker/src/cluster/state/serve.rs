@@ -1,0 +1,127 @@
+//! Responds to the [requests for the state](super::protocol), or passes them on towards the keeper.
+
+use std::sync::Arc;
+
+use rocketmq_auth::{Selection, User};
+use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
+use rocketmq_remoting::task::spawn_blocking;
+use rocketmq_remoting::{Client, OwnedCommand};
+
+use super::ClusterState;
+use super::protocol::{
+    COMPARE, DIGESTS, IS_MEMBER, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask, timeout_of,
+};
+use crate::cluster::node::{Attempt, parsed};
+
+/// In the response to [`COMPARE`], the replica group whose state the node has.
+pub(super) const KEEPER: &str = "keeper";
+/// In a request for the digests: the body is to have the [members](super::members).
+const WITH_MEMBERS: &str = "withMembers";
+
+/// Header fields and body.
+#[derive(Default)]
+pub(crate) struct Response {
+    pub(crate) fields: Vec<(String, String)>,
+    pub(crate) body: Vec<u8>,
+}
+
+impl Response {
+    fn add(&mut self, key: &str, value: impl ToString) {
+        self.fields.push((key.to_owned(), value.to_string()));
+    }
+}
+
+impl ClusterState {
+    /// `user` has signed the request, and `controllers` signs for the controllers.
+    pub(crate) async fn respond(
+        &self,
+        request: &OwnedCommand,
+        user: Option<Arc<User>>,
+        controllers: &Client,
+    ) -> Attempt<Response> {
+        let part = request.ext_field(PART).unwrap_or_default();
+        if part == COMPARE {
+            return Ok(self.compare(request).await);
+        }
+        if ![DIGESTS, PAGE, SHARED].contains(&part) {
+            return Err("this broker does not know that part of the cluster's state".into());
+        }
+        if !self.is_current_keeper() {
+            return self.relay(request, part).await;
+        }
+        let mut response = Response::default();
+        response.add("cluster", self.cluster());
+        response.add("group", self.own_group());
+        response.add("epoch", self.own_epoch());
+        let set = request.ext_field(SET).unwrap_or_default();
+        response.add(IS_MEMBER, cluster::with_record(&self.core, |record| record.sets.contains_key(set)));
+        match part {
+            DIGESTS => self.add_digests(&mut response, user).await?,
+            PAGE => self.add_page(&mut response, request, user).await?,
+            _ => response.body = serde_json::to_vec(&SharedState::of(&self.core))?,
+        }
+        if part == DIGESTS && parsed(request, WITH_MEMBERS) == Some(true) {
+            response.body = serde_json::to_vec(&self.members(controllers).await)?;
+        }
+        Ok(response)
+    }
+
+    /// Whether this is the keeper's master, and has found none of a later epoch.
+    fn is_current_keeper(&self) -> bool {
+        self.is_keeper() && self.followed_epoch(&self.own_group()) <= self.own_epoch()
+    }
+
+    async fn add_digests(&self, response: &mut Response, user: Option<Arc<User>>) -> Attempt {
+        response.add(SHARED_DIGEST, self.shared_digest());
+        let Some(user) = user else { return Ok(()) };
+        if self.authenticates() {
+            let access = Arc::clone(&self.access);
+            response.add(USERS_DIGEST, spawn_blocking(move || access.digest(&user)).await??);
+        }
+        Ok(())
+    }
+
+    async fn add_page(&self, response: &mut Response, request: &OwnedCommand, user: Option<Arc<User>>) -> Attempt {
+        let user = user.ok_or("only a super user may copy the users")?;
+        let selection = match request.ext_field("name") {
+            Some(name) => Selection::Names([name.to_owned()].into()),
+            None => Selection::After(request.ext_field("after").unwrap_or_default().to_owned()),
+        };
+        let access = Arc::clone(&self.access);
+        let page = spawn_blocking(move || access.export_users(&selection, &user)).await??;
+        if let Some(next) = page.next {
+            response.add("next", next);
+        }
+        response.body = page.sealed;
+        Ok(())
+    }
+
+    /// The field `via` has the nodes that a request has passed, so that it takes no loop.
+    async fn relay(&self, request: &OwnedCommand, part: &str) -> Attempt<Response> {
+        let (via, own) = (request.ext_field("via").unwrap_or_default(), self.own_address());
+        let source = self.source.lock().clone();
+        let address = source
+            .filter(|address| via.split(';').all(|passed| passed != address && passed != own))
+            .ok_or("this node has no other link to the master that keeps the cluster's state")?;
+        let via = format!("{via};{own}");
+        let passed_on = [PART, SET, WITH_MEMBERS, "after", "name"].map(|key| Some((key, request.ext_field(key)?)));
+        let fields: Vec<_> = passed_on.into_iter().flatten().chain([("via", &*via)]).collect();
+        let response = ask(&*self.client()?, &address, &fields, timeout_of(part)).await?;
+        Ok(Response { fields: response.ext, body: response.body })
+    }
+
+    /// Whether this node has the state of which the master of `epoch` gave the digests, or a later one. It tries to get it first.
+    async fn compare(&self, request: &OwnedCommand) -> Response {
+        let epoch = parsed(request, "epoch").unwrap_or(0);
+        let has_state = || async {
+            (self.is_current_keeper() && self.own_epoch() >= epoch)
+                || (self.has_shared_state(request.ext_field(SHARED_DIGEST))
+                    && self.has_users(request.ext_field(USERS_DIGEST)).await.unwrap_or(false))
+        };
+        let mut response = Response::default();
+        response.add("isCurrent", self.wait_for_round(epoch, has_state).await);
+        response.add(KEEPER, self.keeper());
+        self.mirror();
+        response
+    }
+}

@@ -1,0 +1,90 @@
+//! Requests for the [cluster's state](crate::cluster::state), and its changes other than those of users and quotas: 21055.
+
+use std::sync::Arc;
+
+use rocketmq_auth::{AuditKind, Change};
+use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_remoting::OwnedCommand;
+use rocketmq_remoting::reply::{Handled, Responder, json_body};
+use rocketmq_remoting::task::spawn;
+
+use super::admin_users;
+use super::context::Call;
+use super::deferred::respond_when_written;
+use super::keeper_relay::{is_by_super_user, pass_on, respond_when_mirrored};
+use crate::cluster::state::{PAGE, PART, USERS_OF};
+
+/// Serves a request for the list of users that has the field [`PART`].
+pub(super) fn serve(call: &Call<'_>) -> Handled {
+    let Call { front, core, connection, request, user, .. } = *call;
+    if request.ext.get(PART) == Some(PAGE) && !user.is_some_and(|user| user.is_super()) {
+        return Err(Refusal::new(response_code::NO_PERMISSION, "only a super user may copy the users"));
+    }
+    let slot = front.state.relayed.take_slot()?;
+    let controllers = front.name_server_client.upgrade().ok_or_else(|| core.not_master())?;
+    let (state, user) = (Arc::clone(&front.state), user.cloned());
+    let responder = Responder::of(connection, request);
+    let request = OwnedCommand::from_command(request);
+    spawn(async move {
+        match state.respond(&request, user, &controllers).await {
+            Ok(response) => responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {
+                response.fields.iter().for_each(|(key, value)| frame.ext_str(key, value));
+                frame.begin_body().extend_from_slice(&response.body);
+            })),
+            Err(cause) => responder.refuse(&Refusal::system_error(cause)),
+        }
+        drop(slot);
+    });
+    Ok(())
+}
+
+/// With the field `username` it chooses the version of that user which the field `set` names.
+pub(super) fn change(call: Call<'_>) -> Handled {
+    let Call { front, connection, request, .. } = call;
+    let check_super_user = || match is_by_super_user(&call) {
+        true => Ok(()),
+        false => Err(Refusal::new(response_code::NO_PERMISSION, "this change of the cluster needs a super user")),
+    };
+    if let Some(username) = request.ext.get("username") {
+        check_super_user()?;
+        let set = request.ext.get("set").map(str::to_owned);
+        return admin_users::apply(&call, Change::Choose { username: username.to_owned(), set });
+    }
+    if let Some(set) = request.ext.get(USERS_OF) {
+        check_super_user()?;
+        return note_differences(&call, set.to_owned());
+    }
+    let change: ClusterChange = json_body(request)?;
+    if !matches!(change, ClusterChange::Settings { .. }) {
+        check_super_user()?;
+    }
+    let caller = call.caller();
+    let text = format!("{caller} changed the cluster's state: {:.500}", String::from_utf8_lossy(request.body));
+    let line = caller.line("Cluster".to_owned(), text);
+    if !front.state.is_keeper() {
+        return pass_on(&call, line, respond_when_written(connection, request));
+    }
+    // The keeper would not learn of them, and so replace them when the set joins.
+    let _held = front.state.hold_own_state()?;
+    cluster::change(front.state.first(), change, respond_when_mirrored(&call))?;
+    front.audit.record(AuditKind::Change, || line);
+    Ok(())
+}
+
+/// Takes a page of the users of a set that is about to join.
+fn note_differences(call: &Call<'_>, set: String) -> Handled {
+    let Call { front, connection, request, .. } = *call;
+    let first = Arc::clone(front.state.first());
+    if !front.state.is_keeper() {
+        return Err(first.not_master());
+    }
+    let (access, page) = (Arc::clone(&front.access), request.body.to_vec());
+    let (responder, respond) = (Responder::of(connection, request), respond_when_written(connection, request));
+    front.user_changes.push(move || {
+        let noted = access.note_differences(&set, &page).map_err(Refusal::system_error);
+        if let Err(refusal) = noted.and_then(|()| cluster::change(&first, ClusterChange::Users, respond)) {
+            responder.refuse(&refusal);
+        }
+    })
+}

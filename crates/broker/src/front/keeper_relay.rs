@@ -1,0 +1,74 @@
+//! Passes changes of the [cluster's state](crate::cluster::state) on to the keeper.
+
+use std::sync::Arc;
+
+use rocketmq_auth::{AuditKind, AuditLine};
+use rocketmq_codec::{Refusal, response_code};
+use rocketmq_remoting::reply::{Handled, Responder, Written};
+use rocketmq_remoting::task::spawn;
+
+use super::context::Call;
+use super::deferred::respond_when_written;
+
+/// In a change that another node has passed on: whether its caller is a super user. It can only lower the rights of the signer.
+pub(super) const BY_SUPER_USER: &str = "bySuperUser";
+/// The header fields of the changes.
+const FIELDS: [&str; 5] = ["username", "subject", "policyType", "resource", "set"];
+
+/// Whether a super user has asked for the change, or nobody has to be one.
+pub(super) fn is_by_super_user(call: &Call<'_>) -> bool {
+    let is_signed_by_one = call.user.is_some_and(|user| user.is_super());
+    !call.front.access.config().authentication_enabled
+        || is_signed_by_one && call.request.ext.get(BY_SUPER_USER) != Some("false")
+}
+
+/// Passes a change, which this node has authorized, on to the keeper's master, and responds with its refusal. After a success it writes
+/// `line` to the audit log, because the master's own names only this node, and calls `then` once the change applies here.
+pub(super) fn pass_on(call: &Call<'_>, line: AuditLine, then: Written) -> Handled {
+    let Call { front, connection, request, .. } = *call;
+    if request.ext.get(BY_SUPER_USER).is_some() {
+        return Err(front.state.first().not_master());
+    }
+    let slot = front.state.relayed.take_slot()?;
+    let own = FIELDS.map(|key| Some((key, request.ext.get(key)?.to_owned())));
+    let by_super_user = (BY_SUPER_USER, is_by_super_user(call).to_string());
+    let fields: Vec<_> = own.into_iter().flatten().chain([by_super_user]).collect();
+    let responder = Responder::of(connection, request);
+    let (code, body) = (request.code, request.body.to_vec());
+    let (state, audit) = (Arc::clone(&front.state), Arc::clone(&front.audit));
+    spawn(async move {
+        let fields: Vec<_> = fields.iter().map(|(key, value)| (*key, value.as_str())).collect();
+        match state.ask_keeper(code, &fields, &body).await {
+            Ok(response) if response.code == response_code::SUCCESS => {
+                audit.record(AuditKind::Change, || line);
+                state.catch_up().await;
+                then(Ok(()));
+            }
+            Ok(refusal) => responder.send(&responder.frame(refusal.code, refusal.remark.as_deref(), |frame| {
+                refusal.ext.iter().for_each(|(key, value)| frame.ext_str(key, value));
+            })),
+            Err(cause) => {
+                let keeper = state.keeper();
+                let remark = format!(
+                    "users, quotas and the cluster's settings are changed by the master of {keeper}, but {cause}; repeat the change"
+                );
+                responder.refuse(&Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+            }
+        }
+        drop(slot);
+    });
+    Ok(())
+}
+
+/// Responds to a change that this node has made as the keeper, once its other replica groups have it too.
+pub(super) fn respond_when_mirrored(call: &Call<'_>) -> Written {
+    after_mirroring(call, respond_when_written(call.connection, call.request))
+}
+
+pub(super) fn after_mirroring(call: &Call<'_>, then: Written) -> Written {
+    let state = Arc::clone(&call.front.state);
+    Box::new(move |outcome| {
+        state.mirror();
+        then(outcome);
+    })
+}
