@@ -16,6 +16,7 @@ import { REPLAY_LOG_PREFIX } from './replay-log.js'
 import type { DroppedMessages, PurgeOptions, TopicStorage } from './retention.js'
 import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
+import { withoutUnchangedAttributes } from './topic-attributes.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
 import {
   RETENTION_ATTRIBUTE,
@@ -170,7 +171,8 @@ export class TopicAdmin {
   }
 
   /**
-   * Changes only the given settings, on the selected brokers.
+   * Changes only the given settings, on the selected brokers. It accepts what {@link config} returns. An attribute that the
+   * broker sets, such as `lite.first.queues`, may be given only with its present value.
    *
    * @param where @default all brokers that have the topic
    * @throws BrokerError (17) if one of them lacks the topic; nothing is changed
@@ -180,7 +182,8 @@ export class TopicAdmin {
     checkTopic(topic)
     const brokers = await this.#toUpdate(topic, settings, where)
     const present = await Promise.all(brokers.map(({ address }) => this.#config(topic, address, where)))
-    const configs = present.map(config => wantedConfig(config, settings))
+    const changes = withoutUnchangedAttributes(settings, present)
+    const configs = present.map(config => wantedConfig(config, changes))
     for (const config of configs) checkTopicSettings(config)
     await this.#put(brokers, configs, where)
     if (

@@ -6,6 +6,7 @@ import { pause, timers } from '../../timers.js'
 import type { AccessChange } from '../access.js'
 import { describeGroups, groupEntry } from './groups.js'
 import { type Path, located, mistake } from './paths.js'
+import { placeholderWarnings } from './placeholders.js'
 import { describeQuotas, quotaEntries } from './quotas.js'
 import { describeSchedules, scheduleEntry } from './schedules.js'
 import { type AdminParts, type Entry, type Step, Survey, mapInTurns, withoutDefaults } from './section.js'
@@ -15,7 +16,7 @@ import type { AppliedChange, ApplyOptions, Declaration, DescribeOptions } from '
 import { describeUsers, userEntry } from './users.js'
 
 const SECTIONS = { topics: 'any', groups: 'any', users: 'any', quotas: 'any', schedules: 'any' } as const
-const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange']
+const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange', 'onWarning']
 /** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10
 const MASTER_PATIENCE_MS = 10_000
@@ -29,6 +30,8 @@ export async function apply(
 ): Promise<AppliedChange[]> {
   checkOptions(options)
   const entries = readEntries(declaration, options.directory ?? '.', admin.caller())
+  const { onWarning = (warning: string) => process.emitWarning(warning) } = options
+  for (const warning of placeholderWarnings(declaration)) onWarning(warning)
   const made = new Map<Entry, AppliedChange[]>(entries.map(entry => [entry, []]))
   for (let deadlineMs: number | undefined; ; await pause(MASTER_POLL_MS)) {
     try {

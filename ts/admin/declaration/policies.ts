@@ -2,9 +2,11 @@
 import { isIP } from 'node:net'
 import type { Policy } from '../access.js'
 import { type Path, mistake } from './paths.js'
+import { NOT_EXPANDED, hasPlaceholder } from './placeholders.js'
 import { type Step, type Survey, differences, withoutDefaults } from './section.js'
 import { type Fields, checkChoice, fieldsAt, isAbsent, listAt } from './shape.js'
 import type { PolicyDeclaration } from './types.js'
+import { wideningOfPolicies } from './widening.js'
 
 const FIELDS = { resource: 'text', actions: 'texts', decision: 'text', sourceIps: 'texts' } as const
 const ACTIONS = ['All', 'Pub', 'Sub', 'Create', 'Update', 'Delete', 'Get', 'List']
@@ -112,13 +114,17 @@ export function planPolicies(
       const [name, before] = [`${resource} of user ${user}`, present.filter(each => each.resource === resource)]
       const settings = differences(settingsOf(before), settingsOf(policies))
       if (settings.length === 0) return []
+      const widens = wideningOfPolicies(before, policies)
+      const change = { kind: 'policy', name, settings, ...(widens !== undefined && { widens }) } as const
       if (policies.length > 0) {
-        const change = { action: before.length > 0 ? 'update' : 'create', kind: 'policy', name, settings } as const
-        return [{ change, path, run: () => set(resource, policies, before.length > 0) }]
+        // No name can match it, so a Deny would protect nothing. One that is stored already can be kept or deleted.
+        if (hasPlaceholder(resource)) throw mistake([...path, 'resource'], NOT_EXPANDED)
+        const action = before.length > 0 ? 'update' : 'create'
+        return [{ change: { action, ...change }, path, run: () => set(resource, policies, before.length > 0) }]
       }
       const loss = before.some(denies) ? 'it no longer denies anything' : 'the user loses these rights'
       const run = (): Promise<unknown> => access.revoke(subject, { ...where, resource })
-      return [{ change: { action: 'delete', kind: 'policy', name, settings, loss }, path, run }]
+      return [{ change: { action: 'delete', ...change, loss }, path, run }]
     })
 }
 

@@ -4,9 +4,10 @@ import { counted } from '../../format.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { pause, timers } from '../../timers.js'
 import { defaultRetentionMs } from '../retention.js'
+import { brokerAttributeError, isBrokerAttribute } from '../topic-attributes.js'
 import type { TopicConfig, TopicSettings } from '../topic-settings.js'
 import { SETTING_ATTRIBUTES, TOPIC_DEFAULTS, checkTopicSettings, wantedConfig } from '../topic-settings.js'
-import { type Path, checkAt, mistake } from './paths.js'
+import { type Path, checkAt, located, mistake } from './paths.js'
 import { type Placement, describePlaced, planPlaced, readPlacements } from './placement.js'
 import { type Entry, type Step, type Survey, mapInTurns, unlessNotFound, withoutDefaults } from './section.js'
 import { type Fields, checkType, entriesAt, fieldsAt, isAbsent } from './shape.js'
@@ -100,6 +101,11 @@ async function checkChange(
   topic: string,
   { result, changed, exists }: { result: Fields; changed: readonly ChangedSetting[]; exists: boolean }
 ): Promise<void> {
+  const owned = exists ? changed.find(({ name }) => isSetByBroker(name)) : undefined
+  if (owned !== undefined) {
+    const key = owned.name.slice(ATTRIBUTE.length)
+    throw located([...path, 'attributes', key], brokerAttributeError(key))
+  }
   if (changed.some(({ name }) => name === 'liteExpirationMs')) check([...path, 'liteExpirationMs'], topic, result)
   const { readQueueNums, writeQueueNums } = { ...TOPIC_DEFAULTS, ...result }
   const count = changed.find(({ name }) => name.endsWith('QueueNums'))
@@ -109,6 +115,10 @@ async function checkChange(
   }
   const route = exists ? await unlessNotFound(survey.admin.topics.route(topic, survey.where)) : undefined
   if (route?.logicalQueues !== undefined) throw mistake(path, 'it is a static topic, which a declaration cannot change')
+}
+
+function isSetByBroker(setting: string): boolean {
+  return setting.startsWith(ATTRIBUTE) && isBrokerAttribute(setting.slice(ATTRIBUTE.length))
 }
 
 function settingsOf(flat: Fields): TopicSettings {
@@ -192,7 +202,7 @@ function dropping(count: number, bound = ''): string | undefined {
   return count > 0 ? `it drops ${bound}${counted(count, 'message')}` : undefined
 }
 
-/** Without static topics, whose queues a declaration cannot place. */
+/** Without static topics, whose queues a declaration cannot place, and without the attributes that the broker sets. */
 export async function describeTopics(survey: Survey): Promise<Declared<TopicDeclaration>> {
   const { topics } = survey.admin
   const names = new Set(await topics.list(survey.where))
@@ -206,7 +216,8 @@ export async function describeTopics(survey: Survey): Promise<Declared<TopicDecl
   const described = await mapInTurns([...placements], async ([name, placement]) => {
     const route = await unlessNotFound(topics.route(name, survey.where))
     if (route === undefined || route.logicalQueues !== undefined) return []
-    const { readQueueNums, writeQueueNums, ...others } = settingsOf(describePlaced(placement, masters))
+    const declarable = Object.entries(describePlaced(placement, masters)).filter(([key]) => !isSetByBroker(key))
+    const { readQueueNums, writeQueueNums, ...others } = settingsOf(Object.fromEntries(declarable))
     const queues = readQueueNums === writeQueueNums ? { queues: readQueueNums } : { readQueueNums, writeQueueNums }
     return [[name, { ...withoutDefaults(queues, {}), ...withoutDefaults(others, TOPIC_DEFAULTS) }] as const]
   })

@@ -91,6 +91,8 @@ export interface AppliedChange {
   readonly brokers?: readonly string[]
   /** What is lost, such as `it drops 120 messages`. Such a change needs `allowDeletions`. */
   readonly loss?: string
+  /** How a change of a user or policy may let the user do more, such as `it allows Pub from anywhere`. Absent if it cannot. */
+  readonly widens?: string
   /** The brokers that lack a change of a user or policy so far. Absent if there is none. */
   readonly outdatedBrokers?: readonly OutdatedBroker[]
 }
@@ -118,4 +120,6 @@ export interface ApplyOptions extends DescribeOptions {
   readonly directory?: string | undefined
   /** Called after each change, so that those before a failure are known too. */
   readonly onChange?: ((change: AppliedChange) => void) | undefined
+  /** Called before the first change for each `${NAME}` in the declaration, which is not expanded. @default `process.emitWarning` */
+  readonly onWarning?: ((warning: string) => void) | undefined
 }

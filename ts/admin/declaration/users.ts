@@ -10,6 +10,7 @@ import { SECRET_FORMS, readSecret } from './secrets.js'
 import { type Entry, type Step, type Survey, differences, withoutDefaults } from './section.js'
 import { checkChoice, fieldsAt, isAbsent } from './shape.js'
 import type { ChangedSetting, Declared, UserDeclaration } from './types.js'
+import { wideningOfUser } from './widening.js'
 
 const FIELDS = { password: 'any', userType: 'text', userStatus: 'text', policies: 'any' } as const
 const NEW_PASSWORD: ChangedSetting = { name: 'password', from: undefined, to: undefined }
@@ -27,16 +28,18 @@ export function userEntry(path: Path, name: string, given: unknown, directory: s
   const planUser = async (survey: Survey): Promise<Step[]> => {
     const [{ access }, { where }, present] = [survey.admin, survey, (await users(survey)).get(name)]
     const changed = differences({ ...present }, settings)
+    const widens = wideningOfUser(changed)
+    const change = { kind: 'user', name, settings: changed, ...(widens !== undefined && { widens }) } as const
     if (present === undefined) {
       if (password === undefined)
         throw mistake(path, `the user does not exist, so it needs a password; ${SECRET_FORMS}`)
       const run = (): Promise<unknown> => access.createUser(name, { ...settings, password }, where)
-      return [{ change: { action: 'create', kind: 'user', name, settings: changed }, run }]
+      return [{ change: { action: 'create', ...change }, run }]
     }
     const isNew = password !== undefined && (await access.hasPassword(name, password, where)) !== true
     if (isNew) changed.push(NEW_PASSWORD)
     const run = (): Promise<unknown> => access.updateUser(name, { ...settings, ...(isNew && { password }) }, where)
-    return changed.length === 0 ? [] : [{ change: { action: 'update', kind: 'user', name, settings: changed }, run }]
+    return changed.length === 0 ? [] : [{ change: { action: 'update', ...change }, run }]
   }
   const plan = async (survey: Survey): Promise<Step[]> => {
     const ofUser = await planUser(survey)
@@ -90,17 +93,31 @@ async function storesUsers(survey: Survey): Promise<boolean> {
   return false
 }
 
-/** Without passwords. A broker without ACL 2.0 has no users. */
+/** The users that come from the nodes' settings, and that no declaration can create or change. */
+async function nodeUsers(survey: Survey): Promise<Set<string>> {
+  const names = new Set<string>()
+  for (const { address } of await survey.brokers()) {
+    const { nodeUsers: listed = '[]' } = await survey.admin.brokers.runtime(address, survey.where)
+    for (const name of JSON.parse(listed) as string[]) names.add(name)
+  }
+  return names
+}
+
+/** Without passwords and the nodes' own users. A broker without ACL 2.0 has no users. */
 export async function describeUsers(survey: Survey): Promise<Declared<UserDeclaration>> {
   const all = await orIfUnsupported(users(survey), noUsers).catch(async (error: unknown) => {
     // Without a metadata provider, Apache's 5.x fails the request and gives no reason.
     if (hasResponseCode(error, ResponseCode.SYSTEM_ERROR) && !(await storesUsers(survey))) return noUsers()
     throw error
   })
-  const byUser = all.size === 0 ? undefined : await policiesByUser(survey)
+  if (all.size === 0) return {}
+  const byUser = await policiesByUser(survey)
+  const ofNodes = await nodeUsers(survey)
+  // A normal user keeps its name even if the nodes' settings have it too.
+  const declarable = [...all].filter(([name, { userType }]) => userType !== 'Super' || !ofNodes.has(name))
   return Object.fromEntries(
-    [...all].map(([name, { userType, userStatus }]) => {
-      const settings = { userType, userStatus, policies: byUser?.get(name)?.map(describePolicy) }
+    declarable.map(([name, { userType, userStatus }]) => {
+      const settings = { userType, userStatus, policies: byUser.get(name)?.map(describePolicy) }
       return [name, withoutDefaults(settings, { userType: 'Normal', userStatus: 'enable' })]
     })
   )

@@ -2,7 +2,7 @@ import { dirname } from 'node:path'
 import type { Command } from 'commander'
 import type { AppliedChange, ChangedSetting } from '../../admin/declaration/types.js'
 import { counted } from '../../format.js'
-import { print } from '../terminal.js'
+import { print, printError } from '../terminal.js'
 import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, done, toJson, withAdmin } from './command.js'
@@ -10,10 +10,9 @@ import { adminCommand, done, toJson, withAdmin } from './command.js'
 interface Options extends AdminCommandOptions {
   readonly cluster?: string
   readonly dryRun?: true
+  readonly check?: true
   readonly allowDeletions?: true
 }
-
-const MAX_VALUE_LENGTH = 50
 
 const EXAMPLE = `
 What the file does not name stays as it is. An entry with "absent: true" is
@@ -34,6 +33,7 @@ export function applyCommand(): Command {
     .description('Brings topics, groups, users, quotas and schedules to what a file declares. It is safe to repeat.')
     .argument('<file>', 'YAML or JSON; - is standard input')
     .option('--dry-run', 'show the changes without making them')
+    .option('--check', 'as --dry-run, and exit with 1 if anything differs')
     .option('--allow-deletions', 'also delete, and drop stored messages')
     .addHelpText('after', EXAMPLE)
     .action(apply)
@@ -52,15 +52,18 @@ function inCluster(command: Command): Command {
 
 async function apply(file: string, options: Options): Promise<void> {
   const { DeclarationFile } = await import('./declaration-file.js')
-  const { cluster, dryRun, allowDeletions, json } = options
+  const { cluster, check, allowDeletions, json } = options
+  const dryRun = options.dryRun ?? check
   const onChange = (change: AppliedChange): void => {
     for (const line of json ? [toJson(change)] : linesOf(change)) print(line)
     warnOfOutdated({ outdatedBrokers: change.outdatedBrokers ?? [] })
   }
-  const settings = { cluster, dryRun, allowDeletions, directory: dirname(file), onChange }
+  const onWarning = (warning: string): void => printError(`warning: ${warning}`)
+  const settings = { cluster, dryRun, allowDeletions, directory: dirname(file), onChange, onWarning }
   const declared = await DeclarationFile.read(file)
   const changes = await declared.use(declaration => withAdmin(options, admin => admin.apply(declaration, settings)))
   if (dryRun) changes.forEach(onChange)
+  if (check && changes.length > 0) process.exitCode = 1
   const count = counted(changes.length, 'change')
   if (changes.length === 0) done('nothing to change')
   else if (!dryRun) done(`made ${count}`)
@@ -70,10 +73,11 @@ async function apply(file: string, options: Options): Promise<void> {
   }
 }
 
-function linesOf({ action, kind, name, settings, brokers, loss }: AppliedChange): string[] {
+function linesOf({ action, kind, name, settings, brokers, loss, widens }: AppliedChange): string[] {
   return [
     `${action} ${kind} ${kind === 'quota' ? 'of ' : ''}${name}${brokers === undefined ? '' : ` on ${brokers.join(', ')}`}`,
     ...settings.map(setting => `  ${settingText(setting, action === 'create')}`),
+    ...(widens === undefined ? [] : [`  + widens access: ${widens}`]),
     ...(loss === undefined ? [] : [`  ! ${loss}`])
   ]
 }
@@ -85,8 +89,8 @@ function settingText({ name, from, to }: ChangedSetting, isNew: boolean): string
 
 function valueText(value: unknown): string {
   if (value === undefined || (Array.isArray(value) && value.length === 0)) return 'none'
-  const text = typeof value === 'string' ? value : Array.isArray(value) ? value.join(', ') : JSON.stringify(value)
-  return text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}…` : text
+  if (Array.isArray(value)) return value.join(', ')
+  return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
 async function describe(options: Options): Promise<void> {

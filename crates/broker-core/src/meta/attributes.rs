@@ -128,6 +128,7 @@ pub(crate) fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: boo
             Err("cleanup.policy=COMPACTION is not supported by this broker".to_owned())
         }
         "cleanup.policy" => one_of(&["DELETE"]),
+        lite::FIRST_QUEUES if is_new => value.map_or(Ok(()), lite::verify_first_queues),
         lite::EXPIRATION => value.map_or(Ok(()), lite::verify_expiration),
         MESSAGE_TYPE => one_of(&MESSAGE_TYPES),
         deduplication::WINDOW => value.map_or(Ok(()), |value| deduplication::window_ms(value).map(drop)),

@@ -10,7 +10,8 @@ use crate::names;
 /// The `message.type` of a parent.
 pub(crate) const TYPE: &str = "LITE";
 pub(super) const EXPIRATION: &str = "lite.topic.expiration";
-/// How many write queues a parent had before that number first changed. Only the broker sets it.
+/// How many write queues a parent had before that number first changed. The broker sets it. Only a new topic can be
+/// given it, so that the settings of a parent make the same parent on another broker.
 pub(super) const FIRST_QUEUES: &str = "lite.first.queues";
 pub(super) const BIND_TOPIC: &str = "lite.bind.topic";
 const MODEL: &str = "lite.sub.model";
@@ -102,6 +103,10 @@ pub(super) fn keep_share(config: &mut TopicConfig, before: &TopicConfig) {
 /// Minutes after its last message at which a lite topic expires; 0 or less is never.
 pub(crate) fn expiration_minutes(attributes: &BTreeMap<String, String>) -> i64 {
     attributes.get(EXPIRATION).and_then(|minutes| minutes.parse().ok()).unwrap_or(-1)
+}
+
+pub(super) fn verify_first_queues(value: &str) -> Result<(), String> {
+    within(FIRST_QUEUES, value, 1..=i32::MAX.into())
 }
 
 pub(super) fn verify_expiration(value: &str) -> Result<(), String> {

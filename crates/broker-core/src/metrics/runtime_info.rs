@@ -55,6 +55,10 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     if core.meta.config().has_neighbors() {
         table.insert("replicaGroups".to_owned(), core.meta.config().placement.groups.join(";"));
     }
+    let node_users = node_users(core);
+    if !node_users.is_empty() {
+        table.insert("nodeUsers".to_owned(), serde_json::Value::from(node_users).to_string());
+    }
     // Event loops serve requests directly, with no thread pool queue.
     for pool in ["send", "pull", "litePull", "query", "ack"] {
         for fact in ["Size", "Capacity", "HeadWaitTimeMills"] {
@@ -65,6 +69,16 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
         table.insert(fact.to_owned(), "0".to_owned());
     }
     Ok(table)
+}
+
+/// The names with which the nodes sign, which `describe` leaves out. That of the first administrator may be a stored account.
+fn node_users(core: &Core) -> Vec<String> {
+    let config = core.meta.config();
+    let acl = &config.security.acl;
+    let Some(signing) = &acl.inner_credentials else { return Vec::new() };
+    let administrator = acl.init_user.as_ref().map(|user| &user.access_key);
+    let pairs = std::iter::once(signing).chain(signing.also_accept.as_deref());
+    pairs.map(|pair| &pair.access_key).filter(|name| Some(*name) != administrator).cloned().collect()
 }
 
 /// What retention has removed early, and the topics whose attributes it ignores.
