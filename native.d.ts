@@ -324,6 +324,12 @@ export interface NativeRecoveryProgress {
   etaMs?: number
 }
 
+/** What a broker asks of its clients. */
+export interface NativeSecurity {
+  users: boolean
+  tls: boolean
+}
+
 /** What all sends of a producer to one broker have in common. */
 export interface NativeSendTemplate {
   producerGroup: string
@@ -364,6 +370,7 @@ export interface NativeStoredQueue {
 /** How a store is opened. */
 export interface NativeStoreOptions {
   directory: string
+  logDirectory: string
   readOnly: boolean
   syncFlush: boolean
   /** Left out: as the files that are there, or Apache's default. */
@@ -377,6 +384,12 @@ export interface NativeStoreOptions {
   diskFullRatio?: number
   host: string
   port: number
+}
+
+/** Where a store is. */
+export interface NativeStorePaths {
+  root: string
+  log: string
 }
 
 /** How a client speaks TLS: certificates in PEM, the key as PKCS #8 in DER. */
@@ -417,11 +430,17 @@ export declare function openMessageStore(options: NativeStoreOptions, onRecovery
  */
 export declare function readBrokerConf(conf: string, file?: string | undefined | null): NativeBrokerConf
 
+/** Whether a broker with this configuration would require users and TLS. It reads the `tls.properties` that is named there. */
+export declare function readSecurity(conf: string): NativeSecurity
+
+/** The last value of a key in a broker.conf, whatever its other settings are; `null` if it has none, or is malformed. */
+export declare function readSetting(conf: string, key: string): string | null
+
 /** Rebuilds the queues of a stopped store. */
-export declare function rebuildStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
+export declare function rebuildStore(store: NativeStorePaths, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
 /** Cuts the log of a stopped replica at `position`, and takes it out of its cluster. */
-export declare function rejoinStore(directory: string, position?: number | undefined | null): Promise<unknown>
+export declare function rejoinStore(store: NativeStorePaths, position?: number | undefined | null): Promise<unknown>
 
 /** Fills an empty directory from the files of one broker's backup. `on_progress` receives the bytes of each file that is done. */
 export declare function restoreStore(directory: string, state: string, log: Array<NativeLogFile>, archive: Array<string>, onProgress: (arg: number) => void): Promise<unknown>
@@ -442,7 +461,7 @@ export declare function startLogging(level: string, onLine: (arg: string) => voi
 export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null): Promise<NativeNameServer>
 
 /** Makes the store of a stopped standby that of a single broker, and returns the store time of its last record. */
-export declare function takeOverStore(directory: string, controllers: Array<string>): Promise<number>
+export declare function takeOverStore(store: NativeStorePaths, controllers: Array<string>): Promise<number>
 
 /** Creates and locks a file; `null` if another process has it. */
 export declare function tryLock(path: string): NativeLock | null
@@ -451,7 +470,7 @@ export declare function tryLock(path: string): NativeLock | null
 export declare function unsealUsers(password: string, sealed: Buffer): string | null
 
 /** Checks a stopped store; `on_progress` receives the processed and total bytes. */
-export declare function verifyStore(directory: string, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
+export declare function verifyStore(store: NativeStorePaths, onProgress: (arg: Array<number>) => void): Promise<NativeVerifyReport>
 
 /** Writes the files that Apache's broker needs for the lite topics of a stopped store, and returns how many lite topics those are. */
-export declare function writeLiteQueues(directory: string, onProgress: (arg: Array<number>) => void): Promise<number>
+export declare function writeLiteQueues(store: NativeStorePaths, onProgress: (arg: Array<number>) => void): Promise<number>

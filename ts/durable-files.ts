@@ -1,6 +1,7 @@
 /** Writing files so that they outlive a power failure. */
 import { mkdir, open } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
+import { renameFile } from './rename.js'
 
 /** Makes the creation, renaming and removal of a directory's entries durable. Windows neither needs nor allows that. */
 export async function syncDirectory(path: string): Promise<void> {
@@ -26,6 +27,20 @@ export async function writePrivateFile(
   await using file = await openFile(path, flags)
   for (const part of typeof content === 'string' ? [content] : content) await file.handle.writeFile(part)
   await file.handle.sync()
+  await syncDirectory(dirname(path))
+}
+
+/** Durably writes a file that has no secret. After a crash it has its old or its new content. */
+export async function replaceFile(path: string, content: string): Promise<void> {
+  const temporary = `${path}.tmp`
+  const handle = await open(temporary, 'w')
+  try {
+    await handle.writeFile(content)
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
+  await renameFile(temporary, path)
   await syncDirectory(dirname(path))
 }
 

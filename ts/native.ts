@@ -21,6 +21,8 @@ export {
   limitMemory,
   openMessageStore,
   readBrokerConf,
+  readSecurity,
+  readSetting,
   rebuildStore,
   rejoinStore,
   restoreStore,

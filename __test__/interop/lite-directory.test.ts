@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Admin } from '../../ts/index.js'
+import { storeIn } from '../../ts/data-directory/locate.js'
 import { verifyStore, writeLiteQueues } from '../../ts/native.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 import { ApacheBroker } from './helpers/apache-server.js'
@@ -28,7 +29,8 @@ it("groups continue in lite topics when a directory goes from Apache's broker to
   await using nameServer = await NativeNameServer.start()
   const properties = { brokerName: 'broker-moved', enableLmq: true, enableMultiDispatch: true }
   const options = { storeDirectory: directory.path, nameServerPort: nameServer.port, properties }
-  const assertSound = async () => assert.deepEqual((await verifyStore(directory.path, () => undefined)).faults, [])
+  const assertSound = async () =>
+    assert.deepEqual((await verifyStore(storeIn(directory.path), () => undefined)).faults, [])
 
   await using first = await ApacheBroker.start(options)
   await using admin = new Admin({ namesrvAddr: nameServer.address })
@@ -52,7 +54,7 @@ it("groups continue in lite topics when a directory goes from Apache's broker to
   await commit(ours.port, '5')
   await ours.stop()
   await assertSound()
-  assert.equal(await writeLiteQueues(directory.path, () => undefined), 5)
+  assert.equal(await writeLiteQueues(storeIn(directory.path), () => undefined), 5)
   await assertSound()
 
   await using last = await ApacheBroker.start(options)

@@ -15,7 +15,7 @@ const LAYERS = [
   ['client', 'trace'],
   ['route'],
   ['remoting'],
-  ['message'],
+  ['message', 'data-directory'],
   ['native']
 ]
 /** May be imported from anywhere. */

@@ -31,7 +31,7 @@ export class BrokerCopy {
 
   /** @param password of the user that signs the requests */
   async run(objects: readonly ArchivedObject[], password: string | undefined): Promise<Omit<BrokerBackup, 'time'>> {
-    const { brokerName, groups, settings, hasUsers } = this.source.summary
+    const { brokerName, groups, settings, hasUsers, protection } = this.source.summary
     const users = hasUsers ? unsealUsers(password ?? '', await this.source.users()) : undefined
     if (users === null) throw new Error(`the users of broker ${brokerName} cannot be decrypted; try again`)
     // The log first, because retention may soon delete its oldest file.
@@ -43,6 +43,7 @@ export class BrokerCopy {
       brokerName,
       groups: groups.length > 0 ? groups : [brokerName],
       settings,
+      protection,
       state,
       users: ofUsers,
       log,

@@ -6,6 +6,8 @@ import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { readFile, readdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { isDataDirectory } from '../data-directory/locate.js'
+import type { Protection } from '../data-directory/record.js'
 import { makePrivateDirectory, syncDirectory, writePrivateFile } from '../durable-files.js'
 import { toError } from '../errors.js'
 import { tryLock } from '../native.js'
@@ -37,6 +39,8 @@ export interface BrokerBackup {
   /** The replica groups of its nodes, the first one first. */
   readonly groups: readonly string[]
   readonly settings: Readonly<Record<string, string>>
+  /** Absent if the broker or the backup is of an earlier release. */
+  readonly protection?: Protection | undefined
   readonly state: BackupFile
   readonly users?: BackupFile | undefined
   readonly log: readonly LogFile[]
@@ -89,7 +93,7 @@ export class BackupDirectory {
 
   /** Creates it if need be, and runs its only writer. @throws Error if another process writes to it */
   async exclusively(write: () => Promise<void>): Promise<void> {
-    if ((await this.#entries('.')).includes('commitlog'))
+    if (isDataDirectory(this.root))
       throw new Error(`${this.root} is the data directory of a broker; name another one for the backups`)
     await makePrivateDirectory(this.root)
     const lock = tryLock(join(this.root, 'lock'))

@@ -2,12 +2,13 @@
 import { existsSync } from 'node:fs'
 import { readFile, readdir, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { RESTORED_SETTINGS, UNFINISHED_RESTORE } from '../data-directory/files.js'
+import { groupDirectory } from '../data-directory/groups.js'
+import { type Protection, updateRecord } from '../data-directory/record.js'
 import { makePrivateDirectory, syncDirectory, writePrivateFile } from '../durable-files.js'
 import { counted } from '../format.js'
 import { restoreStore, tryLock } from '../native.js'
 import { brokerConf } from '../server/broker.js'
-import { groupDirectory } from '../server/replica-groups.js'
-import { RESTORED_SETTINGS, UNFINISHED_RESTORE } from '../server/restored.js'
 import {
   type BackupDirectory,
   type BrokerBackup,
@@ -50,6 +51,14 @@ export function chooseNode({ brokers }: Snapshot, name: string | undefined): Bro
   const cause =
     name === undefined ? 'the brokers of this backup do not make up one node' : `this backup has no broker ${name}`
   throw new Error(`${cause}; restore each of ${firsts.join(', ')} into a directory of its own, with --broker`)
+}
+
+/** What the node of these brokers asked of its clients. A backup of an earlier release tells only whether it had users. */
+export function protectionOf(brokers: readonly BrokerBackup[]): Protection {
+  return {
+    users: brokers.some(({ users, protection }) => users !== undefined || protection?.users === true),
+    tls: brokers.some(({ protection }) => protection?.tls === true)
+  }
 }
 
 /** Reads every file of these brokers. @throws Error if one is missing or damaged */
@@ -99,10 +108,12 @@ export async function restoreNode(
       if (entry !== UNFINISHED_RESTORE) await rm(join(dataDir, entry), { recursive: true })
     const total = bytesOf(filesOf(brokers))
     let done = 0
-    for (const [index, broker] of brokers.entries())
-      await restoreBroker(directory, broker, groupDirectory(dataDir, index), count =>
-        onProgress((done += count), total)
-      )
+    const replicaGroups = brokers.map(({ brokerName }) => brokerName)
+    for (const [index, broker] of brokers.entries()) {
+      const root = groupDirectory(dataDir, index)
+      await restoreBroker(directory, broker, root, count => onProgress((done += count), total))
+      await updateRecord(root, { madeBy: 'restore', replicaGroups, requires: protectionOf(brokers) })
+    }
     if (nameServer !== undefined)
       await writePrivateFile(join(dataDir, 'namesrv', 'kvConfig.json'), JSON.stringify(nameServer))
   } finally {

@@ -1,6 +1,7 @@
 /** The requests with which a backup reads one master. */
 import { randomUUID } from 'node:crypto'
 import type { AdminRequests, BrokerAt } from '../admin/requests.js'
+import type { Protection } from '../data-directory/record.js'
 import { NotSupportedError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
@@ -11,6 +12,8 @@ export interface Summary {
   readonly groups: readonly string[]
   readonly settings: Readonly<Record<string, string>>
   readonly hasUsers: boolean
+  /** Absent from a broker of an earlier release. */
+  readonly protection?: Protection
   /** By its clock. */
   readonly timeMs: number
   readonly term: string

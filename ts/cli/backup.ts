@@ -103,7 +103,9 @@ async function restore(path: string, { data, snapshot: wanted, broker, verify }:
   exitOnOutputError()
   if ((data === undefined) === (verify === undefined)) throw new Error('restore needs either --data or --verify')
   const { bytesOf, filesOf } = await import('../backup/directory.js')
-  const { checkEmpty, chooseNode, findSnapshot, restoreNode, verifyBackup } = await import('../backup/restore.js')
+  const { checkEmpty, chooseNode, findSnapshot, protectionOf, restoreNode, verifyBackup } =
+    await import('../backup/restore.js')
+  const { flagsFor } = await import('../server/recorded-start.js')
   const directory = await open(path)
   const snapshot = await findSnapshot(directory, wanted)
   const brokers = verify && broker === undefined ? snapshot.brokers : chooseNode(snapshot, broker)
@@ -120,12 +122,12 @@ async function restore(path: string, { data, snapshot: wanted, broker, verify }:
   done(`restoring into ${data}`)
   await withBar(onProgress => restoreNode(directory, { ...snapshot, brokers }, data, onProgress))
   await warnOfFullDisk(data)
-  const auth = brokers[0]!.users === undefined ? '' : ' --auth'
+  const security = flagsFor(protectionOf(brokers))
   const cluster = `--peers <nodes>${brokers.length > 1 ? ` --replica-groups ${brokers.length}` : ''}`
   print(`restored ${namesOf(brokers)}; start it with`)
-  if (brokers.length === 1) print(`  rocketmq-native broker --data ${quotedPath(data)}${auth}`)
-  print(`  rocketmq-native broker --data ${quotedPath(data)}${auth} ${cluster}`)
-  if (auth !== '') print('a cluster also needs the credentials and TLS flags of its nodes')
+  if (brokers.length === 1) print(`  rocketmq-native broker --data ${quotedPath(data)}${security}`)
+  print(`  rocketmq-native broker --data ${quotedPath(data)}${security} ${cluster}`)
+  if (security !== '') print('a cluster also needs the credentials and TLS flags of its nodes')
   if (snapshot.nameServer !== undefined)
     print('for a cluster, restore on every node: each name server keeps the ordered topics by itself')
 }

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, open, readFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { inspect } from 'node:util'
+import { DEFAULT_DATA_DIR, locateStore } from '../data-directory/locate.js'
 import { createSelfSigned, readBrokerConf } from '../native.js'
 import { renameFile } from '../rename.js'
 import type { ServerOptions } from '../server/options.js'
@@ -40,7 +41,7 @@ export class SecureSetup {
    */
   static async open(options: ServerOptions, isRequested: boolean): Promise<SecureSetup | undefined> {
     const conf = readBrokerConf(options.configText ?? '')
-    const directory = resolve(options.dataDir ?? conf.storePathRootDir, 'security')
+    const directory = resolve(locateStore(options, DEFAULT_DATA_DIR).root, 'security')
     const isNew = !['credentials.json', 'client.env'].some(name => existsSync(join(directory, name)))
     if (isNew && !isRequested) return undefined
     if (isNew) await create(directory, options.advertise)

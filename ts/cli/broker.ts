@@ -41,17 +41,19 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly config?: string
   readonly secure?: true
   readonly auth?: true
+  readonly allowUnsecured?: true
   readonly aclFile?: string
   readonly nameServerCa?: string
 }
 
-/** The same port as Apache's; a file given with `-c` can override these. */
-const DEFAULTS = 'listenPort=10911\nstorePathRootDir=rocketmq-data\n'
+/** The same port as Apache's; a file given with `-c` can override it. */
+const DEFAULT_PORT = 'listenPort=10911\n'
 
 const SECURITY_FLAGS = {
   '--secure': 'create an administrator and a certificate, enforce TLS, and print the client options',
   '--auth': 'require users and permissions; the first user is ROCKETMQ_ACCESS_KEY with ROCKETMQ_SECRET_KEY',
   '--acl-file <file>': 'require users, and import a plain_acl.yml',
+  '--allow-unsecured': 'serve the restored or taken-over data of a secured server without its users or TLS',
   '--name-server-ca <file>': 'use TLS to the servers of -n or --peers, with these CAs'
 }
 
@@ -113,6 +115,9 @@ async function run(options: Options): Promise<void> {
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
   const { SecureSetup } = await import('./broker-secure.js')
+  const { DEFAULT_DATA_DIR } = await import('../data-directory/locate.js')
+  // With --data, it matters whether the file itself names a directory.
+  const defaults = DEFAULT_PORT + (options.data === undefined ? `storePathRootDir=${DEFAULT_DATA_DIR}\n` : '')
   const log = await ServerLog.start(options)
   const recovery = new RecoveryDisplay(process.stderr)
   const given: ServerOptions = {
@@ -130,7 +135,7 @@ async function run(options: Options): Promise<void> {
     standby: options.standby,
     config: { brokerName: options.brokerName },
     replicaGroups: options.replicaGroups,
-    configText: DEFAULTS + (options.config === undefined ? '' : await readConf(options.config)),
+    configText: defaults + (options.config === undefined ? '' : await readConf(options.config)),
     onRecovery: recovery.update
   }
   const secure = await SecureSetup.open(given, options.secure === true)
@@ -157,8 +162,9 @@ async function run(options: Options): Promise<void> {
 }
 
 function securityOptions(options: Options): ServerOptions {
-  const { auth, aclFile, nameServerCa } = options
+  const { auth, aclFile, nameServerCa, allowUnsecured } = options
   return {
+    allowUnsecured,
     tls: { ...tlsOptions(options), nameServerCa },
     auth: auth || aclFile !== undefined ? { admin: auth && credentialsFromEnv('ROCKETMQ'), aclFile } : undefined,
     nameServerCredentials: nodeCredentialsFromEnv()

@@ -34,7 +34,7 @@ const INDENT = ' '.repeat(8)
 export function checkMigrationCommand(): Command {
   return adminCommand('check-migration', "list what a move from Apache's brokers would change")
     .option('-c, --config <file>', 'the broker.conf of one of them')
-    .option('--data <dir>', 'its data directory (default: as in that file)', directoryPath)
+    .option('--data <dir>', 'its data directory (default: as for the command broker)', directoryPath)
     .addHelpText('after', NOTES)
     .action(run)
 }
@@ -65,12 +65,16 @@ async function examine(subject: string, settings: string, topics?: Buffer): Prom
 }
 
 async function ofFiles({ config, data }: Options): Promise<Item[]> {
-  const [{ readUncheckedConf }, { brokerConf }] = await Promise.all([
-    import('./broker-conf.js'),
-    import('../server/broker.js')
-  ])
-  const text = config === undefined ? '' : await readUncheckedConf(config)
-  return examine((config ?? data)!, `${text}\n\n${brokerConf({ storePathRootDir: data })}`)
+  const { readUncheckedConf } = await import('./broker-conf.js')
+  const { DEFAULT_DATA_DIR, locateStore } = await import('../data-directory/locate.js')
+  const { brokerConf } = await import('../server/broker.js')
+  const subject = (config ?? data)!
+  const configText = config === undefined ? '' : await readUncheckedConf(config)
+  const store = locateStore({ configText, dataDir: data }, DEFAULT_DATA_DIR)
+  const items = await examine(subject, configText + brokerConf(store.settings))
+  const ofLog = store.warnings.map((what): Item => ({ subject, verdict: 'differs', what }))
+  const firstRefused = items.findIndex(({ verdict }) => verdict === 'refused')
+  return items.toSpliced(firstRefused < 0 ? items.length : firstRefused, 0, ...ofLog)
 }
 
 async function ofCluster({ brokers, requests }: Admin): Promise<Item[]> {

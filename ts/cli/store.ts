@@ -62,7 +62,7 @@ export function storeCommand(): Command {
 /** The directory of a node is the store of its first replica group only. */
 async function noteFurtherGroups(directory: string | undefined): Promise<void> {
   if (directory === undefined) return
-  const { groupDirectory, storedGroups } = await import('../server/replica-groups.js')
+  const { groupDirectory, storedGroups } = await import('../data-directory/groups.js')
   const others = storedGroups(directory).map(index => groupDirectory(directory, index))
   if (others.length > 0) printError(`note: this is the first replica group; the others are in ${others.join(', ')}`)
 }

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { groupDirectory } from '../server/replica-groups.js'
+import { groupDirectory } from '../data-directory/groups.js'
 import { PORT_BLOCK, type PortReservation, reservePorts } from './ports.js'
 import { type Blockage, LOOPBACK, Relay } from './relay.js'
 

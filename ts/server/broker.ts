@@ -1,3 +1,4 @@
+import { locateStore } from '../data-directory/locate.js'
 import { ConfigError, quoted } from '../errors.js'
 import {
   type NativeBroker,
@@ -10,6 +11,7 @@ import {
 import { readOptions } from '../options.js'
 import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
+import { checkStart, recordStart } from './recorded-start.js'
 import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
 import { sizeByContainer } from './container.js'
@@ -33,6 +35,7 @@ export class Broker {
   readonly panicked: Promise<void>
   readonly #native: NativeBroker
   readonly #running = holdProcess(this)
+  readonly #directoryWarnings: string[] = []
   #stopped: Promise<ShutdownSummary> | undefined
 
   private constructor(native: NativeBroker, onEvent: BrokerOptions['onEvent']) {
@@ -44,7 +47,7 @@ export class Broker {
    * Opens and recovers the store. Resolves once the broker is listening and has tried to register with its name
    * servers.
    * @throws ConfigError if an option is unknown or invalid, or the settings contain PEM data or a name server URL with
-   *   a password
+   *   a password, or a directory that comes from a secured server would start unsecured
    * @throws ServerError if a setting is invalid, the directory is locked or not writable, or the port is in use
    */
   static start(options: BrokerOptions = {}): Promise<Broker> {
@@ -57,31 +60,33 @@ export class Broker {
     ownNameServer: NativeNameServer | undefined,
     group?: { readonly placement: NativePlacement; readonly first: NativeBroker | undefined }
   ): Promise<Broker> {
-    const { config, configText, grpcPort, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = readOptions(
-      'Broker',
-      BROKER_OPTIONS,
-      options
-    )
+    const own = readOptions('Broker', BROKER_OPTIONS, options)
+    const { config, configText, grpcPort, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = own
     try {
-      const conf =
+      const givenText =
         configText +
         brokerConf({ ...tls, ...auth, namesrvCredentials: nameServerCredentials, grpcPort }) +
         brokerConf(config)
-      checkSecrets(conf)
+      checkSecrets(givenText)
       sizeByContainer()
-      const given = readBrokerConf(conf)
-      return new Broker(
-        await startBroker(
-          restoredDefaults(given.storePathRootDir) + (await directoryDefaults(given)) + conf,
-          line => onEvent?.(line),
-          progress => onRecovery?.(progress),
-          clock?.native,
-          ownNameServer,
-          group?.placement,
-          group?.first
-        ),
-        onEvent
+      const store = locateStore({ configText: givenText }, readBrokerConf(givenText).storePathRootDir)
+      const located = givenText + brokerConf(store.settings)
+      const warnings = checkStart(store, located, own.allowUnsecured)
+      const conf = restoredDefaults(store.root) + (await directoryDefaults(readBrokerConf(located))) + located
+      const native = await startBroker(
+        conf,
+        line => onEvent?.(line),
+        progress => onRecovery?.(progress),
+        clock?.native,
+        ownNameServer,
+        group?.placement,
+        group?.first
       )
+      const broker = new Broker(native, onEvent)
+      const groups = group?.placement.groups.length ? group.placement.groups : [readBrokerConf(conf).brokerName]
+      const ranWith = { users: native.requiresCredentials, tls: native.tlsMode === 'enforcing' }
+      broker.#directoryWarnings.push(...warnings, ...(await recordStart(store, groups, ranWith)))
+      return broker
     } catch (error) {
       throw error instanceof ConfigError ? error : serverError(error)
     }
@@ -114,7 +119,7 @@ export class Broker {
 
   /** Warnings about unknown or ineffective settings, and about missing protection. */
   get warnings(): readonly string[] {
-    return this.#native.warnings
+    return [...this.#native.warnings, ...this.#directoryWarnings]
   }
 
   /** Completes pending pulls, unregisters from the name servers, and flushes and closes the store. Idempotent. */

@@ -1,10 +1,10 @@
 import { isIP } from 'node:net'
 import { parseNameServerList } from '../client/name-server-source.js'
+import { MAX_REPLICA_GROUPS } from '../data-directory/groups.js'
 import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
 import { type OptionsInput, bool, custom, int, optionalFunction, optionalInt } from '../options.js'
 import { peers } from './peers.js'
-import { MAX_REPLICA_GROUPS } from './replica-groups.js'
 import { auth, credentials, tls } from './security-options.js'
 import { serverError } from './server-error.js'
 import { VirtualClock } from './virtual-clock.js'
@@ -67,6 +67,11 @@ export const BROKER_OPTIONS = {
   tls,
   /** Requires credentials and a permission for every request. @default none: access is unrestricted */
   auth,
+  /**
+   * Lets a data directory that was restored, or has taken over, from a server with users or enforced TLS start without them.
+   * @default false
+   */
+  allowUnsecured: bool(false),
   /**
    * The `{ accessKey, secretKey }` for registering with name servers. With `startServer()`, its own name server then
    * requires credentials.

@@ -1,12 +1,9 @@
-import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { OWN_LOG } from '../data-directory/files.js'
+import { groupDirectory, letterOf, storedGroups } from '../data-directory/groups.js'
 import { ConfigError } from '../errors.js'
 import type { NativeBrokerConf } from '../native.js'
-import { RESTORED_SETTINGS } from './restored.js'
-import { STANDBY_OF, TAKE_OVER } from './standby.js'
 
-/** Each group has its own threads, files and buffers on every node. */
-export const MAX_REPLICA_GROUPS = 8
 /** The distance between the ports of one group and those of the next. */
 export const PORT_STRIDE = 10
 const MAX_PORT = 65_535
@@ -19,28 +16,9 @@ export interface GroupPlan {
   readonly config: Readonly<Record<string, string | number>>
 }
 
-function letterOf(index: number): string {
-  return String.fromCodePoint('a'.codePointAt(0)! + index)
-}
-
 /** The broker name of the group at `index`: `broker-a` is followed by `broker-b`, and `orders` by `orders-b`. */
 export function groupName(first: string, index: number): string {
   return index === 0 ? first : `${first.replace(/-a$/, '')}-${letterOf(index)}`
-}
-
-/** The data directory of the group at `index`. */
-export function groupDirectory(dataDir: string, index: number): string {
-  return index === 0 ? dataDir : join(dataDir, `group-${letterOf(index)}`)
-}
-
-/**
- * The indexes of the groups after the first that have data in `dataDir`. A replica stores nothing before it has an identity,
- * unless it was restored or has changed sites.
- */
-export function storedGroups(dataDir: string): number[] {
-  const further = Array.from({ length: MAX_REPLICA_GROUPS - 1 }, (_, index) => index + 1)
-  const marks = ['brokerIdentity', RESTORED_SETTINGS, TAKE_OVER, STANDBY_OF]
-  return further.filter(index => marks.some(mark => existsSync(join(groupDirectory(dataDir, index), mark))))
 }
 
 /**
@@ -55,12 +33,12 @@ export function planGroups(first: NativeBrokerConf, count: number): GroupPlan[] 
     const [brokerName, dataDir] = [groupName(first.brokerName, index), groupDirectory(first.storePathRootDir, index)]
     if (index === 0) return { brokerName, dataDir, config: {} }
     const log = resolve(first.commitLogDir)
-    const isDefaultLog = log === resolve(first.storePathRootDir, 'commitlog')
+    const isDefaultLog = log === resolve(first.storePathRootDir, OWN_LOG)
     const config = {
       ...Object.fromEntries(Object.entries(first.ports).map(([key, port]) => [key, port + index * PORT_STRIDE])),
       brokerName,
       storePathRootDir: dataDir,
-      storePathCommitLog: isDefaultLog ? join(dataDir, 'commitlog') : `${log}-${letterOf(index)}`
+      storePathCommitLog: isDefaultLog ? join(dataDir, OWN_LOG) : `${log}-${letterOf(index)}`
     }
     return { brokerName, dataDir, config }
   })

@@ -1,12 +1,8 @@
 /** What `restore` leaves in a data directory besides the store. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { RESTORED_SETTINGS, UNFINISHED_RESTORE } from '../data-directory/files.js'
 import { ServerError } from '../errors.js'
-
-/** A marker file that exists while a restore is incomplete. */
-export const UNFINISHED_RESTORE = 'restoreUnfinished'
-/** The settings of the broker that the backup was taken from. */
-export const RESTORED_SETTINGS = 'restored.conf'
 
 /** The settings saved in a restored directory, which the user's settings override. @throws ServerError if its restore has not finished */
 export function restoredDefaults(directory: string): string {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { type LocatedStore, locateStore } from '../data-directory/locate.js'
 import { ClientStateError, toError } from '../errors.js'
 import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
@@ -9,6 +10,7 @@ import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { NodeBrokers, type ServerBroker } from './node-brokers.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
+import { checkStart } from './recorded-start.js'
 import { planGroups } from './replica-groups.js'
 import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
@@ -51,7 +53,7 @@ export class Server {
     brokers: NodeBrokers,
     nameServer: NameServer | undefined,
     nameServerAddress: string,
-    dataDir: string,
+    store: LocatedStore,
     temporary: boolean,
     clock: VirtualClock | undefined
   ) {
@@ -63,10 +65,10 @@ export class Server {
     this.brokerAddress = broker.address
     this.grpcAddress = broker.grpcAddress
     this.metricsAddress = broker.metricsAddress
-    this.dataDir = dataDir
+    this.dataDir = store.root
     this.#temporary = temporary
     this.#clock = clock
-    this.warnings = [...new Set([...brokers.warnings, ...(nameServer?.warnings ?? [])])]
+    this.warnings = [...new Set([...store.warnings, ...brokers.warnings, ...(nameServer?.warnings ?? [])])]
     this.security = broker.security
   }
 
@@ -74,14 +76,17 @@ export class Server {
   static async start(given: ServerOptions): Promise<Server> {
     const own = readOptions('startServer', SERVER_OPTIONS, given)
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
+    const store = locateStore(own, temporaryDir)
     // A restored directory has its own broker name, which a cluster's default name must not replace.
-    const restored = restoredDefaults(read(mergedConf(own, temporaryDir)).storePathRootDir)
+    const restored = restoredDefaults(store.root)
     const options = await asClusterNode({ ...own, configText: restored + own.configText })
-    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
-    const configText = mergedConf(options, temporaryDir)
+    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock, allowUnsecured } = options
+    const configText = mergedConf(options, store)
     const conf = read(configText)
     const { bindAddress, storePathRootDir, namesrvAddrs } = conf
     const plans = planGroups(conf, options.replicaGroups)
+    // The name server must not run for a broker that will be refused.
+    checkStart(store, configText, allowUnsecured)
     const temporary = storePathRootDir === temporaryDir
     let nameServer: NameServer | undefined
     try {
@@ -107,10 +112,10 @@ export class Server {
       const brokers = await NodeBrokers.start(
         plans,
         options.position,
-        { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
+        { configText, config: { namesrvAddr }, onEvent, onRecovery, clock, allowUnsecured },
         nameServer?.native
       )
-      return new Server(brokers, nameServer, namesrvAddr, storePathRootDir, temporary, clock)
+      return new Server(brokers, nameServer, namesrvAddr, store, temporary, clock)
     } catch (error) {
       // This shutdown rejects only if a failure has stopped the node. That failure is then why the brokers could not start.
       const failure = await nameServer?.shutdown().then(() => undefined, toError)
@@ -165,20 +170,19 @@ export class Server {
 }
 
 /** The defaults, the user's text, and the user's options; the last duplicate key wins. */
-function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, temporaryDir: string): string {
-  const { host, port, grpcPort, metricsPort, dataDir, advertise, nameServers, config, configText } = options
-  const defaults = { listenPort: 0, storePathRootDir: temporaryDir }
+function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, store: LocatedStore): string {
+  const { host, port, grpcPort, metricsPort, advertise, nameServers, config, configText } = options
+  const defaults = { listenPort: 0 }
   const given = {
     bindAddress: host,
     listenPort: port,
     grpcPort,
-    storePathRootDir: dataDir,
-    storePathCommitLog: dataDir === undefined ? undefined : join(dataDir, 'commitlog'),
     brokerIP1: advertise,
     metricsExporterType: metricsPort === undefined ? undefined : 'PROM',
     metricsPromExporterPort: metricsPort,
     namesrvAddr: nameServers.length === 0 ? undefined : nameServers.join(';'),
-    ...config
+    ...config,
+    ...store.settings
   }
   const security = { ...options.tls, ...options.auth, namesrvCredentials: options.nameServerCredentials }
   return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
@@ -204,7 +208,7 @@ function reachable(address: string): string {
  * If the process exits without `shutdown()`, it stops the servers in a temporary directory and removes the directory. It
  * waits at most five seconds for each broker and name server. The directory may stay if the server is still starting, or
  * runs in a worker thread that is terminated.
- * @throws ConfigError if an option is unknown or invalid
+ * @throws ConfigError if an option is unknown or invalid, or a directory that comes from a secured server would start unsecured
  * @throws ServerError if a port is in use, the directory is locked or not writable, or a setting is invalid
  */
 export function startServer(options: ServerOptions = {}): Promise<Server> {

@@ -5,13 +5,9 @@
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { STANDBY_OF, TAKE_OVER } from '../data-directory/files.js'
 import { syncDirectory, writePrivateFile } from '../durable-files.js'
 import { ConfigError } from '../errors.js'
-
-/** The name of the file. */
-export const STANDBY_OF = 'standbyOf'
-/** The file that the addon writes when a standby takes over. */
-export const TAKE_OVER = 'takeOver.json'
 
 /** The recorded name servers, or `undefined` if the directory is not a standby's. */
 export async function readStandbyOf(directory: string): Promise<string[] | undefined> {

@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import Long from 'long'
+import { storeIn } from '../data-directory/locate.js'
 import { ClientStateError, ConfigError, InvalidArgumentError, StoreError, toError } from '../errors.js'
 import { mustYield, ownTurn } from '../event-loop.js'
 import { Fields } from '../message/fields.js'
@@ -117,6 +118,7 @@ export class MessageStore {
     const native = await openMessageStore(
       {
         directory: settings.directory,
+        logDirectory: logOf(settings.directory),
         readOnly: settings.readOnly,
         syncFlush: settings.flushDiskType === 'SYNC_FLUSH',
         ...(commitLogFileBytes === undefined ? {} : { commitLogFileBytes }),
@@ -517,5 +519,14 @@ function attempt<T>(call: () => T, isGiven = true): T {
     return call()
   } catch (error) {
     throw storeError(error, isGiven)
+  }
+}
+
+/** A broker may have kept the log of this directory on another disk. */
+function logOf(directory: string): string {
+  try {
+    return storeIn(directory).log
+  } catch (error) {
+    throw storeError(error)
   }
 }

@@ -4,6 +4,7 @@ mod channels;
 mod clock;
 mod codec;
 mod completions;
+mod directory;
 mod failure;
 mod guard;
 mod inflate;

@@ -10,8 +10,8 @@ use napi::{Env, Result, Status, Task};
 use napi_derive::napi;
 use rocketmq_broker::{BackupFiles, rejoin, restore, take_over, unreplicated_from};
 use rocketmq_env::{Clocks, File, Fs, OsFs, SystemClock};
-use rocketmq_store::{StoreConfig, StoreError};
 
+use crate::directory::NativeStorePaths;
 use crate::failure::failure;
 use crate::guard::{Promised, guard_finalizer, promise};
 
@@ -36,11 +36,6 @@ impl Task for Offline {
     fn resolve(&mut self, _: Env, output: Option<i64>) -> Result<Option<i64>> {
         Ok(output)
     }
-}
-
-fn store_in(directory: String, fs: &dyn Fs) -> std::result::Result<StoreConfig, StoreError> {
-    let mut config = StoreConfig::new(directory);
-    config.take_file_sizes_from_disk(fs).map(|()| config)
 }
 
 /// The lock of a file. It ends with the process at the latest.
@@ -104,8 +99,8 @@ pub fn unseal_users(password: String, sealed: Buffer) -> Option<String> {
 
 /// Makes the store of a stopped standby that of a single broker, and returns the store time of its last record.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
-pub fn take_over_store(directory: String, controllers: Vec<String>) -> Promised<Offline> {
-    offline(move |fs, clocks| take_over(store_in(directory, &**fs)?, controllers, fs, clocks).map(Some))
+pub fn take_over_store(store: NativeStorePaths, controllers: Vec<String>) -> Promised<Offline> {
+    offline(move |fs, clocks| take_over(store.config(&**fs)?, controllers, fs, clocks).map(Some))
 }
 
 /// The position from which the site with these take-overs lacks the log of a former replica; `null` if that has left its cluster.
@@ -117,6 +112,6 @@ pub fn find_unreplicated(directory: String, take_overs: Vec<Buffer>) -> Promised
 
 /// Cuts the log of a stopped replica at `position`, and takes it out of its cluster.
 #[napi(catch_unwind, ts_return_type = "Promise<unknown>")]
-pub fn rejoin_store(directory: String, position: Option<i64>) -> Promised<Offline> {
-    offline(move |fs, clocks| rejoin(store_in(directory, &**fs)?, position, fs, clocks).map(|()| None))
+pub fn rejoin_store(store: NativeStorePaths, position: Option<i64>) -> Promised<Offline> {
+    offline(move |fs, clocks| rejoin(store.config(&**fs)?, position, fs, clocks).map(|()| None))
 }

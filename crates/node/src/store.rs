@@ -32,6 +32,7 @@ const NONE: u32 = u32::MAX;
 #[napi(object)]
 pub struct NativeStoreOptions {
     pub directory: String,
+    pub log_directory: String,
     pub read_only: bool,
     pub sync_flush: bool,
     /// Left out: as the files that are there, or Apache's default.
@@ -445,6 +446,7 @@ impl Task for OpenStore {
             max_transfer_count: usize::MAX,
             max_msgs_num_batch: usize::MAX,
             on_recovery: Some(self.on_recovery.listener()),
+            commit_log_dir: PathBuf::from(&options.log_directory),
             ..StoreConfig::new(PathBuf::from(&options.directory))
         };
         match options.file_reserved_time_hours {

@@ -1,6 +1,5 @@
 //! Work on a stopped store: verifying it, making its queues anew, and writing the files of lite topics for Apache's broker.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use napi::bindgen_prelude::Function;
@@ -9,8 +8,9 @@ use napi::{Env, Result, Status, Task};
 use napi_derive::napi;
 use rocketmq_broker::{export_lite_topics, rebuild, verify};
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
-use rocketmq_store::{StoreConfig, VerifyReport};
+use rocketmq_store::VerifyReport;
 
+use crate::directory::NativeStorePaths;
 use crate::failure::failure;
 use crate::guard::{Promised, promise};
 
@@ -43,26 +43,30 @@ pub struct NativeVerifyReport {
 type Progress = ThreadsafeFunction<Vec<f64>, (), Vec<f64>, Status, false, true>;
 
 pub struct Inspect {
-    directory: String,
+    store: NativeStorePaths,
     is_rebuild: bool,
     progress: Progress,
 }
 
-fn inspect(directory: String, is_rebuild: bool, on_progress: &Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
+fn inspect(
+    store: NativeStorePaths,
+    is_rebuild: bool,
+    on_progress: &Function<'_, Vec<f64>, ()>,
+) -> Result<Promised<Inspect>> {
     let progress = on_progress.build_threadsafe_function::<Vec<f64>>().weak::<true>().build()?;
-    Ok(promise(Inspect { directory, is_rebuild, progress }))
+    Ok(promise(Inspect { store, is_rebuild, progress }))
 }
 
 /// Checks a stopped store; `on_progress` receives the processed and total bytes.
 #[napi(catch_unwind, ts_return_type = "Promise<NativeVerifyReport>")]
-pub fn verify_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
-    inspect(directory, false, &on_progress)
+pub fn verify_store(store: NativeStorePaths, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
+    inspect(store, false, &on_progress)
 }
 
 /// Rebuilds the queues of a stopped store.
 #[napi(catch_unwind, ts_return_type = "Promise<NativeVerifyReport>")]
-pub fn rebuild_store(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
-    inspect(directory, true, &on_progress)
+pub fn rebuild_store(store: NativeStorePaths, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<Inspect>> {
+    inspect(store, true, &on_progress)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "counts and positions are exact in a double up to 2^53")]
@@ -72,14 +76,15 @@ impl Task for Inspect {
 
     fn compute(&mut self) -> Result<VerifyReport> {
         let (fs, clock): (Arc<dyn Fs>, Arc<dyn Clock>) = (Arc::new(OsFs), Arc::new(SystemClock::new()));
-        let mut config = StoreConfig::new(PathBuf::from(&self.directory));
+        let config = self.store.config(&*fs).map_err(|error| failure(&error))?;
         let on_progress = |done: u64, total: u64| {
             self.progress.call(vec![done as f64, total as f64], ThreadsafeFunctionCallMode::NonBlocking);
         };
-        let taken = config.take_file_sizes_from_disk(&*fs);
-        let report = taken.and_then(|()| {
-            if self.is_rebuild { rebuild(&config, &fs, &clock, on_progress) } else { verify(&config, &fs, on_progress) }
-        });
+        let report = if self.is_rebuild {
+            rebuild(&config, &fs, &clock, on_progress)
+        } else {
+            verify(&config, &fs, on_progress)
+        };
         report.map_err(|error| failure(&error))
     }
 
@@ -108,15 +113,18 @@ impl Task for Inspect {
 }
 
 pub struct ExportLite {
-    directory: String,
+    store: NativeStorePaths,
     progress: Progress,
 }
 
 /// Writes the files that Apache's broker needs for the lite topics of a stopped store, and returns how many lite topics those are.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
-pub fn write_lite_queues(directory: String, on_progress: Function<'_, Vec<f64>, ()>) -> Result<Promised<ExportLite>> {
+pub fn write_lite_queues(
+    store: NativeStorePaths,
+    on_progress: Function<'_, Vec<f64>, ()>,
+) -> Result<Promised<ExportLite>> {
     let progress = on_progress.build_threadsafe_function::<Vec<f64>>().weak::<true>().build()?;
-    Ok(promise(ExportLite { directory, progress }))
+    Ok(promise(ExportLite { store, progress }))
 }
 
 #[expect(clippy::cast_precision_loss, reason = "counts and positions are exact in a double up to 2^53")]
@@ -126,11 +134,10 @@ impl Task for ExportLite {
 
     fn compute(&mut self) -> Result<usize> {
         let (fs, clock): (Arc<dyn Fs>, Arc<dyn Clock>) = (Arc::new(OsFs), Arc::new(SystemClock::new()));
-        let mut config = StoreConfig::new(PathBuf::from(&self.directory));
+        let config = self.store.config(&*fs).map_err(|error| failure(&error))?;
         let on_progress = |done: u64, total: u64| {
             self.progress.call(vec![done as f64, total as f64], ThreadsafeFunctionCallMode::NonBlocking);
         };
-        config.take_file_sizes_from_disk(&*fs).map_err(|error| failure(&error))?;
         export_lite_topics(config, &fs, &clock, on_progress).map_err(|error| failure(&*error))
     }
 

@@ -1,6 +1,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Admin } from '../../admin/admin.js'
+import { storeIn } from '../../data-directory/locate.js'
 import { counted, grouped } from '../../format.js'
 import { findUnreplicated, rejoinStore } from '../../native.js'
 import { RequestCode } from '../../remoting/request-code.js'
@@ -24,7 +25,7 @@ export async function rejoin(directory: string, options: AdminCommandOptions): P
     const position = positions[index]!
     if (position !== null) report(root, await setAside(root, position))
     await writeStandbyOf(root, options.nameServer)
-    await rejoinStore(root, position)
+    await rejoinStore(storeIn(root), position)
   }
   await rm(join(directory, 'namesrv', 'controller'), { recursive: true, force: true })
   const condition = controllers.length === 0 ? 'once the other site runs with --peers, ' : ''

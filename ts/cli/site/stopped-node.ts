@@ -1,15 +1,20 @@
 /** What both commands need to know of a node's data directory. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { groupDirectory, storedGroups } from '../../data-directory/groups.js'
+import { storeIn } from '../../data-directory/locate.js'
+import { readRecord } from '../../data-directory/record.js'
 import { tryLock } from '../../native.js'
 import { FIRST_GROUP } from '../../server/peers.js'
-import { groupDirectory, storedGroups } from '../../server/replica-groups.js'
+import { flagsFor } from '../../server/recorded-start.js'
 import { quotedPath } from '../shell.js'
 
 /** The directories of its replica groups, the first one first. @throws Error unless it is the directory of a node that is stopped */
 export function rootsOf(directory: string): string[] {
-  if (!existsSync(join(directory, 'commitlog')))
-    throw new Error(`${directory} is not a data directory: it has no commitlog/`)
+  if (!existsSync(storeIn(directory).log))
+    throw new Error(
+      `${directory} is not a data directory: it has no commitlog/, and no record of a log elsewhere that exists`
+    )
   const lock = tryLock(join(directory, 'lock'))
   if (lock === null) throw new Error(`a broker runs on ${directory}. Nothing was changed; stop it first`)
   lock.release()
@@ -17,8 +22,10 @@ export function rootsOf(directory: string): string[] {
 }
 
 /** The command that starts it, without the flags that place it in a cluster. */
-export function startCommand(directory: string, brokerName = FIRST_GROUP): string {
-  const groups = (storedGroups(directory).at(-1) ?? 0) + 1
+export function startCommand(directory: string, knownName?: string): string {
+  const { replicaGroups = [], requires } = readRecord(directory) ?? {}
+  const brokerName = knownName ?? replicaGroups[0] ?? FIRST_GROUP
+  const groups = Math.max(replicaGroups.length, (storedGroups(directory).at(-1) ?? 0) + 1)
   const name = brokerName === FIRST_GROUP ? '' : ` --broker-name ${quotedPath(brokerName)}`
-  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}`
+  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}${flagsFor(requires)}`
 }

@@ -1,5 +1,9 @@
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
+import { join } from 'node:path'
+import { storeIn } from '../../data-directory/locate.js'
+import { type Protection, readRecord, updateRecord } from '../../data-directory/record.js'
 import { takeOverStore } from '../../native.js'
 import { FIRST_GROUP, parsePeer } from '../../server/peers.js'
 import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
@@ -24,14 +28,24 @@ export async function takeOver(directory: string, options: Options): Promise<voi
   if (running !== undefined)
     throw new Error(`the first site still runs at ${running}. Nothing was changed; stop its nodes, or pass --force`)
   await confirm(`Take over from ${controllers.join(';')}? What this standby has not copied will be missing.`, options)
+  // First, so that no interruption leaves a store that would serve unsecured.
+  const requires = protectionOf(directory)
+  for (const root of roots) await updateRecord(root, { madeBy: 'takeOver', requires })
   // The first group comes last, because it stops the first site.
   for (const root of roots.toReversed())
-    done(`${root} has the messages up to ${clock(await takeOverStore(root, root === directory ? controllers : []))}`)
+    done(
+      `${root} has the messages up to ${clock(await takeOverStore(storeIn(root), root === directory ? controllers : []))}`
+    )
   await writeStandbyOf(directory, undefined)
   const { brokerName } = (await readTakeOver(directory))!
   print('taken over; start it together with two empty nodes:')
   print(`${startCommand(directory, brokerName)} --peers <nodes>`)
   if (brokerName !== FIRST_GROUP) print('for a further set, add --join with the nodes of the new first set')
+}
+
+/** What the standby last ran with. One of an earlier release has no record, and only its copy of the users tells. */
+function protectionOf(directory: string): Protection {
+  return readRecord(directory)?.ranWith ?? { users: existsSync(join(directory, 'config', 'users.json')), tls: false }
 }
 
 /** It sends no request, because one that fails for its TLS or credentials would look like a lost site. */

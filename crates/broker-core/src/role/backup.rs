@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use rocketmq_auth::TlsMode;
 use rocketmq_codec::{Refusal, response_code};
 use serde::{Deserialize, Serialize};
 
@@ -27,12 +28,22 @@ pub(super) struct Summary {
     /// See [`BrokerConfig::portable_settings`](crate::config::BrokerConfig::portable_settings).
     pub(super) settings: BTreeMap<String, String>,
     has_users: bool,
+    /// Absent in the backups of earlier releases.
+    #[serde(default)]
+    protection: Protection,
     pub(super) time_ms: i64,
     /// See [`LogRequest::term`].
     term: String,
     log_file_bytes: u64,
     log_start: i64,
     pub(super) log_end: i64,
+}
+
+/// What the broker asks of its clients, and so will a restored one.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Protection {
+    users: bool,
+    tls: bool,
 }
 
 /// The second line. The snapshots follow it.
@@ -67,6 +78,10 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
         groups: config.placement.groups.clone(),
         settings: config.portable_settings(),
         has_users: config.security.acl.authentication_enabled && !config.is_further_group(),
+        protection: Protection {
+            users: config.security.acl.authentication_enabled,
+            tls: config.security.tls.mode == TlsMode::Enforcing,
+        },
         time_ms: core.clock.now_ms(),
         term,
         log_file_bytes: config.store.commit_log_segment_bytes,

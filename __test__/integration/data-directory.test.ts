@@ -1,0 +1,206 @@
+/** The record of a data directory, and how starts and commands find a store by it. */
+import assert from 'node:assert/strict'
+import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { BackupDirectory } from '../../ts/backup/directory.js'
+import { readRecord } from '../../ts/data-directory/record.js'
+import { Admin, Broker, MessageStore, type ServerOptions, startServer } from '../../ts/index.js'
+import { brokerConf } from '../../ts/server/broker.js'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { Cli } from './helpers/cli.js'
+import { sendTexts, startProducer } from './helpers/clients.js'
+import { SMALL_FILES } from './helpers/retention.js'
+import { keyOf } from './helpers/secured-setup.js'
+import { succeeds } from './helpers/site.js'
+import { bodiesIn } from './helpers/stored.js'
+
+const topic = 'Orders'
+const ROOT_ENV = { ROCKETMQ_ACCESS_KEY: 'root', ROCKETMQ_SECRET_KEY: keyOf('root').secretKey }
+
+function paths() {
+  const directory = new TemporaryDirectory()
+  const at = (name: string): string => join(directory.path, name)
+  return {
+    data: at('data'),
+    other: at('other'),
+    disk: at('disk'),
+    backup: at('backup'),
+    conf: at('broker.conf'),
+    home: directory.path,
+    [Symbol.dispose]: () => directory[Symbol.dispose]()
+  }
+}
+
+const start = (options: ServerOptions) => startServer({ config: SMALL_FILES, ...options })
+/** For a start that should be refused. */
+const tryStart = (options: ServerOptions) => start(options).then(server => server.shutdown())
+
+async function fill(options: ServerOptions, backup?: string): Promise<void> {
+  await using server = await start(options)
+  await using producer = await startProducer(server)
+  await sendTexts(producer, topic, ['paid'])
+  if (backup !== undefined) await succeeds(['backup', backup, '-n', server.nameServerAddress])
+}
+
+async function bodiesAfterStart(options: ServerOptions): Promise<string[]> {
+  await using server = await start(options)
+  await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
+  await admin.start()
+  return (await admin.topics.list()).includes(topic) ? await bodiesIn(admin, topic) : []
+}
+
+describe('the record of a data directory', () => {
+  it('keeps the identity of its store across a restart and a move, but not a restore', async () => {
+    using at = paths()
+    await fill({ dataDir: at.data, config: { ...SMALL_FILES, brokerName: 'shop' } }, at.backup)
+    const { storeId, ...facts } = readRecord(at.data)!
+    assert.deepEqual(facts, {
+      log: 'commitlog',
+      root: at.data,
+      replicaGroups: ['shop'],
+      ranWith: { users: false, tls: false }
+    })
+    renameSync(at.data, at.other)
+    assert.deepEqual(await bodiesAfterStart({ dataDir: at.other }), ['paid'])
+    assert.equal(readRecord(at.other)!.storeId, storeId)
+    await succeeds(['restore', at.backup, '--data', at.data])
+    assert.notEqual(readRecord(at.data)!.storeId, storeId)
+  })
+
+  it('is refused if it is damaged, and made again if it is missing', async () => {
+    using at = paths()
+    await fill({ dataDir: at.data })
+    const file = join(at.data, 'directory.json')
+    writeFileSync(file, readFileSync(file).subarray(0, 40))
+    await assert.rejects(tryStart({ dataDir: at.data }), /directory\.json is damaged\. Delete it/)
+    rmSync(file)
+    assert.deepEqual(await bodiesAfterStart({ dataDir: at.data }), ['paid'])
+    assert.ok(existsSync(file))
+  })
+
+  it('does not stop a start if it cannot be written', async () => {
+    using at = paths()
+    mkdirSync(join(at.data, 'directory.json.tmp'), { recursive: true })
+    await using server = await start({ dataDir: at.data })
+    assert.match(server.warnings.join('\n'), /cannot record this start/)
+  })
+})
+
+describe('a log on its own disk', () => {
+  const confOf = (at: ReturnType<typeof paths>): string =>
+    brokerConf({ ...SMALL_FILES, storePathRootDir: at.data, storePathCommitLog: at.disk })
+
+  it('is found by the check and by the start, if both name the directory beside its broker.conf', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    for (const configText of [confOf(at), brokerConf({ ...SMALL_FILES, storePathCommitLog: at.disk })]) {
+      // As Apache's broker leaves it.
+      rmSync(join(at.data, 'directory.json'))
+      writeFileSync(at.conf, configText)
+      await succeeds(['check-migration', '-c', at.conf, '--data', at.data])
+      assert.deepEqual(await bodiesAfterStart({ configText, dataDir: at.data }), ['paid'])
+    }
+  })
+
+  it('is found without any setting by the store commands and by a start, also after a move', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    renameSync(at.data, at.other)
+    assert.match((await succeeds(['store', 'cat', at.other, '-t', topic])).stdout, /"paid"/)
+    assert.match((await succeeds(['store', 'rebuild', at.other])).stdout, /records +1 /)
+    await (await MessageStore.open({ directory: at.other })).close()
+    assert.deepEqual(await bodiesAfterStart({ dataDir: at.other }), ['paid'])
+    assert.ok(!existsSync(join(at.other, 'commitlog')))
+  })
+
+  it('is shared neither with a copy of its directory nor with another broker that uses the same file', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    cpSync(at.data, at.other, { recursive: true })
+    const onlyLog = brokerConf({ storePathCommitLog: at.disk })
+    for (const configText of ['', onlyLog, confOf(at)])
+      await assert.rejects(tryStart({ configText, dataDir: at.other }), /their log .* is missing/)
+    for (const configText of [onlyLog, confOf(at)]) {
+      rmSync(at.other, { recursive: true })
+      await using server = await start({ configText, dataDir: at.other })
+      assert.equal(readRecord(at.other)!.log, 'commitlog')
+      assert.match(server.warnings.join('\n'), /storePathCommitLog=.* is not used/)
+    }
+  })
+
+  it('gives way to a log that was copied back into the directory', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    cpSync(at.disk, join(at.data, 'commitlog'), { recursive: true })
+    assert.deepEqual(await bodiesAfterStart({ dataDir: at.data }), ['paid'])
+    assert.equal(readRecord(at.data)!.log, 'commitlog')
+  })
+
+  it('has to get the restored files before the broker starts with its former settings', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) }, at.backup)
+    for (const lost of [at.data, at.disk]) rmSync(lost, { recursive: true })
+    mkdirSync(at.disk)
+    await succeeds(['restore', at.backup, '--data', at.data])
+    await assert.rejects(tryStart({ configText: confOf(at) }), /the restored log is in .* move its files there/)
+    const restored = join(at.data, 'commitlog')
+    for (const name of readdirSync(restored)) renameSync(join(restored, name), join(at.disk, name))
+    assert.deepEqual(await bodiesAfterStart({ configText: confOf(at) }), ['paid'])
+  })
+})
+
+describe('check-migration', () => {
+  it("does not vouch for Apache's default directory, which a start would not open", async () => {
+    using at = paths()
+    await fill({ dataDir: join(at.home, 'store') })
+    writeFileSync(at.conf, brokerConf(SMALL_FILES))
+    const check = new Cli(['check-migration', '-c', at.conf, '--json'], { HOME: at.home, USERPROFILE: at.home })
+    assert.equal(await check.exited(), 1)
+    assert.match(check.stdout, /rocketmq-data is no data directory.*--data/)
+  })
+})
+
+describe('the restored directory of a secured server', () => {
+  async function backUpSecured(backup: string, tls: ServerOptions['tls']): Promise<void> {
+    await using server = await startServer({ auth: { admin: keyOf('root') }, tls })
+    const backUp = ['backup', backup, '-n', server.nameServerAddress]
+    await succeeds(tls === undefined ? backUp : [...backUp, '--tls-insecure'], ROOT_ENV)
+  }
+
+  it('starts only with users and TLS, also after it has run, unless it is opened on purpose', async () => {
+    using at = paths()
+    const tls = { mode: 'enforcing' } as const
+    await backUpSecured(at.backup, tls)
+    const { stdout } = await succeeds(['restore', at.backup, '--data', at.data])
+    assert.match(stdout, /--auth --tls-mode enforcing/)
+    const dataDir = at.data
+    await assert.rejects(startServer({ dataDir, auth: {} }), { code: 'RMQ_CONFIG', message: /required TLS:/ })
+    await assert.rejects(startServer({ dataDir, tls }), /required users:/)
+    await (await startServer({ dataDir, auth: {}, tls })).shutdown()
+
+    const flags = ['broker', '--data', dataDir, '--port', '0', '--name-server-port', '0']
+    const opened = new Cli([...flags, '--allow-unsecured'])
+    await opened.untilServing()
+    await opened.interrupt('SIGTERM')
+    assert.match(opened.stderr, /required users and TLS, and is now served without/)
+    await assert.rejects(Broker.start({ config: { storePathRootDir: dataDir, listenPort: 0 } }), /--allow-unsecured/)
+  })
+
+  it('needs users if the backup is of an earlier release, and has some', async () => {
+    using at = paths()
+    await backUpSecured(at.backup, undefined)
+    const backups = new BackupDirectory(at.backup)
+    const snapshot = (await backups.latestIntact())!
+    const brokers = snapshot.brokers.map(({ protection: _protection, ...earlier }) => earlier)
+    await backups.addSnapshot({ ...snapshot, brokers })
+    await succeeds(['restore', at.backup, '--data', at.data])
+    await assert.rejects(startServer({ dataDir: at.data }), /required users:/)
+    await (
+      await startServer({
+        dataDir: at.data,
+        config: { aclEnable: true, initAuthenticationUser: JSON.stringify(keyOf('root')) }
+      })
+    ).shutdown()
+  })
+})

@@ -1,0 +1,27 @@
+/** The replica groups in the data directory of a node. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { RESTORED_SETTINGS, STANDBY_OF, TAKE_OVER } from './files.js'
+
+/** Each group has its own threads, files and buffers on every node. */
+export const MAX_REPLICA_GROUPS = 8
+
+/** What tells the name, the directory and the log of the group at `index` from those of the first. */
+export function letterOf(index: number): string {
+  return String.fromCodePoint('a'.codePointAt(0)! + index)
+}
+
+/** The data directory of the group at `index`. */
+export function groupDirectory(dataDir: string, index: number): string {
+  return index === 0 ? dataDir : join(dataDir, `group-${letterOf(index)}`)
+}
+
+/**
+ * The indexes of the groups after the first that have data in `dataDir`. The record lists those that were started, which may be
+ * more: a replica stores nothing before it has an identity, unless it was restored or has changed sites.
+ */
+export function storedGroups(dataDir: string): number[] {
+  const further = Array.from({ length: MAX_REPLICA_GROUPS - 1 }, (_, index) => index + 1)
+  const marks = ['brokerIdentity', RESTORED_SETTINGS, TAKE_OVER, STANDBY_OF]
+  return further.filter(index => marks.some(mark => existsSync(join(groupDirectory(dataDir, index), mark))))
+}

@@ -1,0 +1,95 @@
+/**
+ * `directory.json`: what a data directory is. Each replica group's store has its own. A directory of Apache's broker or of an
+ * earlier release has none until its first start.
+ */
+import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { isAbsolute, join, relative, resolve, sep } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { replaceFile } from '../durable-files.js'
+import { ServerError, toError } from '../errors.js'
+import { OWN_LOG, RECORD } from './files.js'
+
+const FORMAT = 1
+
+/** What a server asks of its clients. */
+export interface Protection {
+  /** Requests must be signed by a known user. */
+  readonly users: boolean
+  /** Connections without TLS are refused. */
+  readonly tls: boolean
+}
+
+/** The content of the file. */
+export interface DirectoryRecord {
+  /** Random. It stays when the directory is moved or copied. A restored or emptied directory gets a new one. */
+  readonly storeId: string
+  /** The directory of the commit log: relative if it is inside this one, so that it moves along. */
+  readonly log: string
+  /** Where this directory was at its last start. It tells a copy from the original, which owns a log outside it. */
+  readonly root?: string
+  /** The broker names of its node's replica groups, the first one first. */
+  readonly replicaGroups?: readonly string[]
+  /** What has made the directory from the data of another server. */
+  readonly madeBy?: 'restore' | 'takeOver'
+  /** At its last start. Absent if it has not run since the record was made. */
+  readonly ranWith?: Protection
+  /** What every start needs, because that other server had it. */
+  readonly requires?: Protection
+}
+
+/** `undefined` if the directory has none. @throws ServerError if it is damaged, or from a later release */
+export function readRecord(root: string): DirectoryRecord | undefined {
+  const path = join(root, RECORD)
+  let text: string
+  try {
+    text = readFileSync(path, 'utf8')
+  } catch (error) {
+    // Whoever opens the store reports a path that is no directory.
+    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
+    throw new ServerError(`cannot read ${path}: ${toError(error).message}`, { cause: error })
+  }
+  const { format, ...record } = parsed(text)
+  if (typeof format === 'number' && format > FORMAT)
+    throw new ServerError(`${path} was written by a later release; use that`)
+  if (format === FORMAT && isRecord(record)) return record
+  // Going on without it could open a secured server, or miss a log on another disk.
+  throw new ServerError(
+    `${path} is damaged. Delete it, and start the broker once with all its settings for users, TLS and storePathCommitLog`
+  )
+}
+
+function parsed(text: string): Record<string, unknown> {
+  try {
+    return { ...(JSON.parse(text) as object) }
+  } catch {
+    return {}
+  }
+}
+
+function isRecord(fields: object): fields is DirectoryRecord {
+  const { storeId, log, root = '', replicaGroups = [], ranWith, requires } = fields as Record<string, unknown>
+  if (!Array.isArray(replicaGroups)) return false
+  const hasTexts = [storeId, log, root, ...replicaGroups].every(text => typeof text === 'string')
+  return hasTexts && [ranWith, requires].every(each => each === undefined || isProtection(each))
+}
+
+function isProtection(value: unknown): boolean {
+  const { users, tls } = { ...(value as Partial<Protection>) }
+  return typeof users === 'boolean' && typeof tls === 'boolean'
+}
+
+/** Durably changes the record, or creates it. No other process may be using the directory. */
+export async function updateRecord(root: string, changes: Partial<Omit<DirectoryRecord, 'storeId'>>): Promise<void> {
+  const before = readRecord(root)
+  const after = { storeId: randomUUID(), log: OWN_LOG, ...before, ...changes }
+  if (isDeepStrictEqual(before, after)) return
+  await replaceFile(join(root, RECORD), `${JSON.stringify({ format: FORMAT, ...after }, undefined, 2)}\n`)
+}
+
+/** The fields of a record that say where a store is. */
+export function recordedPaths(root: string, log: string): Pick<DirectoryRecord, 'root' | 'log'> {
+  const fromRoot = relative(root, log)
+  const isInside = !isAbsolute(fromRoot) && fromRoot.split(sep)[0] !== '..'
+  return { root: resolve(root), log: isInside ? fromRoot : resolve(log) }
+}
