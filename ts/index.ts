@@ -162,7 +162,10 @@ export { Admin } from './admin/admin.js'
 export type { AdminOptions } from './admin/options.js'
 export type { AdminCallOptions, BrokerChoice } from './admin/requests.js'
 export type { AccessAdmin, AccessChange, AccessRules, Policy, User, UserSettings } from './admin/access.js'
-export type { OutdatedBroker } from './admin/user-copies.js'
+export type { ClusterAdmin, ClusterChoice } from './admin/cluster.js'
+export type { StateChange } from './admin/state-changes.js'
+export type { Difference, OutdatedBroker } from './admin/state-copies.js'
+export type { SettingSource } from './admin/brokers.js'
 export type {
   BrokerAdmin,
   BrokerStats,
@@ -207,18 +210,21 @@ export type {
 } from './admin/retention.js'
 export type {
   Absent,
+  AnyKind,
   AppliedChange,
   ApplyOptions,
   ChangedSetting,
   Declaration,
   Declared,
   DescribeOptions,
+  EntryKind,
   GroupDeclaration,
   PolicyDeclaration,
   QuotaDeclaration,
   QuotaDeclarations,
   ScheduleDeclaration,
   SecretSource,
+  SettingDeclarations,
   TopicDeclaration,
   UserDeclaration
 } from './admin/declaration/types.js'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Relay } from '../../ts/cluster/relay.js'
-import { examineUsers } from '../../ts/doctor/users.js'
+import { examineClusterState } from '../../ts/doctor/cluster-state.js'
 import { Admin, PushConsumer, type Server, startServer } from '../../ts/index.js'
 import { PORT_STRIDE } from '../../ts/server/replica-groups.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
@@ -154,7 +154,7 @@ describe('a revocation in a cluster with cut links', () => {
     const isolates = (...ends: number[]): boolean => ends.includes(other)
     cut(isolates)
     assert.deepEqual(await deleteUser('second'), brokersOf(other))
-    const findings = await examineUsers(admin)
+    const findings = await examineClusterState(admin)
     assert.equal(findings.length, GROUPS)
     for (const address of brokersOf(other)) {
       assert.ok(findings.some(({ what }) => what.includes(`${address} lacks a change`)))
@@ -162,7 +162,7 @@ describe('a revocation in a cluster with cut links', () => {
     }
     cut(isolates, NO_LINK)
     await untilRefused(other, 'second')
-    assert.deepEqual(await examineUsers(admin), [])
+    assert.deepEqual(await examineClusterState(admin), [])
   })
 
   it('reaches a master that does not know that it was replaced', async () => {

@@ -177,6 +177,7 @@ describe('of the same work', () => {
       'latestMessageTimeStamp',
       'memoryBytes',
       'packageVersion',
+      'stateKeeper',
       'removedMessages',
       'repairedPlaces',
       'sendObstacle',

@@ -1,13 +1,11 @@
-import { InvalidArgumentError, toError } from '../errors.js'
+import { InvalidArgumentError } from '../errors.js'
 import { parseFastJson } from '../route/fast-json.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { ResponseBody } from './response-body.js'
-import { brokerProblems, isNativeBroker } from './runtime-info.js'
-import type { BrokerAdmin } from './brokers.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from './requests.js'
 import { hasResponseCode, orIfUnsupported } from './requests.js'
-import type { NameServerAdmin } from './name-servers.js'
-import { type OutdatedBroker, UserCopies } from './user-copies.js'
+import { type StateChange, changeState, surveyState } from './state-changes.js'
+import type { OutdatedBroker } from './state-copies.js'
 
 /** A broker user (`remoting/protocol/body/UserInfo.java`). */
 export interface User {
@@ -44,25 +42,19 @@ export interface AccessRules {
   readonly policies: readonly Policy[]
 }
 
-/** The result of a change of users or policies. It includes `void`, so that a program may go on returning it as a `Promise<void>`. */
-export type AccessChange = void & {
-  /** The brokers that lack the change, or did not respond. They copy it as soon as a link to them works. */
-  readonly outdatedBrokers: readonly OutdatedBroker[]
-}
+/** The result of a change of users or policies. */
+export type AccessChange = StateChange
 
 /**
- * Users and policies of brokers with ACL 2.0; `admin.access`. Apache's brokers do not replicate users, so a change goes to every
- * master and slave of the cluster, or of the chosen brokers. If it fails on some, the error names them. Reads go to the first master.
+ * Users and policies of brokers with ACL 2.0; `admin.access`. A cluster of this package has one set of them, whichever of its brokers
+ * is chosen. Apache's brokers do not replicate users, so there a change goes to every master and slave of the cluster, or of the chosen
+ * brokers. If it fails on some, the error names them. Reads go to the first master.
  */
 export class AccessAdmin {
   readonly #requests: AdminRequests
-  readonly #brokers: BrokerAdmin
-  readonly #copies: UserCopies
 
-  constructor(requests: AdminRequests, brokers: BrokerAdmin, nameServers: NameServerAdmin) {
-    this.#copies = new UserCopies(requests, brokers, nameServers)
+  constructor(requests: AdminRequests) {
     this.#requests = requests
-    this.#brokers = brokers
   }
 
   /** Creates a user. @throws BrokerError if the user already exists */
@@ -169,54 +161,20 @@ export class AccessAdmin {
     }))
   }
 
-  /** The brokers whose users or policies differ from their master's, or that could not be asked. Apache's are never listed. */
+  /** The brokers whose users, quotas or settings differ from the cluster's, or that could not be asked. Apache's are never listed. */
   async outdatedBrokers(where: BrokerChoice = {}): Promise<readonly OutdatedBroker[]> {
-    return (await this.#copies.compare(where)).outdated
+    return (await surveyState(this.#requests, where)).outdated()
   }
 
-  async #change(code: number, request: RequestParts, where: BrokerChoice): Promise<AccessChange> {
-    const brokers = await this.#requests.chosenWithSlaves(where, 'shared')
-    const copying = await Promise.all(brokers.map(broker => this.#copiesFromMaster(broker, brokers, where)))
-    const results = await Promise.allSettled(
-      brokers.map(broker => {
-        // With an old route, a former master would take the change as a slave does, and then lose it.
-        const asMaster = broker.brokerName !== broker.address && masterOf(broker, brokers) === broker
-        const fields = { ...request.fields, ...(asMaster && { asMaster }) }
-        return this.#requests.invoke(broker.address, code, { ...request, fields }, where)
-      })
-    )
-    const failures = results.flatMap((result, at) =>
-      result.status === 'rejected' && !copying[at]
-        ? [{ address: brokers[at]!.address, error: toError(result.reason) }]
-        : []
-    )
-    const isApplied = results.some(({ status }, at) => status === 'fulfilled' && !copying[at])
-    if (failures.length > 0 && !isApplied) throw failures[0]!.error
-    const { current, outdated } = await this.#copies.compare(where)
-    // A broker that could not pass the change on to the master may have copied it over another link.
-    const missed = failures.filter(({ address }) => !current.has(address))
-    if (missed.length === 0) return { outdatedBrokers: outdated } as AccessChange
-    const { error } = missed[0]!
-    const addresses = new Set([...missed, ...outdated].map(({ address }) => address))
-    error.message += `; the change was applied on all brokers except ${[...addresses].join(', ')}`
-    throw error
-  }
-
-  /** Our slave copies users from our master, so it may refuse a change because it has it already. */
-  async #copiesFromMaster(
-    broker: BrokerAt,
-    mastersFirst: readonly BrokerAt[],
-    options: AdminCallOptions
-  ): Promise<boolean> {
-    const master = masterOf(broker, mastersFirst)
-    if (master === broker) return false
-    const runtimes = await Promise.allSettled(
-      [master, broker].map(({ address }) => this.#brokers.runtime(address, options))
-    )
-    return runtimes.every(
-      each =>
-        each.status === 'fulfilled' && isNativeBroker(each.value) && brokerProblems(each.value).stalled === undefined
-    )
+  #change(code: number, request: RequestParts, where: BrokerChoice): Promise<AccessChange> {
+    const send = ({ address }: BrokerAt, more: object = {}): Promise<unknown> =>
+      this.#requests.invoke(address, code, { ...request, fields: { ...request.fields, ...more } }, where)
+    const toMaster = (master: BrokerAt, isRepeat: boolean): Promise<unknown> => {
+      // With an old route, a former master would take the change as a slave does, and then lose it.
+      const asMaster = master.brokerName !== master.address
+      return send(master, { ...(asMaster && { asMaster }), ...(isRepeat && { isRepeated: true }) })
+    }
+    return changeState(this.#requests, { isOfUsers: true, toMaster, toReplica: replica => send(replica) }, where)
   }
 
   async #list(
@@ -234,8 +192,4 @@ export class AccessAdmin {
       throw error
     }
   }
-}
-
-function masterOf(broker: BrokerAt, mastersFirst: readonly BrokerAt[]): BrokerAt {
-  return mastersFirst.find(({ brokerName }) => brokerName === broker.brokerName)!
 }

@@ -8,10 +8,11 @@ import type { ClientEvent } from '../diagnostics.js'
 import { readOptions } from '../options.js'
 import { AccessAdmin } from './access.js'
 import { BrokerAdmin } from './brokers.js'
+import { ClusterAdmin } from './cluster.js'
 import { ClientAdmin } from './clients.js'
 import { apply, describe } from './declaration/apply.js'
 import type { AdminParts } from './declaration/section.js'
-import type { AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './declaration/types.js'
+import type { AnyKind, SettingDeclarations, AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './declaration/types.js'
 import { GroupAdmin } from './groups.js'
 import { LiteTopicAdmin } from './lite-topics.js'
 import { MessageAdmin } from './messages.js'
@@ -65,6 +66,8 @@ export class Admin {
   readonly access: AccessAdmin
   /** Limits for the rates and sizes of users and topics. */
   readonly quotas: QuotaAdmin
+  /** The settings of a whole cluster, and the entries in which its sets of nodes differ. */
+  readonly cluster: ClusterAdmin
   readonly #life: ClientLifecycle
   readonly #parts: AdminParts
   #instance: ClientInstance | undefined
@@ -108,14 +111,15 @@ export class Admin {
     this.offsets = new OffsetAdmin(requests, this.topics, this.groups, this.brokers)
     this.clients = new ClientAdmin(requests)
     this.messages = new MessageAdmin(requests, this.topics, this.offsets, this.clients)
-    this.access = new AccessAdmin(requests, this.brokers, this.nameServers)
-    const { brokers, topics, groups, access, quotas, schedules } = this
+    this.access = new AccessAdmin(requests)
+    this.cluster = new ClusterAdmin(requests, this.brokers)
+    const { brokers, cluster, topics, groups, access, quotas, schedules } = this
     const caller = (): string | undefined => config.credentials?.accessKey
-    this.#parts = { requests, brokers, topics, groups, access, quotas, schedules, caller }
+    this.#parts = { requests, brokers, cluster, topics, groups, access, quotas, schedules, caller }
   }
 
   /**
-   * Creates and changes topics, groups, users, policies, quotas and schedules until they are as declared. Any number of instances may
+   * Creates and changes topics, groups, users, policies, quotas, schedules and settings until they are as declared. Any number of instances may
    * call it at each start. It checks the whole declaration before the first change, and leaves alone what the declaration does not name.
    * Users are created before topics, so that no client is routed to a broker that does not know its user.
    *
@@ -129,8 +133,14 @@ export class Admin {
    * @throws InvalidArgumentError for a mistake, and for a deletion or a loss of messages without `allowDeletions`
    * @throws NotSupportedError for quotas, schedules, group limits and a topic's retention on Apache's brokers
    */
-  apply(declaration: Declaration, options: ApplyOptions = {}): Promise<AppliedChange[]> {
-    return apply(this.#parts, declaration, options)
+  apply(
+    declaration: Declaration & { readonly settings: SettingDeclarations },
+    options?: ApplyOptions<AnyKind>
+  ): Promise<AppliedChange<AnyKind>[]>
+  /** For a declaration without `settings`, whose changes are never of the kind `setting`. */
+  apply(declaration: Declaration, options?: ApplyOptions): Promise<AppliedChange[]>
+  apply(declaration: Declaration, options: ApplyOptions<never> = {}): Promise<AppliedChange<AnyKind>[]> {
+    return apply(this.#parts, declaration, options as ApplyOptions<AnyKind>)
   }
 
   /**

@@ -61,6 +61,9 @@ export interface GroupAtBroker {
   readonly lag: GroupLag
 }
 
+/** Whether a value was set for the `cluster`, on this `broker` while it ran, or at its `start` by `broker.conf` or an option. */
+export type SettingSource = 'cluster' | 'broker' | 'start'
+
 /** Brokers and their clusters; `admin.brokers`. Pass a broker by address, or by name to mean its master. */
 export class BrokerAdmin {
   readonly #requests: AdminRequests
@@ -76,13 +79,22 @@ export class BrokerAdmin {
 
   /** A broker's runtime information, as strings: `brokerVersionDesc`, `bootTimestamp`, `putTps`, `commitLogDiskRatio` and more. */
   async runtime(broker: string, options: AdminCallOptions = {}): Promise<Readonly<Record<string, string>>> {
-    const { body } = await this.#invoke(broker, RequestCode.GET_BROKER_RUNTIME_INFO, options)
-    return ResponseBody.parse('the runtime information', body).textEntries('table')
+    return this.#requests.runtimeOf((await this.#requests.broker(broker, options)).address, options)
   }
 
   /** The settings of a broker. */
   async config(broker: string, options: AdminCallOptions = {}): Promise<Readonly<Record<string, string>>> {
     return parseProperties((await this.#invoke(broker, RequestCode.GET_BROKER_CONFIG, options)).body.toString())
+  }
+
+  /** Where each setting of a broker comes from; one that is not listed has its default. Undefined for Apache's and earlier releases. */
+  async configSources(
+    broker: string,
+    options: AdminCallOptions = {}
+  ): Promise<Readonly<Record<string, SettingSource>> | undefined> {
+    const { extFields } = await this.#invoke(broker, RequestCode.GET_BROKER_CONFIG, options, { withSources: true })
+    const { sources } = extFields
+    return sources === undefined ? undefined : (JSON.parse(sources) as Record<string, SettingSource>)
   }
 
   /** Changes settings of a running broker, which persists them. @throws InvalidArgumentError for a name or value that it does not accept */

@@ -14,8 +14,8 @@ export function printableSetting(name: string, value: string): string {
   return value !== '' && /password|secret|credentials|^initAuthenticationUser$/i.test(name) ? '(hidden)' : value
 }
 
-/** Encodes settings for a request. @throws InvalidArgumentError for a name or value that the format cannot represent */
-function formatProperties(settings: Readonly<Record<string, string>>): string {
+/** @throws InvalidArgumentError for a name or value that a `broker.conf` cannot represent */
+export function checkSettings(settings: Readonly<Record<string, string>>): void {
   const entries = Object.entries(settings)
   if (entries.length === 0) throw new InvalidArgumentError('no settings were given')
   for (const [key, value] of entries) {
@@ -24,8 +24,13 @@ function formatProperties(settings: Readonly<Record<string, string>>): string {
       throw new InvalidArgumentError(`the value of ${key} must be a single-line string, not ${quoted(value)}`)
     }
   }
+}
+
+/** Encodes settings for a request. @throws as {@link checkSettings} */
+function formatProperties(settings: Readonly<Record<string, string>>): string {
+  checkSettings(settings)
   // Servers read it with java.util.Properties.
-  return entries.map(([key, value]) => `${key}=${value.replaceAll('\\', '\\\\')}\n`).join('')
+  return Object.entries(settings).map(([key, value]) => `${key}=${value.replaceAll('\\', '\\\\')}\n`).join('')
 }
 
 /**

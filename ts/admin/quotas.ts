@@ -13,6 +13,7 @@ import {
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice } from './requests.js'
 import { orIfUnsupported } from './requests.js'
 import { ResponseBody } from './response-body.js'
+import { type Replica, type StateChange, changeState } from './state-changes.js'
 
 /**
  * Limits for users and topics; `admin.quotas`.
@@ -41,8 +42,8 @@ export class QuotaAdmin {
   }
 
   /**
-   * Changes the limits that `settings` names, on all masters of the cluster. They apply once the call resolves. Lowering a
-   * limit closes no connection and deletes no topic.
+   * Changes the limits that `settings` names, for the whole cluster. They apply once the call resolves, except on the brokers
+   * that the result names. Lowering a limit closes no connection and deletes no topic.
    *
    * A quota belongs to a name: it stays when its user or topic is deleted, and a topic need not exist yet. A broker holds
    * at most 10,000 quotas.
@@ -51,13 +52,13 @@ export class QuotaAdmin {
    * @throws BrokerError without Update on the cluster, for the caller's own quota, for a user that does not exist or is a super user,
    * and for a user or the default on a broker without authentication
    */
-  async set(subject: QuotaSubject, settings: QuotaSettings, options: BrokerChoice = {}): Promise<void> {
-    await this.#change(subject, encodeSettings(subject, settings), options)
+  async set(subject: QuotaSubject, settings: QuotaSettings, options: BrokerChoice = {}): Promise<StateChange> {
+    return this.#change(subject, encodeSettings(subject, settings), options)
   }
 
   /** Removes all limits of a quota, if there is one. The default limits then apply to that user. @throws as {@link set} */
-  async delete(subject: QuotaSubject, options: BrokerChoice = {}): Promise<void> {
-    await this.#change(subject, encodeRemoval(), options)
+  async delete(subject: QuotaSubject, options: BrokerChoice = {}): Promise<StateChange> {
+    return this.#change(subject, encodeRemoval(), options)
   }
 
   /**
@@ -84,12 +85,15 @@ export class QuotaAdmin {
     return all.sort((a, b) => compareText(encodeSubject(a.subject), encodeSubject(b.subject)))
   }
 
-  async #change(subject: QuotaSubject, body: object, options: BrokerChoice): Promise<void> {
+  #change(subject: QuotaSubject, body: object, options: BrokerChoice): Promise<StateChange> {
     const request = { fields: { subject: encodeSubject(subject) }, body }
-    for (const broker of await this.#requests.chosen(options, 'shared')) {
+    const toMaster = (broker: BrokerAt): Promise<unknown> => {
       const changed = this.#requests.invoke(broker.address, RequestCode.SET_QUOTA, request, options)
-      await orIfUnsupported(changed, () => Promise.reject(noQuotas(broker)))
+      return orIfUnsupported(changed, () => Promise.reject(noQuotas(broker)))
     }
+    // A slave of an earlier release gets it with its master's log.
+    const toReplica = async (replica: Replica): Promise<unknown> => (replica.isMaster ? toMaster(replica) : undefined)
+    return changeState(this.#requests, { toMaster, toReplica }, options)
   }
 
   async #survey(options: BrokerChoice): Promise<{ brokerName: string; body: ResponseBody }[]> {

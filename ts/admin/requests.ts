@@ -153,7 +153,7 @@ export class AdminRequests {
    */
   async chosen(choice: BrokerChoice, reach: Reach = 'each'): Promise<BrokerAt[]> {
     if (choice.brokers !== undefined) return Promise.all(choice.brokers.map(broker => this.broker(broker, choice)))
-    return this.#masters(await this.#cluster(choice), reach, choice)
+    return this.#masters(await this.cluster(choice), reach, choice)
   }
 
   async #masters(brokers: readonly BrokerData[], reach: Reach, options: AdminCallOptions): Promise<BrokerAt[]> {
@@ -166,24 +166,19 @@ export class AdminRequests {
     return brokers.filter(broker => !isCovered(broker)).map(requireMaster)
   }
 
+  /** A broker's runtime information. */
+  async runtimeOf(address: string, options: AdminCallOptions): Promise<Readonly<Record<string, string>>> {
+    const { body } = await this.invoke(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
+    return ResponseBody.parse('the runtime information', body).textEntries('table')
+  }
+
   /** The names of the brokers in a broker's process, which share their topics and groups. Empty for Apache's. */
   async replicaGroupsOf(address: string, options: AdminCallOptions): Promise<string[]> {
-    const { body } = await this.invoke(address, RequestCode.GET_BROKER_RUNTIME_INFO, {}, options)
-    return ResponseBody.parse('the runtime information', body).textEntries('table')['replicaGroups']?.split(';') ?? []
+    return (await this.runtimeOf(address, options))['replicaGroups']?.split(';') ?? []
   }
 
-  /** The chosen brokers with their slaves, masters first. An address means that one process. @throws as {@link chosen} */
-  async chosenWithSlaves(choice: BrokerChoice, reach: Reach = 'each'): Promise<BrokerAt[]> {
-    const masters = await this.chosen(choice, reach)
-    const names = masters
-      .filter(({ brokerName, address }) => brokerName !== address)
-      .map(({ brokerName }) => brokerName)
-    if (names.length === 0) return masters
-    const brokers = (await this.allBrokers(choice)).filter(({ brokerName }) => names.includes(brokerName))
-    return [...masters, ...brokers.flatMap(slavesOf)]
-  }
-
-  async #cluster(choice: BrokerChoice): Promise<BrokerData[]> {
+  /** The brokers of the chosen cluster, also those without a master. @throws as {@link chosen} */
+  async cluster(choice: BrokerChoice): Promise<BrokerData[]> {
     const brokers = await this.allBrokers(choice)
     const clusters = [...new Set(brokers.map(({ cluster }) => cluster))]
     const { cluster = clusters[0] } = choice
@@ -210,7 +205,7 @@ export class AdminRequests {
    */
   async chosenForListing(choice: BrokerChoice): Promise<BrokerAt[]> {
     if (choice.brokers !== undefined) return this.chosen(choice)
-    const brokers = await (choice.cluster === undefined ? this.allBrokers(choice) : this.#cluster(choice))
+    const brokers = await (choice.cluster === undefined ? this.allBrokers(choice) : this.cluster(choice))
     return brokers.some(({ brokerAddrs }) => brokerAddrs.has(MASTER_ID))
       ? brokers.flatMap(anyOf)
       : brokers.map(requireMaster)
@@ -354,10 +349,7 @@ function requireMaster({ brokerName, brokerAddrs }: BrokerData): BrokerAt {
   )
 }
 
-function slavesOf({ brokerName, brokerAddrs }: BrokerData): BrokerAt[] {
-  return [...brokerAddrs].filter(([id]) => id !== MASTER_ID).map(([, address]) => ({ brokerName, address }))
-}
-
 function anyOf(data: BrokerData): BrokerAt[] {
-  return data.brokerAddrs.has(MASTER_ID) ? [requireMaster(data)] : slavesOf(data).slice(0, 1)
+  if (data.brokerAddrs.has(MASTER_ID)) return [requireMaster(data)]
+  return Array.from(data.brokerAddrs.values(), address => ({ brokerName: data.brokerName, address })).slice(0, 1)
 }

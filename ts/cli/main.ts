@@ -2,6 +2,7 @@
 import { Command, CommanderError } from 'commander'
 import { aclCommand } from './admin/acl.js'
 import { applyCommand, describeCommand } from './admin/apply.js'
+import { chooseCommand } from './admin/choose.js'
 import { clusterCommand } from './admin/cluster.js'
 import { configCommand } from './admin/config.js'
 import { deadLettersCommand } from './admin/dead-letters.js'
@@ -77,6 +78,7 @@ const administration = [
   usersCommand(),
   aclCommand(),
   quotasCommand(),
+  chooseCommand(),
   doctorCommand(),
   checkMigrationCommand(),
   consoleCommand()

@@ -1,12 +1,12 @@
 import type { Admin } from '../admin/admin.js'
+import { examineClusterState } from './cluster-state.js'
 import type { Finding } from './finding.js'
 import { examineQuotas } from './quotas.js'
 import { examineReplication } from './replication.js'
 import { examineSchedules } from './schedules.js'
 import { examineBrokers, examineNameServers } from './servers.js'
-import { examineUsers } from './users.js'
 
-/** Checks name servers, brokers, replication, users, quotas and schedules, and reports the findings of each step as it completes. */
+/** Checks name servers, brokers, replication, the cluster's state, quotas and schedules, and reports the findings of each step as it completes. */
 export async function examineCluster(
   admin: Admin,
   report: (findings: readonly Finding[]) => void
@@ -16,7 +16,7 @@ export async function examineCluster(
   report(await examineBrokers(admin, brokers))
   // Controllers explain why no broker is registered, too. A name server that is down has its own finding.
   if (findings.some(({ level }) => level === 'ok')) report(await examineReplication(admin, brokers))
-  report(await examineUsers(admin))
+  report(await examineClusterState(admin))
   report(await examineQuotas(admin))
   report(await examineSchedules(admin))
   return { hasBrokers: brokers.length > 0, isProxy }

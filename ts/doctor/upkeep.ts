@@ -46,7 +46,7 @@ export function backupOf(who: string, { lastBackupTimestamp }: Runtime): Finding
   return beganMs > 0 ? [ok(`${who} was last backed up ${span(Date.now() - beganMs)} ago`)] : []
 }
 
-/** Settings are not replicated, so a node that was replaced, or down during a change, has others. */
+/** A node has its own value of a setting that was not set for the cluster, or was set on that node afterwards. */
 export function unequalSettings(
   replicas: readonly { readonly address: string; readonly config: Runtime }[]
 ): Finding[] {
@@ -60,7 +60,7 @@ export function unequalSettings(
       const values = own.map(({ address, config }) => `${config[name] ?? 'unset'} at ${address}`)
       return warning(
         `the replicas of ${brokerName} differ in ${name} (${values.join(', ')}), so a failover changes it`,
-        `give ${name} the same value in the broker.conf of every node, and restart those that you change; if the difference comes from config --set, repeat that with --replicas`
+        `set ${name} for the cluster with config --replicas --set; if it needs a restart, give it the same value in the broker.conf of every node`
       )
     })
   })

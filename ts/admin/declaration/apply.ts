@@ -10,12 +10,13 @@ import { placeholderWarnings } from './placeholders.js'
 import { describeQuotas, quotaEntries } from './quotas.js'
 import { describeSchedules, scheduleEntry } from './schedules.js'
 import { type AdminParts, type Entry, type Step, Survey, mapInTurns, withoutDefaults } from './section.js'
+import { describeSettings, settingEntry } from './settings.js'
 import { entriesAt, fieldsAt } from './shape.js'
 import { describeTopics, topicEntry } from './topics.js'
-import type { AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './types.js'
+import type { AnyKind, AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './types.js'
 import { describeUsers, userEntry } from './users.js'
 
-const SECTIONS = { topics: 'any', groups: 'any', users: 'any', quotas: 'any', schedules: 'any' } as const
+const SECTIONS = { topics: 'any', groups: 'any', users: 'any', quotas: 'any', schedules: 'any', settings: 'any' } as const
 const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange', 'onWarning']
 /** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10
@@ -26,13 +27,13 @@ const MASTER_POLL_MS = 100
 export async function apply(
   admin: AdminParts,
   declaration: Declaration,
-  options: ApplyOptions
-): Promise<AppliedChange[]> {
+  options: ApplyOptions<AnyKind>
+): Promise<AppliedChange<AnyKind>[]> {
   checkOptions(options)
   const entries = readEntries(declaration, options.directory ?? '.', admin.caller())
   const { onWarning = (warning: string) => process.emitWarning(warning) } = options
   for (const warning of placeholderWarnings(declaration)) onWarning(warning)
-  const made = new Map<Entry, AppliedChange[]>(entries.map(entry => [entry, []]))
+  const made = new Map<Entry, AppliedChange<AnyKind>[]>(entries.map(entry => [entry, []]))
   for (let deadlineMs: number | undefined; ; await pause(MASTER_POLL_MS)) {
     try {
       await applyEntries(admin, made, options)
@@ -52,8 +53,8 @@ function hasMetMasterChange(error: unknown): boolean {
 /** Adds the changes of each entry to its list. */
 async function applyEntries(
   admin: AdminParts,
-  made: ReadonlyMap<Entry, AppliedChange[]>,
-  { cluster, signal, dryRun, allowDeletions, onChange }: ApplyOptions
+  made: ReadonlyMap<Entry, AppliedChange<AnyKind>[]>,
+  { cluster, signal, dryRun, allowDeletions, onChange }: ApplyOptions<AnyKind>
 ): Promise<void> {
   const entries = [...made.keys()]
   const topics = new Map(
@@ -93,7 +94,7 @@ function inStages<T extends { readonly entry: Entry }>(plans: readonly T[]): T[]
 }
 
 /** A misspelt `dryRun` must not change the cluster. */
-function checkOptions(options: ApplyOptions): void {
+function checkOptions(options: ApplyOptions<AnyKind>): void {
   const unknown = Object.keys(options).find(name => !OPTIONS.includes(name))
   if (unknown !== undefined)
     throw new InvalidArgumentError(`apply() has no option ${unknown}${suggestion(unknown, OPTIONS)}`)
@@ -114,6 +115,7 @@ function readEntries(declaration: Declaration, directory: string, caller: string
   const entries = [
     // Users come first, because clients send to a new broker as soon as it has their topic.
     ...named('users', (path, name, given) => userEntry(path, name, given, directory)),
+    ...named('settings', settingEntry),
     ...named('topics', topicEntry),
     ...named('groups', groupEntry),
     ...quotaEntries(['quotas'], sections['quotas']),
@@ -128,7 +130,7 @@ function readEntries(declaration: Declaration, directory: string, caller: string
   ]
 }
 
-function refuseLoss(path: Path, { action, kind, name, loss }: AppliedChange): void {
+function refuseLoss(path: Path, { action, kind, name, loss }: AppliedChange<AnyKind>): void {
   if (loss !== undefined) throw mistake(path, `to ${action} ${kind} ${name} needs allowDeletions: ${loss}`)
 }
 
@@ -137,7 +139,7 @@ async function* converge(
   path: Path,
   planned: readonly Step[],
   planAgain: () => Promise<Step[]>
-): AsyncGenerator<AppliedChange> {
+): AsyncGenerator<AppliedChange<AnyKind>> {
   let steps = [...planned]
   for (let attempts = 1, step; (step = steps.shift()) !== undefined;) {
     const { change } = step
@@ -171,7 +173,8 @@ export async function describe(admin: AdminParts, { cluster, signal }: DescribeO
     groups: await describeGroups(survey),
     users: await describeUsers(survey),
     quotas: await describeQuotas(survey),
-    schedules: await describeSchedules(survey)
+    schedules: await describeSchedules(survey),
+    settings: await describeSettings(survey)
   }
-  return withoutDefaults(sections, { topics: {}, groups: {}, users: {}, quotas: {}, schedules: {} })
+  return withoutDefaults(sections, { topics: {}, groups: {}, users: {}, quotas: {}, schedules: {}, settings: {} })
 }

@@ -98,7 +98,7 @@ async function lossBy(
 async function planDeletion(survey: Survey, subject: QuotaSubject): Promise<Step[]> {
   if ((await versionsOf(survey, subject)).length === 0) return []
   const loss = 'its limits no longer apply'
-  const run = (): Promise<void> => survey.admin.quotas.delete(subject, survey.where)
+  const run = (): Promise<unknown> => survey.admin.quotas.delete(subject, survey.where)
   return [{ change: { action: 'delete', kind: 'quota', name: quotaSubject(subject), settings: [], loss }, run }]
 }
 

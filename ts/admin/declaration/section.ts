@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { RocketMQError } from '../../errors.js'
 import type { AccessAdmin, AccessChange } from '../access.js'
 import type { BrokerAdmin } from '../brokers.js'
+import type { ClusterAdmin } from '../cluster.js'
 import type { GroupAdmin } from '../groups.js'
 import type { QuotaAdmin } from '../quotas.js'
 import type { AdminRequests, BrokerAt, BrokerChoice } from '../requests.js'
@@ -10,7 +11,7 @@ import type { ScheduleAdmin } from '../schedules.js'
 import type { TopicAdmin } from '../topics.js'
 import { type Path, mistake } from './paths.js'
 import type { Fields } from './shape.js'
-import type { AppliedChange, ChangedSetting } from './types.js'
+import type { AnyKind, AppliedChange, ChangedSetting } from './types.js'
 
 const REQUESTS_AT_ONCE = 16
 
@@ -18,6 +19,7 @@ const REQUESTS_AT_ONCE = 16
 export interface AdminParts {
   readonly requests: AdminRequests
   readonly brokers: BrokerAdmin
+  readonly cluster: ClusterAdmin
   readonly topics: TopicAdmin
   readonly groups: GroupAdmin
   readonly access: AccessAdmin
@@ -62,12 +64,14 @@ export class Survey {
       const masters = await this.brokers()
       if (masters.length === 1) return [this]
       for (const { brokerName, address } of masters) {
-        const [keeper = brokerName] = await requests.replicaGroupsOf(address, this.where)
+        const { stateKeeper, replicaGroups } = await requests.runtimeOf(address, this.where)
+        const keeper = stateKeeper ?? replicaGroups?.split(';')[0] ?? brokerName
         sets.set(keeper, [...(sets.get(keeper) ?? []), brokerName])
       }
-      return sets.size === 1
-        ? [this]
-        : [...sets.values()].map(brokers => new Survey(this.admin, { ...this.where, brokers }))
+      // The keeper comes first, because users are read from the first master, and a further set may have its own version of one.
+      const keeperFirst = ([keeper, names]: [string, string[]]): string[] =>
+ names.toSorted((a, b) => Number(b === keeper) - Number(a === keeper))
+      return [...sets].map(set => new Survey(this.admin, { ...this.where, brokers: keeperFirst(set) }))
     })
   }
 
@@ -80,13 +84,13 @@ export class Survey {
 
 /** A change, and the call that makes it. */
 export interface Step {
-  readonly change: AppliedChange
+  readonly change: AppliedChange<AnyKind>
   /** If it is more exact than the entry's. */
   readonly path?: Path
   run(): Promise<AccessChange | unknown>
 }
 
-/** A declared topic, group, user, quota or schedule that has been checked. */
+/** A declared topic, group, user, quota, schedule or setting that has been checked. */
 export interface Entry {
   readonly path: Path
   readonly isAbsent: boolean

@@ -7,7 +7,7 @@ import type { QuotaName, WhenFull } from '../quota-settings.js'
 import type { AdminCallOptions } from '../requests.js'
 import type { CatchUp, ScheduleMessage, ScheduleTiming } from '../schedule-settings.js'
 import type { TopicSettings } from '../topic-settings.js'
-import type { OutdatedBroker } from '../user-copies.js'
+import type { OutdatedBroker } from '../state-copies.js'
 
 /** Declares that something must not exist. */
 export interface Absent {
@@ -24,7 +24,17 @@ export interface Declaration {
   readonly users?: Declared<UserDeclaration> | undefined
   readonly quotas?: QuotaDeclarations | undefined
   readonly schedules?: Declared<ScheduleDeclaration> | undefined
+  readonly settings?: SettingDeclarations | undefined
 }
+
+/** Settings of all brokers, by their names in `broker.conf`. `null` lets each broker go back to its own value. */
+export type SettingDeclarations = Readonly<Record<string, string | number | boolean | null>>
+
+/** What a declaration without `settings` can change. */
+export type EntryKind = 'topic' | 'group' | 'user' | 'policy' | 'quota' | 'schedule'
+
+/** What any declaration can change. */
+export type AnyKind = EntryKind | 'setting'
 
 /** A topic. */
 export interface TopicDeclaration extends Omit<TopicSettings, 'attributes'> {
@@ -81,9 +91,9 @@ export type ScheduleDeclaration = ScheduleTiming & {
 }
 
 /** One change of `Admin#apply`. */
-export interface AppliedChange {
+export interface AppliedChange<Kind extends AnyKind = EntryKind> {
   readonly action: 'create' | 'update' | 'delete'
-  readonly kind: 'topic' | 'group' | 'user' | 'policy' | 'quota' | 'schedule'
+  readonly kind: Kind
   /** A policy is named like `Topic:Orders of user shop`, and a quota like `user shop`. */
   readonly name: string
   readonly settings: readonly ChangedSetting[]
@@ -93,7 +103,7 @@ export interface AppliedChange {
   readonly loss?: string
   /** How a change of a user or policy may let the user do more, such as `it allows Pub from anywhere`. Absent if it cannot. */
   readonly widens?: string
-  /** The brokers that lack a change of a user or policy so far. Absent if there is none. */
+  /** The brokers that lack a change of a user, policy, quota or setting so far. Absent if there is none. */
   readonly outdatedBrokers?: readonly OutdatedBroker[]
 }
 
@@ -111,7 +121,7 @@ export interface DescribeOptions extends AdminCallOptions {
 }
 
 /** Options of `Admin#apply`. */
-export interface ApplyOptions extends DescribeOptions {
+export interface ApplyOptions<Kind extends AnyKind = EntryKind> extends DescribeOptions {
   /** Returns the changes without making them, also those that need `allowDeletions`. @default false */
   readonly dryRun?: boolean | undefined
   /** Lets it delete what is declared absent, and make changes that drop stored messages. @default false */
@@ -119,7 +129,7 @@ export interface ApplyOptions extends DescribeOptions {
   /** Where the relative paths of password files start. @default the working directory */
   readonly directory?: string | undefined
   /** Called after each change, so that those before a failure are known too. */
-  readonly onChange?: ((change: AppliedChange) => void) | undefined
+  readonly onChange?: ((change: AppliedChange<Kind>) => void) | undefined
   /** Called before the first change for each `${NAME}` in the declaration, which is not expanded. @default `process.emitWarning` */
   readonly onWarning?: ((warning: string) => void) | undefined
 }

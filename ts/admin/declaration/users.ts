@@ -50,7 +50,7 @@ export function userEntry(path: Path, name: string, given: unknown, directory: s
   return { path, isAbsent: false, plan: inEachSet(plan) }
 }
 
-/** Brokers that have joined later lack what the others have. */
+/** Separate brokers, Apache's and the sets of earlier releases each have their own users. */
 function inEachSet(plan: Entry['plan']): Entry['plan'] {
   return async survey => {
     const sets = await survey.sets()

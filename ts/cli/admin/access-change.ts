@@ -1,7 +1,7 @@
 import type { AccessChange } from '../../admin/access.js'
 import { printError } from '../terminal.js'
 
-/** Warns of each broker at which a change of users or policies is not in force yet. */
+/** Warns of each broker at which a change of the cluster's users, quotas or settings is not in force yet. */
 export function warnOfOutdated({ outdatedBrokers }: Pick<AccessChange, 'outdatedBrokers'>): void {
   for (const { brokerName, address, error } of outdatedBrokers) {
     const state =

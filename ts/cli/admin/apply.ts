@@ -1,6 +1,6 @@
 import { dirname } from 'node:path'
 import type { Command } from 'commander'
-import type { AppliedChange, ChangedSetting } from '../../admin/declaration/types.js'
+import type { AnyKind, AppliedChange, ChangedSetting } from '../../admin/declaration/types.js'
 import { counted } from '../../format.js'
 import { print, printError } from '../terminal.js'
 import { warnOfOutdated } from './access-change.js'
@@ -30,7 +30,7 @@ deleted. "rocketmq-native describe" prints what exists in this form:
 /** `rocketmq-native apply` */
 export function applyCommand(): Command {
   return inCluster(adminCommand('apply', 'create and change what a file declares'))
-    .description('Brings topics, groups, users, quotas and schedules to what a file declares. It is safe to repeat.')
+    .description('Brings topics, groups, users, quotas, schedules and settings to what a file declares. It is safe to repeat.')
     .argument('<file>', 'YAML or JSON; - is standard input')
     .option('--dry-run', 'show the changes without making them')
     .option('--check', 'as --dry-run, and exit with 1 if anything differs')
@@ -42,7 +42,7 @@ export function applyCommand(): Command {
 /** `rocketmq-native describe` */
 export function describeCommand(): Command {
   return inCluster(adminCommand('describe', 'print what exists, as a file for apply'))
-    .description('Prints the topics, groups, users, quotas and schedules as YAML for apply, without passwords.')
+    .description('Prints the topics, groups, users, quotas, schedules and settings as YAML for apply, without passwords.')
     .action(describe)
 }
 
@@ -54,7 +54,7 @@ async function apply(file: string, options: Options): Promise<void> {
   const { DeclarationFile } = await import('./declaration-file.js')
   const { cluster, check, allowDeletions, json } = options
   const dryRun = options.dryRun ?? check
-  const onChange = (change: AppliedChange): void => {
+  const onChange = (change: AppliedChange<AnyKind>): void => {
     for (const line of json ? [toJson(change)] : linesOf(change)) print(line)
     warnOfOutdated({ outdatedBrokers: change.outdatedBrokers ?? [] })
   }
@@ -73,10 +73,10 @@ async function apply(file: string, options: Options): Promise<void> {
   }
 }
 
-function linesOf({ action, kind, name, settings, brokers, loss, widens }: AppliedChange): string[] {
+function linesOf({ action, kind, name, settings, brokers, loss, widens }: AppliedChange<AnyKind>): string[] {
   return [
     `${action} ${kind} ${kind === 'quota' ? 'of ' : ''}${name}${brokers === undefined ? '' : ` on ${brokers.join(', ')}`}`,
-    ...settings.map(setting => `  ${settingText(setting, action === 'create')}`),
+    ...settings.map(setting => `  ${settingText(setting, action === 'create' && kind !== 'setting')}`),
     ...(widens === undefined ? [] : [`  + widens access: ${widens}`]),
     ...(loss === undefined ? [] : [`  ! ${loss}`])
   ]

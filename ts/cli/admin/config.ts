@@ -1,11 +1,11 @@
 import { type Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { printableSetting } from '../../admin/properties.js'
-import { toError } from '../../errors.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { pairs } from '../arguments.js'
 import { tableOr } from '../table.js'
 import { printErrorWrapped } from '../terminal.js'
+import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, done, show, withAdmin } from './command.js'
 
@@ -22,7 +22,9 @@ const NOTES = `
 Examples:
   rocketmq-native config                            all settings of the broker
   rocketmq-native config flushDisk reservedTime     only names that contain one of these
-  rocketmq-native config --set fileReservedTime=48  change one while the broker runs`
+  rocketmq-native config --set fileReservedTime=48  change one while the broker runs
+  rocketmq-native config --replicas --set fileReservedTime=720
+                                                    the same for the whole cluster`
 
 /** `rocketmq-native config` */
 export function configCommand(): Command {
@@ -32,7 +34,7 @@ export function configCommand(): Command {
     .option('--name-servers', 'the settings of the name servers instead')
     .option('--set <name=value>', 'change a setting; can be repeated', pairs)
     .addOption(
-      new Option('--replicas', 'with --set: on all replicas of the broker, except standbys').conflicts('nameServers')
+      new Option('--replicas', 'with --set: for the cluster, or all replicas of --broker').conflicts('nameServers')
     )
     .addHelpText('after', NOTES)
     .action(run)
@@ -43,6 +45,7 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
   if (options.replicas && set === undefined) throw new Error('--replicas needs --set')
   await withAdmin(options, async admin => {
     if (set !== undefined) {
+      if (options.replicas) return setForCluster(admin, set, options)
       if (!nameServers) return setOnBroker(admin, set, options)
       await admin.nameServers.updateConfig(set)
       return done(`${Object.keys(set).join(', ')} changed on ${admin.nameServers.addresses.join(', ')}`)
@@ -57,52 +60,40 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
         all.filter(([name]) => hasPart(name, parts)).map(([name, value]) => [name, printableSetting(name, value)])
       )
     }
-    await show(options, chosen, (settings, width) =>
-      tableOr('no such setting', ['SETTING', 'VALUE'], Object.entries(settings), width)
-    )
+    const sources = nameServers ? undefined : await admin.brokers.configSources(await theBroker(admin, options))
+    await show(options, chosen, (settings, width) => {
+      const rows = Object.entries(settings)
+      if (sources === undefined) return tableOr('no such setting', ['SETTING', 'VALUE'], rows, width)
+      const withSources = rows.map(([name, value]) => [name, value, sources[name] ?? 'default'])
+      return tableOr('no such setting', ['SETTING', 'VALUE', 'FROM'], withSources, width)
+    })
   })
 }
 
-/** Settings are not replicated, so a change on one replica ends with its role. */
 async function setOnBroker(admin: Admin, set: Settings, options: Options): Promise<void> {
   const broker = await theBroker(admin, options)
-  const registered = async (): Promise<BrokerData | undefined> =>
-    (await admin.brokers.list()).find(
-      ({ brokerName, brokerAddrs }) => brokerName === broker || [...brokerAddrs.values()].includes(broker)
-    )
-  if (options.replicas) {
-    const known = await registered()
-    if (known === undefined) throw new Error(`no name server lists the broker ${broker}, so its replicas are unknown`)
-    return setOnReplicas(admin, set, known)
-  }
   await admin.brokers.updateConfig(broker, set)
   done(`${Object.keys(set).join(', ')} changed on ${broker}`)
   // A broker that is named by its address needs no name server, so only the warning depends on one.
-  const known = await registered().catch(() => undefined)
+  const known = await registered(admin, broker).catch(() => undefined)
   if (known !== undefined && known.brokerAddrs.size > 1)
     printErrorWrapped(`warning: the other replicas of ${known.brokerName} are unchanged; --replicas changes all`)
 }
 
-/** Changes as many as it can. @throws Error that names the others */
-async function setOnReplicas(admin: Admin, set: Settings, { brokerName, brokerAddrs }: BrokerData): Promise<void> {
-  // Name servers forget a replica that is down, but a controller does not.
-  const isElected = (await admin.replicas.controllers()).some(({ brokerNames }) => brokerNames?.includes(brokerName))
-  const replicas = isElected ? (await admin.replicas.get(brokerName)).replicas : []
-  const failures: string[] = []
-  for (const address of new Set([...brokerAddrs.values(), ...replicas.map(each => each.address)])) {
-    try {
-      // A standby often differs on purpose, such as by a longer retention.
-      if ((await admin.brokers.config(address))['asyncLearner'] === 'true') {
-        done(`the standby ${address} is left as it is; --broker ${address} changes it`)
-        continue
-      }
-      await admin.brokers.updateConfig(address, set)
-      done(`${Object.keys(set).join(', ')} changed on ${address}`)
-    } catch (error) {
-      failures.push(`${address}: ${toError(error).message}`)
-    }
-  }
-  if (failures.length > 0) throw new Error(`some replicas of ${brokerName} may be unchanged: ${failures.join('; ')}`)
+async function setForCluster(admin: Admin, set: Settings, options: Options): Promise<void> {
+  const known = options.broker === undefined ? undefined : await registered(admin, options.broker)
+  if (options.broker !== undefined && known === undefined)
+    throw new Error(`no name server lists the broker ${options.broker}, so its replicas are unknown`)
+  const broker = known?.brokerName
+  warnOfOutdated(await admin.cluster.updateSettings(set, { broker }))
+  done(`${Object.keys(set).join(', ')} changed for ${broker === undefined ? 'the cluster' : `the replicas of ${broker}`}`)
+}
+
+/** @param broker a name or an address */
+async function registered(admin: Admin, broker: string): Promise<BrokerData | undefined> {
+  return (await admin.brokers.list()).find(
+    ({ brokerName, brokerAddrs }) => brokerName === broker || [...brokerAddrs.values()].includes(broker)
+  )
 }
 
 function hasPart(name: string, parts: readonly string[]): boolean {

@@ -6,6 +6,7 @@ import { quotaAmount, quotaState, quotaSubject } from '../../format.js'
 import { nonBlank } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
+import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions, BrokerFlags } from './command.js'
 import {
   addDefaultCommand,
@@ -164,13 +165,13 @@ async function set(options: SetOptions): Promise<void> {
       if (whenFull === 'dropOldest' || before.some(each => each.whenFull === 'dropOldest'))
         await confirm(`Drop the oldest messages of topic ${topic} whenever it is above its size, read or not?`, options)
     }
-    await admin.quotas.set(subject, { ...limits, whenFull }, where(options))
+    warnOfOutdated(await admin.quotas.set(subject, { ...limits, whenFull }, where(options)))
   })
   done(`the quota of ${quotaSubject(subject)} was set`)
 }
 
 async function remove(options: Options): Promise<void> {
   const subject = subjectOf(options)
-  await withAdmin(options, admin => admin.quotas.delete(subject, where(options)))
+  warnOfOutdated(await withAdmin(options, admin => admin.quotas.delete(subject, where(options))))
   done(`${quotaSubject(subject)} has no quota of its own now`)
 }

@@ -22,7 +22,10 @@ const MAX_TAKE_OVERS: usize = 1_000;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterSetting {
     pub(crate) key: String,
+    /// As a broker shows it.
     pub(crate) value: String,
+    /// As it was written, so that a declaration can tell that it is set.
+    pub(crate) given: String,
     pub(crate) broker: Option<String>,
     /// The keeper's value without it. A standby that has another one differs on purpose.
     pub(crate) instead_of: String,

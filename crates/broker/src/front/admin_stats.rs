@@ -55,6 +55,7 @@ pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'
 
 pub(super) fn get_broker_runtime_info(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
     let mut table = runtime_info(core)?;
+    table.insert("stateKeeper".to_owned(), front.state.keeper());
     if let Some((file, seconds)) = front.certificates.expiries().into_iter().min_by_key(|(_, seconds)| *seconds) {
         table.insert("certificateFile".to_owned(), file);
         table.insert("certificateExpiryTimestamp".to_owned(), (seconds * 1_000).to_string());

@@ -39,6 +39,13 @@ pub fn sources(core: &Core) -> BTreeMap<String, Source> {
     sources
 }
 
+/// The settings that were set for all brokers, as they were written.
+pub fn of_cluster(core: &Core) -> BTreeMap<String, String> {
+    let copy = core.meta.cluster.lock();
+    let for_all = copy.record.settings.iter().filter(|setting| setting.broker.is_none());
+    for_all.map(|setting| (setting.key.clone(), setting.given.clone())).collect()
+}
+
 /// Applies lines of a broker.conf, all or none. Calls `then` when they are on disk and the name servers have any
 /// changed routes.
 pub fn update(core: &Core, text: &str, mut then: Written) -> Result<(), Refusal> {

@@ -1,5 +1,6 @@
 //! Which brokers follow the keeper and where sets differ, for the result of a change and for `doctor`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -35,6 +36,8 @@ struct Difference {
 pub(super) struct Members {
     /// The names of all replica groups that follow, and the keeper's.
     groups: Vec<String>,
+    /// The name of its set, for each group of a further set.
+    sets: BTreeMap<String, String>,
     replicas: Vec<Member>,
     differences: Vec<Difference>,
 }
@@ -49,7 +52,9 @@ impl ClusterState {
         let mut differences: Vec<_> =
             users.differences().map(|(name, set)| difference(format!("User:{name}"), set)).collect();
         drop(users);
+        let mut set_of_group = BTreeMap::new();
         for (name, set) in sets {
+            set_of_group.extend(set.groups.iter().map(|group| (group.clone(), name.clone())));
             groups.extend(set.groups);
             differences.extend(set.quotas.keys().map(|subject| difference(format!("Quota:{subject}"), &name)));
         }
@@ -63,7 +68,7 @@ impl ClusterState {
             }
         }
         drop(responses);
-        Members { groups, replicas: self.members.lock().clone(), differences }
+        Members { groups, sets: set_of_group, replicas: self.members.lock().clone(), differences }
     }
 }
 

@@ -106,18 +106,13 @@ fn set_settings(
     values: BTreeMap<String, Option<String>>,
     broker: Option<&String>,
 ) -> Result<(), Refusal> {
-    for (key, value) in values {
-        let (value, instead_of) = core.meta.live_config.check(&key, value.as_deref()).map_err(settings::refusal)?;
+    for (key, given) in values {
+        let (value, instead_of) = core.meta.live_config.check(&key, given.as_deref()).map_err(settings::refusal)?;
         // A value for all brokers replaces those for single ones.
         record.settings.retain(|other| other.key != key || (broker.is_some() && other.broker.as_ref() != broker));
-        if let Some(value) = value {
-            record.settings.push(ClusterSetting {
-                key,
-                value,
-                broker: broker.cloned(),
-                instead_of,
-                change: record.changes,
-            });
+        if let (Some(value), Some(given)) = (value, given) {
+            let (broker, change) = (broker.cloned(), record.changes);
+            record.settings.push(ClusterSetting { key, value, given, broker, instead_of, change });
         }
     }
     limits::check(record.settings.len(), MAX_SETTINGS, "settings of the cluster")
