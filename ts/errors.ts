@@ -3,6 +3,7 @@
  *
  * @packageDocumentation
  */
+import { type RefusalCause, causeOf, quotaOf } from './causes.js'
 import { isDate, isError } from './realm.js'
 
 /** All values of `RocketMQError.code`. Branch on these, not on error messages. */
@@ -152,20 +153,6 @@ const RETRYABLE_RESPONSE_CODES: ReadonlySet<number> = new Set([2, 14, 215, 1500]
 /** Apache's servers end many remarks with this link, whatever the cause (`common/help/FAQUrl.java#suggestTodo`). */
 const FAQ_LINK = /\s*See https?:\/\/rocketmq\.apache\.org\S* for further details\./
 
-/** The start of a remark with which this package's broker names a quota. */
-const QUOTA_PREFIX = /^\[QUOTA (\w+)\]/
-
-/** For a topic, a group, a user and a policy. */
-const NOT_FOUND_RESPONSE_CODES: ReadonlySet<number> = new Set([17, 26, 3001, 3002])
-
-/** Changes of users and policies (3001 to 3010) fail with one code, so only the text tells: that of our broker, or that of Apache's. */
-function reasonOf(responseCode: number, remark: string, requestCode: number): ErrorReason | undefined {
-  if (NOT_FOUND_RESPONSE_CODES.has(responseCode)) return 'notFound'
-  if (responseCode !== 1 || requestCode < 3001 || requestCode > 3010) return undefined
-  if (/^User:.* already exists$|\buser is existed/s.test(remark)) return 'exists'
-  return /^User:.* (?:does not exist$|has no policy for )|\bis not exist/s.test(remark) ? 'notFound' : undefined
-}
-
 /** A broker or name server returned an error. */
 export class BrokerError extends RocketMQError {
   readonly code = 'RMQ_BROKER'
@@ -180,20 +167,40 @@ export class BrokerError extends RocketMQError {
   readonly requestCode: number
   /** The limit that refused the request, such as `sendMessagesPerSecond`. Absent for any other cause. */
   declare readonly quota?: string
+  readonly #refusalCause: RefusalCause | undefined
 
-  constructor(responseCode: number, remark: string | undefined, brokerAddr: string, requestCode: number) {
+  /** @param fields those of the response */
+  constructor(
+    responseCode: number,
+    remark: string | undefined,
+    brokerAddr: string,
+    requestCode: number,
+    fields: Readonly<Record<string, string>> = {}
+  ) {
+    const cause = causeOf({ responseCode, requestCode, remark: remark ?? '', fields })
     const why = remark?.replace(FAQ_LINK, '').trim() || 'no reason was given'
     super(`${brokerAddr} rejected the request: ${why} (response code ${responseCode}, request code ${requestCode})`, {
-      reason: reasonOf(responseCode, remark ?? '', requestCode)
+      reason: cause === 'exists' || cause === 'notFound' ? cause : undefined
     })
+    this.#refusalCause = cause
     this.responseCode = responseCode
     this.remark = remark ?? ''
     this.brokerAddr = brokerAddr
     this.requestCode = requestCode
     this.retryable = RETRYABLE_RESPONSE_CODES.has(responseCode)
-    const quota = QUOTA_PREFIX.exec(this.remark)?.[1]
+    const quota = quotaOf(this.remark)
     if (quota !== undefined) this.quota = quota
   }
+
+  /** See {@link hasCause}. @internal */
+  get refusalCause(): RefusalCause | undefined {
+    return this.#refusalCause
+  }
+}
+
+/** Whether an error is a server's refusal with this cause. @internal */
+export function hasCause(error: unknown, cause: RefusalCause): boolean {
+  return error instanceof BrokerError && error.refusalCause === cause
 }
 
 /** No usable route: the name servers are unreachable, or the topic is unknown or has no usable queue. */

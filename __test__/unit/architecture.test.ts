@@ -21,6 +21,7 @@ const LAYERS = [
 /** May be imported from anywhere. */
 const EVERYWHERE = new Set([
   'errors',
+  'causes',
   'options',
   'diagnostics',
   'abort-listeners',

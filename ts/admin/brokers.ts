@@ -218,7 +218,7 @@ export class BrokerAdmin {
 
   async #invokeChosen(code: number, where: BrokerChoice): Promise<void> {
     const brokers = await this.#requests.chosen(where)
-    await Promise.all(brokers.map(({ address }) => this.#requests.invoke(address, code, {}, where)))
+    await Promise.all(brokers.map(broker => this.#requests.invokeMaster(broker, code, {}, where)))
   }
 }
 

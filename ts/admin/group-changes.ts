@@ -77,7 +77,11 @@ export async function createGroup(
   checkSupported(requests, brokers, settings)
   if (setsLimit(settings)) await checkHasLimits(requests, name, brokers, options)
   if (settings.liteParent !== undefined) await checkParent(requests, settings.liteParent, options)
-  await Promise.all(brokers.map(({ address }) => putGroup(requests, address, body, options)))
+  await Promise.all(
+    brokers.map(broker =>
+      requests.onMaster(broker, options, ({ address }) => putGroup(requests, address, body, options))
+    )
+  )
 }
 
 export function checkSupported(

@@ -129,11 +129,15 @@ export class GroupAdmin {
         where
       )
     await Promise.all(
-      brokers.map(async ({ address }, at) => {
-        const config = present[at]
-        if (config !== undefined)
-          await putGroup(this.#requests, address, { ...config.members, ...changes, attributes: attributes[at] }, where)
-      })
+      brokers.map((broker, at) =>
+        this.#requests.onMaster(broker, where, async ({ address }, isRepeat) => {
+          // The next master may have the change already, and would refuse to remove an attribute again.
+          const config = isRepeat ? await this.#find(group, address, where) : present[at]
+          if (config === undefined) return
+          const open = isRepeat ? attributeChanges(group, settings, config.textEntries('attributes')) : attributes[at]
+          await putGroup(this.#requests, address, { ...config.members, ...changes, attributes: open }, where)
+        })
+      )
     )
   }
 
@@ -154,8 +158,8 @@ export class GroupAdmin {
       })
     }
     await Promise.all(
-      brokers.map(({ address }) =>
-        this.#requests.invoke(address, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
+      brokers.map(broker =>
+        this.#requests.invokeMaster(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
       )
     )
     this.#seen.delete(group)
@@ -257,9 +261,9 @@ export class GroupAdmin {
   async readable(group: string, topic: string, readable?: boolean, where: BrokerChoice = {}): Promise<boolean> {
     const fields = { group: checkedGroup(group), topic, readable }
     const responses = await Promise.all(
-      (await this.#requests.chosen(where, 'shared')).map(async ({ address }) => {
-        const { body } = await this.#requests.invoke(
-          address,
+      (await this.#requests.chosen(where, 'shared')).map(async broker => {
+        const { body } = await this.#requests.invokeMaster(
+          broker,
           RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
           { fields },
           where
@@ -284,8 +288,8 @@ export class GroupAdmin {
     if (mode !== 'PULL' && mode !== 'POP') throw new InvalidArgumentError('the mode must be PULL or POP')
     const body = { consumerGroup: checkedGroup(group), topic, mode, popShareQueueNum: where.popShareQueueNum ?? 0 }
     await Promise.all(
-      (await this.#requests.chosen(where, 'shared')).map(({ address }) =>
-        this.#requests.invoke(address, RequestCode.SET_MESSAGE_REQUEST_MODE, { body }, where)
+      (await this.#requests.chosen(where, 'shared')).map(broker =>
+        this.#requests.invokeMaster(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, { body }, where)
       )
     )
   }

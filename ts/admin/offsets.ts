@@ -1,12 +1,13 @@
 import type Long from 'long'
 import { checkQueue, toTimestamp } from '../client/queue-queries.js'
 import { checkTopic } from '../client/validators.js'
-import { InvalidArgumentError, NotSupportedError, RouteError, toError } from '../errors.js'
+import { InvalidArgumentError, NotSupportedError, RouteError, hasCause } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import type { LongLike } from '../message/record.js'
 import { toLong } from '../message/record.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
+import { whileMasterMoves } from './moving-master.js'
 import { ResponseBody } from './response-body.js'
 import { isNativeBroker } from './runtime-info.js'
 import type { BrokerAdmin } from './brokers.js'
@@ -126,7 +127,11 @@ export class OffsetAdmin {
     })
     await this.#checkReachesAll(group, members, brokers, options)
     await this.#checkResetsLite(group, topic, brokers, options)
-    const positions = await Promise.all(brokers.map(broker => this.#reset(broker, group, topic, timestamp, options)))
+    const positions = await Promise.all(
+      brokers.map(broker =>
+        this.#requests.onMaster(broker, options, master => this.#reset(master, group, topic, timestamp, options))
+      )
+    )
     return positions.flat().sort((a, b) => compareMessageQueues(a.queue, b.queue))
   }
 
@@ -175,8 +180,11 @@ export class OffsetAdmin {
       throw new InvalidArgumentError(`${queue.toString()} has offsets ${min} to ${max}, so ${wanted} is out of range`)
     }
     await this.#checkMovable(group, [{ brokerName: queue.brokerName, address }], options)
-    await this.#store(address, group, queue, wanted, options)
-    await this.#move(address, group, queue, wanted, options)
+    await whileMasterMoves(this.#requests.limits(options), async isRepeat => {
+      const master = isRepeat ? await this.#requests.masterAddress(queue, options) : address
+      await this.#store(master, group, queue, wanted, options)
+      await this.#move(master, group, queue, wanted, options)
+    })
   }
 
   /**
@@ -210,7 +218,7 @@ export class OffsetAdmin {
     }
     const fields = { srcGroup: from, destGroup: to, topic, offline: options.offline ?? false }
     await Promise.all(
-      brokers.map(({ address }) => this.#requests.invoke(address, RequestCode.CLONE_GROUP_OFFSET, { fields }, options))
+      brokers.map(broker => this.#requests.invokeMaster(broker, RequestCode.CLONE_GROUP_OFFSET, { fields }, options))
     )
     // The copy alone does not last: running members overwrite it, and so does a reset that no member has fetched yet.
     const [{ queues }, stats] = await Promise.all([
@@ -218,10 +226,11 @@ export class OffsetAdmin {
       this.#topics.stats(topic, options)
     ])
     const oldest = new Map(stats.queues.map(({ queue, minOffset: min }) => [queue.key, min]))
-    for (const { brokerName, address } of brokers.filter((_broker, at) => consumed[at])) {
-      for (const { queue, consumerOffset } of queues.filter(each => each.queue.brokerName === brokerName)) {
+    for (const broker of brokers.filter((_broker, at) => consumed[at])) {
+      for (const { queue, consumerOffset } of queues.filter(each => each.queue.brokerName === broker.brokerName)) {
         const min = oldest.get(queue.key) ?? consumerOffset
-        await this.#move(address, to, queue, min.gt(consumerOffset) ? min : consumerOffset, options)
+        const offset = min.gt(consumerOffset) ? min : consumerOffset
+        await this.#requests.onMaster(broker, options, ({ address }) => this.#move(address, to, queue, offset, options))
       }
     }
   }
@@ -331,6 +340,7 @@ export class OffsetAdmin {
     } catch (error) {
       // There is no member to notify.
       if (hasResponseCode(error, ResponseCode.CONSUMER_NOT_ONLINE, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST)) return
+      if (hasCause(error, 'notMaster')) throw error
       // A broker that leaves resets to the members fails before it looks for them, when another queue has no offset.
       if (!hasResponseCode(error, ResponseCode.SYSTEM_ERROR) || (await this.#resetsItself(address, options)))
         throw error
@@ -361,8 +371,7 @@ export class OffsetAdmin {
         return this.#resetOffline(broker, group, topic, timestamp, options)
       // A broker that leaves resets to the members refuses while a queue has no stored offset, as those of new and of
       // broadcasting groups do (`broker/client/net/Broker2Client.java#resetOffset`).
-      const lacksOffset =
-        hasResponseCode(error, ResponseCode.SYSTEM_ERROR) && toError(error).message.includes(`<${group}> not exist`)
+      const lacksOffset = hasResponseCode(error, ResponseCode.SYSTEM_ERROR) && hasCause(error, 'noOffset')
       if (!lacksOffset || (await this.#groups.config(group, broker.address, options)) === undefined) throw error
     }
     const stored = await this.#resetOffline(broker, group, topic, timestamp, options)

@@ -1,4 +1,4 @@
-import { BrokerError } from '../errors.js'
+import { hasCause } from '../errors.js'
 import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests } from './requests.js'
 
@@ -16,8 +16,7 @@ export interface PagedTable {
 }
 
 /** Apache's broker counts the table and then copies it, and fails if an entry was deleted in between. */
-const isTornPage = (error: unknown): boolean =>
-  error instanceof BrokerError && error.remark.includes('IndexOutOfBoundsException')
+const isTornPage = (error: unknown): boolean => hasCause(error, 'tornPage')
 
 /**
  * Yields the values of a table, page by page (`client/impl/MQClientAPIImpl.java#getAllTopicConfig`). If the table changes

@@ -17,6 +17,7 @@ import { MASTER_ID, PermName, parseClusterInfo } from '../route/topic-route-data
 import { retryTopicOf } from '../message/topics.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { isBefore5 } from '../remoting/version.js'
+import { whileMasterMoves } from './moving-master.js'
 import { ResponseBody } from './response-body.js'
 import { isLogical, realBroker } from '../route/logical-queues.js'
 
@@ -103,6 +104,30 @@ export class AdminRequests {
     const response = await supported(address, request)
     this.#versions.set(address, response.version)
     return response
+  }
+
+  /**
+   * Does something that is safe to repeat on a broker's master, and follows the master if it moves meanwhile. A broker that was
+   * given by its address stays the same process.
+   */
+  onMaster<T>(
+    broker: BrokerAt,
+    options: AdminCallOptions,
+    attempt: (master: BrokerAt, isRepeat: boolean) => Promise<T>
+  ): Promise<T> {
+    return whileMasterMoves(this.limits(options), async isRepeat =>
+      attempt(isRepeat ? await this.broker(broker.brokerName, options) : broker, isRepeat)
+    )
+  }
+
+  /** As {@link invoke}, for a request that is safe to repeat; see {@link onMaster}. */
+  invokeMaster(
+    broker: BrokerAt,
+    code: number,
+    request: RequestParts,
+    options: AdminCallOptions
+  ): Promise<RemotingCommand> {
+    return this.onMaster(broker, options, ({ address }) => this.invoke(address, code, request, options))
   }
 
   /**

@@ -223,19 +223,24 @@ export function sumOf(parts: readonly StoredMessages[]): StoredMessages {
 
 async function invoke(
   requests: AdminRequests,
-  { brokerName, address }: BrokerAt,
+  broker: BrokerAt,
   code: number,
   fields: { readonly topic: string; readonly before: number | undefined; readonly waiting?: boolean },
   options: AdminCallOptions
 ): Promise<ResponseBody> {
   try {
-    return ResponseBody.parse('the stored messages', (await requests.invoke(address, code, { fields }, options)).body)
+    return ResponseBody.parse(
+      'the stored messages',
+      (await requests.invokeMaster(broker, code, { fields }, options)).body
+    )
   } catch (cause) {
     if (!(cause instanceof NotSupportedError)) throw cause
     const limitation =
       fields.before === undefined
         ? `does not report the retention and size of topic ${fields.topic}`
         : `cannot purge topic ${fields.topic}; reset the offsets of its groups instead`
-    throw new NotSupportedError(`broker ${brokerName} is Apache's or an earlier release, and ${limitation}`, { cause })
+    throw new NotSupportedError(`broker ${broker.brokerName} is Apache's or an earlier release, and ${limitation}`, {
+      cause
+    })
   }
 }

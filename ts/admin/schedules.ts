@@ -59,7 +59,7 @@ export class ScheduleAdmin {
     const { topic } = settings.message
     const put = async (broker: BrokerAt, firesOn: string, keepBroker = false): Promise<void> => {
       const request = { fields: { name, topic, keepBroker }, body: { ...definition, firesOn } }
-      await this.#requests.invoke(broker.address, RequestCode.SET_SCHEDULE, request, options)
+      await this.#requests.invokeMaster(broker, RequestCode.SET_SCHEDULE, request, options)
     }
     const { brokers, entries } = await this.#find(name, options)
     const route = await this.#requests.instance.nameServerApi.getTopicRoute(topic, this.#requests.limits(options))
@@ -133,8 +133,8 @@ export class ScheduleAdmin {
       throw new RouteError(`schedule ${name} cannot be deleted: ${entry.info.problem}`)
     // Also where it is absent: an earlier deletion may not be confirmed yet.
     const request = { fields: { name, topic: entry?.info.topic } }
-    for (const { address } of survey.brokers)
-      await this.#requests.invoke(address, RequestCode.DELETE_SCHEDULE, request, options)
+    for (const broker of survey.brokers)
+      await this.#requests.invokeMaster(broker, RequestCode.DELETE_SCHEDULE, request, options)
     return entry !== undefined
   }
 
@@ -144,7 +144,7 @@ export class ScheduleAdmin {
     if (entry === undefined) throw new RouteError(`schedule ${name} does not exist`, { reason: 'notFound' })
     if (!isFiring(entry)) throw new RouteError(`schedule ${name} cannot be changed: ${entry.info.problem}`)
     for (const { broker } of survey.entries)
-      await this.#requests.invoke(broker.address, RequestCode.PAUSE_SCHEDULE, { fields: { name, paused } }, options)
+      await this.#requests.invokeMaster(broker, RequestCode.PAUSE_SCHEDULE, { fields: { name, paused } }, options)
   }
 
   /** The broker for a new schedule: the first that has its topic. */
@@ -184,7 +184,7 @@ export class ScheduleAdmin {
   }
 
   async #query(broker: BrokerAt, code: number, request: RequestParts, options: AdminCallOptions): Promise<Entry[]> {
-    const response = await this.#requests.invoke(broker.address, code, request, options)
+    const response = await this.#requests.invokeMaster(broker, code, request, options)
     const bodies = ResponseBody.parse('the schedules', response.body).objects('schedules')
     return bodies.map(body => ({ broker, body, info: decodeInfo(body, broker.brokerName) }))
   }

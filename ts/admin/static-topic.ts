@@ -74,7 +74,12 @@ export async function putStaticTopic(
       force: false
     }
     const body = { topic, scope: '__global__', totalQueues: queues, bname, epoch, dirty: false, hostedQueues }
-    await requests.invoke(address, RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, { fields, body }, where)
+    await requests.invokeMaster(
+      { brokerName: bname, address },
+      RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC,
+      { fields, body },
+      where
+    )
   }
 }
 

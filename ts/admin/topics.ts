@@ -1,7 +1,7 @@
 import type Long from 'long'
 import { checkQueue } from '../client/queue-queries.js'
 import { checkNotSystemTopic, checkTopic, isSystemTopic } from '../client/validators.js'
-import { BrokerError, InvalidArgumentError, NotSupportedError } from '../errors.js'
+import { BrokerError, InvalidArgumentError, NotSupportedError, hasCause } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { compareMessageQueues, compareText } from '../message/message-queue.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
@@ -18,14 +18,7 @@ import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
 import { withoutUnchangedAttributes } from './topic-attributes.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
-import {
-  RETENTION_ATTRIBUTE,
-  TOPIC_DEFAULTS,
-  checkRetention,
-  checkTopicSettings,
-  topicConfig,
-  wantedConfig
-} from './topic-settings.js'
+import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, topicConfig, wantedConfig } from './topic-settings.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../message/topics.js'
 
 /** The offset range of a queue (`remoting/protocol/admin/TopicOffset.java`). */
@@ -185,14 +178,14 @@ export class TopicAdmin {
     const changes = withoutUnchangedAttributes(settings, present)
     const configs = present.map(config => wantedConfig(config, changes))
     for (const config of configs) checkTopicSettings(config)
-    await this.#put(brokers, configs, where)
+    const masters = await this.#put(brokers, configs, where)
     if (
       configs.some(
         (config, at) =>
           config.writeQueueNums < present[at]!.writeQueueNums || config.readQueueNums < present[at]!.readQueueNums
       )
     ) {
-      await Promise.all(brokers.map((broker, at) => this.#checkQueues(broker, configs[at]!, where)))
+      await Promise.all(masters.map((broker, at) => this.#checkQueues(broker, configs[at]!, where)))
     }
   }
 
@@ -243,8 +236,8 @@ export class TopicAdmin {
         logicalQueues === undefined ? reachOf(topic) : 'each'
       )
       await Promise.all(
-        brokers.map(({ address }) =>
-          this.#requests.invoke(address, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
+        brokers.map(broker =>
+          this.#requests.invokeMaster(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { fields: { topic } }, options)
         )
       )
       const fields = { topic, clusterName: cluster }
@@ -349,35 +342,63 @@ export class TopicAdmin {
     }
   }
 
-  /** `tools/command/topic/UpdateTopicSubCommand.java` */
-  async #put(brokers: readonly BrokerAt[], configs: readonly WantedConfig[], options: AdminCallOptions): Promise<void> {
+  /** `tools/command/topic/UpdateTopicSubCommand.java`. @returns the masters that have confirmed it */
+  async #put(
+    brokers: readonly BrokerAt[],
+    configs: readonly WantedConfig[],
+    options: AdminCallOptions
+  ): Promise<BrokerAt[]> {
     if (configs.some(({ attributes = {} }) => Object.keys(attributes).length > 0)) {
       this.#requests.require5x(brokers, 'topic attributes, such as message.type')
     }
-    await Promise.all(
-      brokers.map(({ brokerName, address }, at) => {
-        const { attributes = {}, ...config } = configs[at]!
-        const changes = Object.entries(attributes).map(([key, value]) =>
-          value === undefined ? `-${key}` : `+${key}=${value}`
-        )
-        const more = {
-          defaultTopic: DEFAULT_TOPIC,
-          topicFilterType: 'SINGLE_TAG',
-          attributes: changes.join(',') || undefined
-        }
-        return this.#requests
-          .invoke(address, RequestCode.UPDATE_AND_CREATE_TOPIC, { fields: { ...config, ...more } }, options)
-          .catch((cause: unknown) => {
-            if (!(cause instanceof BrokerError && cause.remark.includes(`unsupported key: ${RETENTION_ATTRIBUTE}`)))
-              throw cause
-            throw new NotSupportedError(
-              `broker ${brokerName} is Apache's or an earlier release, and cannot give topic ${config.topic} a retention of its own; its fileReservedTime applies to all topics`,
-              { cause }
-            )
-          })
-      })
+    const masters = await Promise.all(
+      brokers.map((broker, at) =>
+        this.#requests.onMaster(broker, options, async (master, isRepeat) => {
+          const config = isRepeat ? await this.#stillWanted(master, configs[at]!, options) : configs[at]!
+          await this.#putOn(master, config, options)
+          return master
+        })
+      )
     )
-    if (!configs.some(({ order }) => order)) return
+    if (configs.some(({ order }) => order)) await this.#listAsOrdered(masters, configs, options)
+    return masters
+  }
+
+  /** Leaves out the changes of attributes that an earlier attempt has made, because brokers refuse some of them a second time. */
+  async #stillWanted(master: BrokerAt, config: WantedConfig, options: AdminCallOptions): Promise<WantedConfig> {
+    if (!(await this.#has(config.topic, master, options))) return config
+    const present = await this.#config(config.topic, master.address, options)
+    const open = Object.entries(config.attributes ?? {}).filter(([key, value]) => present.attributes[key] !== value)
+    return { ...config, attributes: Object.fromEntries(open) }
+  }
+
+  async #putOn({ brokerName, address }: BrokerAt, wanted: WantedConfig, options: AdminCallOptions): Promise<void> {
+    const { attributes = {}, ...config } = wanted
+    const changes = Object.entries(attributes).map(([key, value]) =>
+      value === undefined ? `-${key}` : `+${key}=${value}`
+    )
+    const fields = {
+      ...config,
+      defaultTopic: DEFAULT_TOPIC,
+      topicFilterType: 'SINGLE_TAG',
+      attributes: changes.join(',') || undefined
+    }
+    try {
+      await this.#requests.invoke(address, RequestCode.UPDATE_AND_CREATE_TOPIC, { fields }, options)
+    } catch (cause) {
+      if (!hasCause(cause, 'noTopicRetention')) throw cause
+      throw new NotSupportedError(
+        `broker ${brokerName} is Apache's or an earlier release, and cannot give topic ${config.topic} a retention of its own; its fileReservedTime applies to all topics`,
+        { cause }
+      )
+    }
+  }
+
+  async #listAsOrdered(
+    brokers: readonly BrokerAt[],
+    configs: readonly WantedConfig[],
+    options: AdminCallOptions
+  ): Promise<void> {
     const { topic } = configs[0]!
     // The name servers' list has an entry for each broker. Those of brokers that this call does not change are kept
     // (`DefaultMQAdminExtImpl.java#createOrUpdateOrderConf`).

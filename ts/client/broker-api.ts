@@ -1,4 +1,5 @@
 import Long from 'long'
+import { isCommitIgnored } from '../causes.js'
 import { BrokerError, ProtocolError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
@@ -192,7 +193,8 @@ export class BrokerApi {
     const response = await this.#remoting.invoke(address, { code, extFields }, options)
     const generation = Number(response.extFields['generation']) || undefined
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return { offset: undefined, generation }
-    if (response.code !== ResponseCode.SUCCESS) throw new BrokerError(response.code, response.remark, address, code)
+    if (response.code !== ResponseCode.SUCCESS)
+      throw new BrokerError(response.code, response.remark, address, code, response.extFields)
     const offset = offsetOf(response, address, code)
     const isAmbiguous = !zeroIfNotFound && offset.isZero() && response.version < VERSION_5
     const isMissing = isAmbiguous && (await this.#hasNoOffset(address, consumerGroup, mq, options))
@@ -225,7 +227,7 @@ export class BrokerApi {
   ): Promise<boolean> {
     const fields = { consumerGroup, ...queueFields(mq), commitOffset, ...(generation !== undefined && { generation }) }
     const { remark } = await this.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields, options)
-    return remark !== 'Offset has been previously reset'
+    return !isCommitIgnored(remark)
   }
 
   /** GET_CONSUMER_LIST_BY_GROUP (38): the ids of all clients of a group. */
@@ -380,7 +382,7 @@ export class BrokerApi {
     const request = body === undefined ? { code, extFields } : { code, extFields, body }
     const response = await this.#remoting.invoke(address, request, options)
     if (response.code !== ResponseCode.SUCCESS) {
-      throw new BrokerError(response.code, response.remark, address, code)
+      throw new BrokerError(response.code, response.remark, address, code, response.extFields)
     }
     return response
   }

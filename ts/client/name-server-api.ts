@@ -62,7 +62,7 @@ export class NameServerApi {
     const { address, response } = await this.#invoke(code, { topic, tellWhenKnown: 'true' }, options)
     if (response.code === ResponseCode.TOPIC_NOT_EXIST) return undefined
     if (response.code === ResponseCode.SUCCESS) return readRoute(topic, address, response.body)
-    const error = new BrokerError(response.code, response.remark, address, code)
+    const error = new BrokerError(response.code, response.remark, address, code, response.extFields)
     if (response.code !== ResponseCode.NO_PERMISSION) throw error
     throw new RouteError(
       `no route info of topic ${topic}: name server ${address} refuses access (${response.remark ?? 'no remark'}); ` +
@@ -105,7 +105,8 @@ export class NameServerApi {
    */
   async invoke(code: number, extFields: Record<string, string>, options: WaitOptions): Promise<RemotingCommand> {
     const { address, response } = await this.#invoke(code, extFields, options)
-    if (response.code !== ResponseCode.SUCCESS) throw new BrokerError(response.code, response.remark, address, code)
+    if (response.code !== ResponseCode.SUCCESS)
+      throw new BrokerError(response.code, response.remark, address, code, response.extFields)
     return response
   }
 
@@ -153,7 +154,7 @@ export class NameServerApi {
           this.#outage = undefined
           return { address, response }
         }
-        failures.set(address, new BrokerError(response.code, response.remark, address, code))
+        failures.set(address, new BrokerError(response.code, response.remark, address, code, response.extFields))
         this.nameServers.failed(address)
       } catch (error) {
         if (!(error instanceof ConnectionError || error instanceof TimeoutError)) throw error

@@ -44,7 +44,7 @@ export async function findMessage(
     const request = { code: RequestCode.VIEW_MESSAGE_BY_ID, extFields: { topic, offset: place!.commitLogOffset } }
     const response = await instance.remoting.invoke(address, request, instance.waitOptions(signal))
     if (response.code !== ResponseCode.SUCCESS)
-      throw new BrokerError(response.code, response.remark, address, request.code)
+      throw new BrokerError(response.code, response.remark, address, request.code, response.extFields)
     return messagesIn(response.body, brokerName)[0]
   }
   if (place !== undefined) {
@@ -107,7 +107,7 @@ async function queryBrokers(
       const response = await instance.remoting.invoke(address!, request, instance.waitOptions(signal))
       if (response.code === ResponseCode.QUERY_NOT_FOUND) return []
       if (response.code !== ResponseCode.SUCCESS)
-        throw new BrokerError(response.code, response.remark, address!, request.code)
+        throw new BrokerError(response.code, response.remark, address!, request.code, response.extFields)
       return messagesIn(response.body, brokerName)
     })
   )

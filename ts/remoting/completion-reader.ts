@@ -16,7 +16,19 @@ export const enum FailureKind {
   TooManyRequests = 3,
   Closed = 4,
   Malformed = 5,
-  Unsendable = 6
+  Unsendable = 6,
+  /** The time ran out before there was a connection. */
+  ConnectTimedOut = 7
+}
+
+/** A request that has ended without a response. */
+export interface Failure {
+  readonly kind: FailureKind
+  /** For a timeout, the time that the request had. */
+  readonly waitedMs: number
+  /** `host:port` of the server. It is empty for a malformed response. */
+  readonly address: string
+  readonly message: string
 }
 
 /** Receives one call per completion. */
@@ -26,7 +38,7 @@ export interface CompletionSink {
   written(token: number): void
   pulled(token: number, batch: PulledBatch): void
   pulledPart(token: number, batch: PulledBatch): void
-  failed(token: number, entry: number, kind: FailureKind, message: string): void
+  failed(token: number, entry: number, failure: Failure): void
   requested(channel: number, opaque: number, oneway: boolean, request: RemotingCommand): void
   closed(address: string, reason: string): void
 }
@@ -79,7 +91,7 @@ export class CompletionReader {
           this.#sink.pulled(token, this.#pulled(at))
           break
         case 4:
-          this.#sink.failed(token, entry, this.#u32(at), this.#text(at + 8, this.#u32(at + 4)))
+          this.#sink.failed(token, entry, this.#failure(at))
           break
         case 5:
           this.#requested(token, at)
@@ -115,6 +127,16 @@ export class CompletionReader {
     sent.regionId = flags & 2 ? this.#text(msgIdEnd, regionBytes) : undefined
     sent.recallHandle = flags & 4 ? this.#text(handleAt + 4, this.#u32(handleAt)) : undefined
     return sent
+  }
+
+  #failure(at: number): Failure {
+    const addressBytes = this.#u32(at + 8)
+    return {
+      kind: this.#u32(at),
+      waitedMs: this.#u32(at + 4),
+      address: this.#text(at + 16, addressBytes),
+      message: this.#text(at + 16 + addressBytes, this.#u32(at + 12))
+    }
   }
 
   #response(at: number): RemotingCommand {

@@ -1,3 +1,4 @@
+import { denialOf } from '../causes.js'
 import { quoted } from '../errors.js'
 import { RequestCode } from './request-code.js'
 
@@ -51,9 +52,7 @@ const ACTIONS: Readonly<Record<string, readonly number[]>> = {
 }
 
 /**
- * Advice for a response with code NO_PERMISSION (16), based on the remarks of Apache's broker: those of ACL 2.0
- * (`auth/authentication/chain/DefaultAuthenticationHandler.java`,
- * `auth/authorization/chain/AclAuthorizationHandler.java`) and of ACL 1.0 (`acl/plain/PlainPermissionManager.java`).
+ * Advice for a response with code NO_PERMISSION (16).
  *
  * @param accessKey the user that signed the request; undefined when it was not signed
  * @param requestCode of the refused request
@@ -64,25 +63,22 @@ export function permissionAdvice(
   accessKey: string | undefined,
   requestCode: number
 ): string | undefined {
-  if (/username cannot be null|no accesskey is configured/i.test(remark)) {
-    return 'the broker requires signed requests: set the option credentials'
-  }
+  const denial = denialOf(remark)
+  if (denial?.cause === 'unsigned') return 'the broker requires signed requests: set the option credentials'
   if (accessKey === undefined) return undefined
   const signedAs = `signed with access key ${quoted(accessKey)}`
-  if (/signature/i.test(remark)) return `${signedAs}: check that credentials.secretKey is this user's password`
-  if (/^User:.* is not found\.|^User:.* not found\.|no acl config for/i.test(remark)) {
+  if (denial?.cause === 'wrongSignature') return `${signedAs}: check that credentials.secretKey is this user's password`
+  if (denial?.cause === 'unknownUser') {
     return `${signedAs}, which the broker does not know: create the user with rocketmq-native users create or mqadmin createUser`
   }
-  if (/^User:.* is disabled\./.test(remark)) return `${signedAs}: enable the user with mqadmin updateUser -s enable`
+  if (denial?.cause === 'disabledUser') return `${signedAs}: enable the user with mqadmin updateUser -s enable`
   if (requestCode === RequestCode.READ_BACKUP) return `${signedAs}: a backup needs a super user`
-  const denied = /has no permission to access (Topic|Group|Cluster)?(\S*) from/.exec(remark)
-  if (denied !== null) {
-    const [, kind, name] = denied
+  if (denial?.cause === 'resource') {
+    const { kind, name } = denial
     const action = kind === 'Topic' || kind === 'Group' ? `action ${actionOf(requestCode, kind)}` : 'access'
-    return `${signedAs}: grant it ${action} on ${kind ?? ''}${name}, with rocketmq-native acl grant or mqadmin createAcl`
+    return `${signedAs}: grant it ${action} on ${kind}${name}, with rocketmq-native acl grant or mqadmin createAcl`
   }
-  if (/no default permission|no permission/i.test(remark)) return signedAs
-  return undefined
+  return denial === undefined ? undefined : signedAs
 }
 
 function actionOf(requestCode: number, kind: 'Topic' | 'Group'): string {

@@ -10,7 +10,7 @@ import {
   toError
 } from '../errors.js'
 import { NativeChannels } from '../native.js'
-import { type CompletionSink, CompletionReader, FailureKind } from './completion-reader.js'
+import { type CompletionSink, type Failure, CompletionReader, FailureKind } from './completion-reader.js'
 import { retryAfterGoAway } from './go-away.js'
 import { PendingPromise } from './pending-promise.js'
 import { PendingPull } from './pending-pull.js'
@@ -521,9 +521,9 @@ export class RemotingClient {
         const pending = this.#calls[token]
         if (pending instanceof PendingPull) pending.onPart(batch)
       },
-      failed: (token, entry, kind, message) => {
+      failed: (token, entry, failure) => {
         const waiter = this.#calls[token]
-        waiter?.onFailed(entry, failure(kind, message))
+        waiter?.onFailed(entry, errorOf(failure))
         this.#takeIfEnded(token, waiter)
       },
       requested: (index, opaque, oneway, request) => void this.#respond(index, opaque, oneway, request),
@@ -549,12 +549,11 @@ export class RemotingClient {
   }
 }
 
-function failure(kind: FailureKind, message: string): RocketMQError {
+function errorOf({ kind, waitedMs, address, message }: Failure): RocketMQError {
   switch (kind) {
-    case FailureKind.TimedOut: {
-      const [, address, waitedMs = 0] = /(\S+) within (\d+) ms/.exec(message) ?? []
-      return new TimeoutError(message, Number(waitedMs), { outage: message.startsWith('no connection'), address })
-    }
+    case FailureKind.TimedOut:
+    case FailureKind.ConnectTimedOut:
+      return new TimeoutError(message, waitedMs, { outage: kind === FailureKind.ConnectTimedOut, address })
     case FailureKind.TooManyRequests:
       return new BusyError(message)
     case FailureKind.Closed:
@@ -563,9 +562,7 @@ function failure(kind: FailureKind, message: string): RocketMQError {
       return new InvalidArgumentError(message)
     case FailureKind.Malformed:
       return new ProtocolError(message)
-    default: {
-      const outage = kind === FailureKind.ConnectFailed
-      return new ConnectionError(message, /connect(?:ion)? to (\S+:\d+)/.exec(message)?.[1] ?? '', { outage })
-    }
+    default:
+      return new ConnectionError(message, address, { outage: kind === FailureKind.ConnectFailed })
   }
 }

@@ -26,4 +26,4 @@ pub use frame::{
     SerializeType, Signer, VERSION, frame_length,
 };
 pub use header::{EncodeHeader, Header, HeaderError};
-pub use refusal::Refusal;
+pub use refusal::{Cause, Refusal};

@@ -4,6 +4,40 @@ use std::fmt::Display;
 
 use crate::{FrameWriter, Head, SerializeType, response_code};
 
+/// Why a request was refused, where code has to decide by that and the response code does not tell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// This replica is not the master, or has stopped being it. A change may have been made, but is not confirmed.
+    NotMaster,
+    /// The operation has to be repeated on a thread that may block. Front ends do that, so no client gets it.
+    WouldBlock,
+    /// A limit of a quota is reached.
+    Quota,
+    /// What the request would create exists already.
+    Exists,
+    /// What the request names does not exist.
+    NotFound,
+    /// No message begins at the position that the request names.
+    NoMessage,
+}
+
+impl Cause {
+    /// The field of a response that has the cause. Apache's clients ignore it.
+    pub const FIELD: &str = "cause";
+
+    /// The value of that field, which `ts/causes.ts` reads.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::NotMaster => "notMaster",
+            Self::WouldBlock => "wouldBlock",
+            Self::Quota => "quota",
+            Self::Exists => "exists",
+            Self::NotFound => "notFound",
+            Self::NoMessage => "noMessage",
+        }
+    }
+}
+
 /// An error response.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{remark}")]
@@ -12,6 +46,8 @@ pub struct Refusal {
     pub code: i32,
     /// A human-readable explanation.
     pub remark: String,
+    /// What code decides by. The remark is for people, and may be reworded.
+    pub cause: Option<Cause>,
     /// Why a pull is forbidden (`ForbiddenType.java`).
     pub forbidden_type: Option<i32>,
 }
@@ -19,7 +55,18 @@ pub struct Refusal {
 impl Refusal {
     /// A refusal with that code and remark.
     pub fn new(code: i32, remark: impl Into<String>) -> Self {
-        Self { code, remark: remark.into(), forbidden_type: None }
+        Self { code, remark: remark.into(), cause: None, forbidden_type: None }
+    }
+
+    /// The same refusal with a cause.
+    #[must_use]
+    pub fn because(self, cause: Cause) -> Self {
+        Self { cause: Some(cause), ..self }
+    }
+
+    /// SERVICE_NOT_AVAILABLE for what only a master does. Clients retry it with a fresh route.
+    pub fn not_master(remark: impl Into<String>) -> Self {
+        Self::new(response_code::SERVICE_NOT_AVAILABLE, remark).because(Cause::NotMaster)
     }
 
     /// SYSTEM_ERROR, where Apache's servers respond with an exception's text.
@@ -36,10 +83,18 @@ impl Refusal {
     pub fn write(&self, out: &mut Vec<u8>, serialize_type: SerializeType, opaque: i32) {
         let head = Head { remark: Some(&self.remark), ..Head::response(self.code, opaque) };
         let mut frame = FrameWriter::begin(out, serialize_type, head);
+        self.write_fields(&mut frame);
+        // A remark is far below the frame limit, so this cannot fail.
+        let _ = frame.finish();
+    }
+
+    /// Adds its typed fields to a response that has its code and remark.
+    pub fn write_fields(&self, frame: &mut FrameWriter<'_>) {
+        if let Some(cause) = self.cause {
+            frame.ext_str(Cause::FIELD, cause.name());
+        }
         if let Some(forbidden_type) = self.forbidden_type {
             frame.ext_i32("forbiddenType", forbidden_type);
         }
-        // A remark is far below the frame limit, so this cannot fail.
-        let _ = frame.finish();
     }
 }

@@ -100,9 +100,9 @@ impl NameServerService {
             // Requests are served on an event loop, so a runtime is available.
             spawn_blocking(move || {
                 then(kept.persist().map_err(|error| {
-                    format!(
+                    Refusal::system_error(format_args!(
                         "kvConfig.json cannot be written ({error}): what was changed is lost when the name server ends"
-                    )
+                    ))
                 }));
             });
         };

@@ -9,7 +9,7 @@
 //! 3 PULLED      i32 code | i32 suggestWhichBrokerId | i64 nextBegin | i64 min | i64 max | i64 offsetDelta | u32 message count
 //!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline body len
 //!               i64 generation | inline body | remark | unreadable
-//! 4 FAILED      u32 failure kind | u32 message len | message
+//! 4 FAILED      u32 failure kind | u32 ms waited | u32 address len | u32 message len | address | message
 //! 5 REQUESTED   i32 code | i32 version | u32 oneway | u32 channel | u32 remark len or NONE | u32 ext count | u32 body index or NONE
 //!               remark | ext*                                                                        token: opaque
 //! 6 CLOSED      u32 address len | u32 reason len | address | reason                                   token: 0
@@ -266,22 +266,25 @@ impl Completions {
         let kind = match failure.kind {
             FailureKind::ConnectFailed => 0,
             FailureKind::ConnectionLost => 1,
+            FailureKind::TimedOut if failure.timeout.is_some_and(|timeout| !timeout.was_connected) => 7,
             FailureKind::TimedOut => 2,
             FailureKind::TooManyRequests => 3,
             FailureKind::Closed => 4,
             FailureKind::Unsendable => 6,
         };
-        self.failure(target, kind, &failure.message);
+        let waited_ms = failure.timeout.map_or(0, |timeout| u32::try_from(timeout.waited_ms).unwrap_or(u32::MAX));
+        self.failure(target, kind, waited_ms, &failure.address, &failure.message);
     }
 
     /// An answer that cannot be understood.
     pub fn malformed(&mut self, target: Target, message: &str) {
-        self.failure(target, 5, message);
+        self.failure(target, 5, 0, "", message);
     }
 
-    fn failure(&mut self, target: Target, kind: u32, message: &str) {
+    fn failure(&mut self, target: Target, kind: u32, waited_ms: u32, address: &str, message: &str) {
         let mut record = RecordWriter::begin(&mut self.bytes, 4, target);
-        record.u32(kind).u32(length(message.len())).text(message);
+        record.u32(kind).u32(waited_ms).u32(length(address.len())).u32(length(message.len()));
+        record.text(address).text(message);
         record.end();
     }
 

@@ -17,7 +17,7 @@ use rocketmq_env::sleep;
 use tokio::sync::oneshot;
 
 use crate::burst::Burst;
-use crate::channel_handler::{ChannelHandler, Failure, FailureKind};
+use crate::channel_handler::{ChannelHandler, Failure, FailureKind, Timeout};
 use crate::channels::Shared;
 use crate::connection::{ChannelBinding, Connection, PEER_CLOSED_UNHEARD, Service};
 use crate::identity::{Accepted, NameCheck};
@@ -325,7 +325,7 @@ impl<H: ChannelHandler> Channel<H> {
 
     fn report_dropped(&self, dropped: Vec<H::Pending>, kind: FailureKind, message: &str) {
         for pending in dropped {
-            self.shared.handler.failed(pending, Failure { kind, message: message.to_owned() });
+            self.shared.handler.failed(pending, Failure::new(kind, &self.address, message));
         }
     }
 
@@ -342,7 +342,7 @@ impl<H: ChannelHandler> Channel<H> {
                     (FailureKind::TooManyRequests, message)
                 }
             };
-            self.shared.handler.failed(pending, Failure { kind, message });
+            self.shared.handler.failed(pending, Failure::new(kind, &self.address, message));
         }
         self.shared.handler.batch_ended();
     }
@@ -450,7 +450,7 @@ impl<H: ChannelHandler> Channel<H> {
     fn fail(&self, waiting: Vec<Entry<H::Pending>>, kind: FailureKind, message: &str) {
         self.shared.pending_requests.fetch_sub(waiting.len(), Ordering::Relaxed);
         for entry in waiting {
-            self.shared.handler.failed(entry.pending, Failure { kind, message: message.to_owned() });
+            self.shared.handler.failed(entry.pending, Failure::new(kind, &self.address, message));
         }
         self.shared.handler.batch_ended();
     }
@@ -539,10 +539,8 @@ impl<H: ChannelHandler> Channel<H> {
         self.shared.pending_requests.fetch_sub(due.len(), Ordering::Relaxed);
         let any = !due.is_empty();
         for entry in due {
-            let waited = entry.deadline_ms - entry.started_ms;
-            let what = if is_open { "response from" } else { "connection to" };
-            let message = format!("no {what} {} within {waited} ms", self.address);
-            self.shared.handler.failed(entry.pending, Failure { kind: FailureKind::TimedOut, message });
+            let timeout = Timeout { waited_ms: entry.deadline_ms - entry.started_ms, was_connected: is_open };
+            self.shared.handler.failed(entry.pending, Failure::timed_out(&self.address, timeout));
         }
         if any {
             self.shared.handler.batch_ended();

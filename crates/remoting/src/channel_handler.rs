@@ -68,8 +68,33 @@ pub enum FailureKind {
 pub struct Failure {
     /// Which kind of end.
     pub kind: FailureKind,
+    /// `host:port` of the server.
+    pub address: String,
+    /// Set if the kind is [`FailureKind::TimedOut`].
+    pub timeout: Option<Timeout>,
     /// A human-readable address and cause.
     pub message: String,
+}
+
+/// How a request has timed out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timeout {
+    /// The time that it had.
+    pub waited_ms: u64,
+    /// Whether it waited for the response, and not for a connection.
+    pub was_connected: bool,
+}
+
+impl Failure {
+    pub(crate) fn new(kind: FailureKind, address: &str, message: impl Into<String>) -> Self {
+        Self { kind, address: address.to_owned(), timeout: None, message: message.into() }
+    }
+
+    pub(crate) fn timed_out(address: &str, timeout: Timeout) -> Self {
+        let what = if timeout.was_connected { "response from" } else { "connection to" };
+        let message = format!("no {what} {address} within {} ms", timeout.waited_ms);
+        Self { timeout: Some(timeout), ..Self::new(FailureKind::TimedOut, address, message) }
+    }
 }
 
 impl fmt::Display for Failure {

@@ -114,9 +114,7 @@ impl Client {
             submission
                 .request(waiter, timeout, |out, opaque| self.encode(out, Head::request(code, opaque), header, body));
         });
-        answer.await.unwrap_or_else(|_| {
-            Err(Failure { kind: FailureKind::Closed, message: "the client was shut down".to_owned() })
-        })
+        answer.await.unwrap_or_else(|_| Err(Failure::new(FailureKind::Closed, address, "the client was shut down")))
     }
 
     /// Sends a request that gets no response. It is lost if the server cannot be reached.

@@ -39,7 +39,7 @@ pub use admission::Admission;
 pub use burst::Burst;
 pub use byte_stream::ByteStream;
 pub use channel::{Channel, Submission};
-pub use channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKind};
+pub use channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKind, Timeout};
 pub use channels::Channels;
 pub use client::{Client, OwnedCommand};
 pub use close::CloseKind;

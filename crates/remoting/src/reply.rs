@@ -14,7 +14,7 @@ use crate::connection::Connection;
 pub type Handled = Result<(), Refusal>;
 
 /// Callback for when the requested change is on disk, or has failed.
-pub type Written = Box<dyn FnOnce(Result<(), String>) + Send>;
+pub type Written = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 
 /// Appends the response of `process`, or its refusal, to `out`; nothing for oneway requests.
 pub fn respond(request: &Command<'_>, out: &mut Vec<u8>, process: impl FnOnce(&mut Vec<u8>) -> Handled) -> Handled {
@@ -72,7 +72,7 @@ pub fn succeed_when(when: impl FnOnce(Written), connection: &Arc<Connection>, re
     let answer = responder.frame(response_code::SUCCESS, None, |_| {});
     when(Box::new(move |written| match written {
         Ok(()) => responder.send(&answer),
-        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
+        Err(refusal) => responder.refuse(&refusal),
     }));
     Ok(())
 }
@@ -123,7 +123,7 @@ impl Responder {
 
     /// Sends a refusal.
     pub fn refuse(&self, refusal: &Refusal) {
-        self.send(&self.frame(refusal.code, Some(&refusal.remark), |_| {}));
+        self.send(&self.frame(refusal.code, Some(&refusal.remark), |frame| refusal.write_fields(frame)));
     }
 }
 

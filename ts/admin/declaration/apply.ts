@@ -1,9 +1,9 @@
 /** Brings a cluster to what a declaration says, and describes one in that form. */
 import { isDeepStrictEqual } from 'node:util'
-import { BrokerError, ClientErrorCode, InvalidArgumentError, RocketMQError, RouteError } from '../../errors.js'
+import { InvalidArgumentError, RocketMQError, hasCause } from '../../errors.js'
 import { suggestion } from '../../options.js'
-import { pause, timers } from '../../timers.js'
 import type { AccessChange } from '../access.js'
+import { whileMasterMoves } from '../moving-master.js'
 import { describeGroups, groupEntry } from './groups.js'
 import { type Path, located, mistake } from './paths.js'
 import { placeholderWarnings } from './placeholders.js'
@@ -21,7 +21,6 @@ const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', '
 /** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10
 const MASTER_PATIENCE_MS = 10_000
-const MASTER_POLL_MS = 100
 
 /** See `Admin#apply`. */
 export async function apply(
@@ -34,20 +33,10 @@ export async function apply(
   const { onWarning = (warning: string) => process.emitWarning(warning) } = options
   for (const warning of placeholderWarnings(declaration)) onWarning(warning)
   const made = new Map<Entry, AppliedChange<AnyKind>[]>(entries.map(entry => [entry, []]))
-  for (let deadlineMs: number | undefined; ; await pause(MASTER_POLL_MS)) {
-    try {
-      await applyEntries(admin, made, options)
-      return [...made.values()].flat()
-    } catch (error) {
-      if (!hasMetMasterChange(error) || timers.now() > (deadlineMs ??= timers.now() + MASTER_PATIENCE_MS)) throw error
-    }
-  }
-}
-
-/** Masters move in the first seconds of a cluster and in every restart, which is when declarations are applied. */
-function hasMetMasterChange(error: unknown): boolean {
-  if (error instanceof BrokerError) return error.remark.includes('is not its master now')
-  return error instanceof RouteError && error.clientErrorCode === ClientErrorCode.BROKER_NOT_EXIST_EXCEPTION
+  // Declarations are applied when a cluster starts, so its masters may not even be elected yet.
+  const patience = { timeoutMs: MASTER_PATIENCE_MS, awaitsMissingMaster: true }
+  await whileMasterMoves(patience, () => applyEntries(admin, made, options))
+  return [...made.values()].flat()
 }
 
 /** Adds the changes of each entry to its list. */
@@ -159,8 +148,7 @@ async function* converge(
 
 /** After any other error a change may be visible and still not last, such as one that the replicas have not confirmed. */
 function mayBeRace(error: unknown): boolean {
-  if (error instanceof BrokerError && /attempt to (?:delete a nonexistent|update an unchangeable)/.test(error.remark))
-    return true
+  if (hasCause(error, 'attributeConflict')) return true
   return error instanceof RocketMQError && error.reason !== undefined
 }
 

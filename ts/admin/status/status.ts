@@ -1,12 +1,11 @@
-import { InvalidArgumentError, quoted, toError } from '../../errors.js'
+import { InvalidArgumentError, hasCause, quoted, toError } from '../../errors.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
 import { deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
-import { ResponseCode } from '../../remoting/request-code.js'
 import { REPLAY_OF, letterName } from '../message-content.js'
 import { queueOf } from '../read-queue.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
-import { hasResponseCode, unlessRefused } from '../requests.js'
+import { unlessRefused } from '../requests.js'
 import type { CopyQuery, StoredCopy } from './copies.js'
 import { findCopies, newestOf, popRetryTopics, storedIn } from './copies.js'
 import { GroupView } from './group-view.js'
@@ -170,9 +169,7 @@ export class StatusQuery {
     try {
       return await this.#sources.find(this.#topic, id, this.#options)
     } catch (error) {
-      // Brokers have no code for an offset id that names no message (`QueryMessageProcessor.java#viewMessageById`).
-      const isMissing = toError(error).message.includes('can not find message by the offset')
-      if (isMissing && hasResponseCode(error, ResponseCode.SYSTEM_ERROR)) return undefined
+      if (hasCause(error, 'noMessage')) return undefined
       throw error
     }
   }

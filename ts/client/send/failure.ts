@@ -1,6 +1,14 @@
 import type { ClientInstance } from '../client-instance.js'
 import type { SendAttempt } from '../../errors.js'
-import { BrokerError, NotSupportedError, SendError, TimeoutError, doctorHint, isOverRate } from '../../errors.js'
+import {
+  BrokerError,
+  NotSupportedError,
+  SendError,
+  TimeoutError,
+  doctorHint,
+  hasCause,
+  isOverRate
+} from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { waitsForBroker } from './failover.js'
@@ -65,7 +73,7 @@ function adviceFor(topic: string, attempts: readonly SendAttempt[]): string {
   if (attempts.every(({ error }) => error.outage)) return doctorHint(topic)
   const last = attempts.at(-1)!.error
   // Apache's remark gives the limit, but not its setting.
-  const isTooLate = last instanceof BrokerError && last.remark.startsWith('timer message illegal')
+  const isTooLate = hasCause(last, 'delayTooLong')
   return isTooLate ? "; use a shorter delay, or raise the broker's setting timerMaxDelaySec" : ''
 }
 

@@ -71,7 +71,8 @@ export class PriorityTopics {
     if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return isBefore5(response.version) ? 'ordinary' : 'hidden'
     // A producer needs only `Pub`, and the routes of our brokers tell the type too.
     if (code === ResponseCode.NO_PERMISSION) return (await table.find(topic)).hasPriorities ? 'priority' : 'hidden'
-    if (code !== ResponseCode.SUCCESS) throw new BrokerError(code, response.remark, address, request.code)
+    if (code !== ResponseCode.SUCCESS)
+      throw new BrokerError(code, response.remark, address, request.code, response.extFields)
     const parsed = parseFastJson(response.body, 'the topic configuration') as { attributes?: Record<string, unknown> }
     return parsed.attributes?.['message.type'] === 'PRIORITY' ? 'priority' : 'ordinary'
   }

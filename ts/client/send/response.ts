@@ -37,7 +37,7 @@ export function readRefusal(
   if (content.deduplicationIds !== undefined && code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
     return { error: noDeduplicationError(brokerName, content.topic), isFinal: true }
   }
-  const error = new BrokerError(code, remark, address ?? brokerName, sendCodeOf(content))
+  const error = new BrokerError(code, remark, address ?? brokerName, sendCodeOf(content), extFields)
   // The master has stored it, but its replicas have not confirmed that.
   if (extFields['msgId'] !== undefined) noteUnconfirmed(error)
   return { error, isFinal: false }

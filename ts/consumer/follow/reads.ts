@@ -96,7 +96,7 @@ export class Reads {
     const extFields = { ...fieldsOf(source), timestamp }
     const response = await this.#remoting.invoke(source.address, { code, extFields }, { timeoutMs: this.#timeoutMs })
     if (response.code !== ResponseCode.SUCCESS)
-      throw new BrokerError(response.code, response.remark, source.address, code)
+      throw new BrokerError(response.code, response.remark, source.address, code, response.extFields)
     return Math.max(0, numberOf(response, 'offset', source))
   }
 

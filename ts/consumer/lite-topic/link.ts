@@ -227,7 +227,8 @@ export class Link {
     const response = await instance.remoting.invoke(address, request, { timeoutMs })
     const { code, remark } = response
     if (code === ResponseCode.SUCCESS || code === ResponseCode.POLLING_TIMEOUT) return response
-    if (code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED) throw new BrokerError(code, remark, address, request.code)
+    if (code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+      throw new BrokerError(code, remark, address, request.code, response.extFields)
     throw new NotSupportedError(
       `broker ${this.brokerName} (${address}) does not serve the lite topics of ${this.#owner.topic}; upgrade it (RocketMQ 5.5)`
     )

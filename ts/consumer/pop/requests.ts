@@ -149,7 +149,7 @@ export class PopRequests {
             'upgrade it to RocketMQ 5, or use a PushConsumer in PULL mode'
         )
       default: {
-        const error = new BrokerError(response.code, response.remark, address, code)
+        const error = new BrokerError(response.code, response.remark, address, code, response.extFields)
         // A quota has refused the pop, which has already waited on the broker. So the next pop can follow at once.
         if (isOverRate(error)) return { records: Buffer.alloc(0), checkpoints: [], ...rest }
         throw error

@@ -107,7 +107,8 @@ pub(super) fn claim(meta: &Arc<Meta>, original: &Topic, group: &str, kind: Retry
     }
     let (sender, written) = mpsc::channel();
     topics.when_written(meta.after_routes(move |outcome| drop(sender.send(outcome))));
-    let outcome = written.recv_timeout(TOPIC_WRITE_TIMEOUT).unwrap_or_else(|timeout| Err(timeout.to_string()));
+    let outcome =
+        written.recv_timeout(TOPIC_WRITE_TIMEOUT).unwrap_or_else(|timeout| Err(Refusal::system_error(timeout)));
     outcome.map_err(|cause| format!("the retry topic {name} is not on disk yet: {cause}"))?;
     Ok(topic)
 }

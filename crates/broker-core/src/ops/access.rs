@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 
 use rocketmq_auth::{Actions, Denied, Resource, User};
-use rocketmq_codec::Refusal;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{batch, lite};
+use rocketmq_codec::{Cause, Refusal};
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -84,7 +84,9 @@ pub(super) fn authorize_retries(
 /// Visits the resources whose permissions cover the record at a commit log offset. A waiting message belongs to its destination, but not
 /// for Sub, which must not reach it before it is due or committed.
 pub fn visit_record(core: &Core, offset: i64, actions: Actions, visit: Visit<'_>) -> Result<(), Refusal> {
-    let not_found = || Refusal::system_error(format_args!("can not find message by the offset, {offset}"));
+    let not_found = || {
+        Refusal::system_error(format_args!("can not find message by the offset, {offset}")).because(Cause::NoMessage)
+    };
     let mut buffer = Vec::new();
     let record = read_record(&core.store, offset, &mut buffer)?.ok_or_else(not_found)?;
     check_may_read_queue(&core.store, &record.topic, record.queue_id, record.queue_offset)?;

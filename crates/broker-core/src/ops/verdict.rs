@@ -21,7 +21,7 @@ pub fn check_role(core: &Core) -> Result<(), Refusal> {
         "this replica of broker {} has no role yet; retry, and start a majority of the nodes if it lasts",
         core.meta.config().broker_name
     );
-    Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark))
+    Err(Refusal::not_master(remark))
 }
 
 /// Whether this broker is a master whose consumers may not see all that was acknowledged: it may have been replaced, or its slaves have
@@ -58,6 +58,6 @@ pub(super) fn when_still_master(
     then: impl FnOnce(Result<(), Refusal>) + Send + 'static,
 ) {
     let refusal = unknown(core, topic, "its slaves do not confirm that it is still the master; fetch the route again");
-    let written = Box::new(move |outcome: Result<(), String>| then(outcome.map_err(|_cause| refusal)));
+    let written = Box::new(move |outcome: Result<(), Refusal>| then(outcome.map_err(|_cause| refusal)));
     core.writer.when_confirmed(core.writer.confirmation(), written);
 }

@@ -6,8 +6,10 @@ pub(crate) mod follower;
 pub(crate) mod snapshot;
 pub(crate) mod table_file;
 
+use rocketmq_codec::Refusal;
+
 /// Called when a change is on disk, or with the reason why it is not.
-pub type Written = Box<dyn FnOnce(Result<(), String>) + Send>;
+pub type Written = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 
 /// A table that survives a restart.
 pub(crate) trait Table {

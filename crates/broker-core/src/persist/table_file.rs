@@ -6,6 +6,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use rocketmq_codec::Refusal;
 use rocketmq_env::Unparker;
 
 use super::Written;
@@ -138,7 +139,7 @@ impl TableFile {
         *waiting = later;
         drop(waiting);
         let due: Vec<(u64, Written)> = due;
-        due.into_iter().for_each(|(_, then)| then(outcome.clone()));
+        due.into_iter().for_each(|(_, then)| then(outcome.clone().map_err(Refusal::system_error)));
         outcome.is_ok()
     }
 

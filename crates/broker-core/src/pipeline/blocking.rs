@@ -3,17 +3,18 @@
 //! It fails there with a refusal that front ends do not pass on: they repeat the operation on a thread that may block. So whatever it
 //! has done before must be safe to repeat, as after any other failure.
 
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Cause, Refusal, response_code};
 use rocketmq_env::event_loop;
 use rocketmq_store::MessageStore;
-
-/// The remark of that refusal.
-pub const WOULD_BLOCK: &str = "the broker has to read from its disk first; retry later";
 
 /// Fails on an event loop.
 #[inline]
 pub fn check_may_block() -> Result<(), Refusal> {
-    if event_loop::is_current() { Err(Refusal::new(response_code::SYSTEM_BUSY, WOULD_BLOCK)) } else { Ok(()) }
+    if !event_loop::is_current() {
+        return Ok(());
+    }
+    let remark = "the broker has to read from its disk first; retry later";
+    Err(Refusal::new(response_code::SYSTEM_BUSY, remark).because(Cause::WouldBlock))
 }
 
 /// Fails on an event loop if only the archive can have the record at a position of the log.
@@ -35,5 +36,5 @@ pub(crate) fn check_may_read_queue(
 /// Whether an operation has to be repeated on a thread that may block.
 #[inline]
 pub fn would_block<T>(outcome: &Result<T, Refusal>) -> bool {
-    outcome.as_ref().is_err_and(|refusal| refusal.remark == WOULD_BLOCK)
+    outcome.as_ref().is_err_and(|refusal| refusal.cause == Some(Cause::WouldBlock))
 }

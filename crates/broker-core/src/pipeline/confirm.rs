@@ -15,7 +15,15 @@ const WAITING_BYTES: usize = 256;
 
 /// What the confirmation of the changes so far waits for, or why there can be none.
 #[derive(Debug, Clone)]
-pub(crate) struct Confirmation(Result<Ticket, String>);
+pub(crate) struct Confirmation(Result<Ticket, Refusal>);
+
+/// Keeps the cause, but not the code: clients blindly repeat SERVICE_NOT_AVAILABLE, and this change may have been made.
+fn unconfirmed(broker: &str, refusal: &Refusal) -> Refusal {
+    let remark = format!(
+        "the replicas of broker {broker} have not confirmed the change, so it may be undone; repeat it: {refusal}"
+    );
+    Refusal { cause: refusal.cause, ..Refusal::system_error(remark) }
+}
 
 impl Writer {
     /// Refuses a change before it is made, if it could not be confirmed.
@@ -32,7 +40,7 @@ impl Writer {
         let (writer, confirmation) = (Arc::downgrade(self), self.confirmation());
         Box::new(move |written| match (written, writer.upgrade()) {
             (Ok(()), Some(writer)) => writer.when_confirmed(confirmation, then),
-            (written, _) => then(written.and(Err("the broker has stopped".to_owned()))),
+            (written, _) => then(written.and(Err(Refusal::system_error("the broker has stopped")))),
         })
     }
 
@@ -48,7 +56,7 @@ impl Writer {
             false if self.has_controller() => Err(self.replicas.not_master()),
             false => Ok(Ticket::default()),
         };
-        Confirmation(recorded.map_err(|refusal| refusal.remark))
+        Confirmation(recorded)
     }
 
     /// With fixed roles no failover can undo a change, and a slave copies the tables whenever it connects. So there the files suffice
@@ -56,15 +64,12 @@ impl Writer {
     pub(crate) fn when_confirmed(&self, Confirmation(recorded): Confirmation, then: Written) {
         let (has_controller, config) = (self.has_controller(), self.meta.config());
         let name = config.broker_name.clone();
-        let finish = move |outcome: Result<(), String>| match outcome {
-            Err(cause) if has_controller => then(Err(format!(
-                "the replicas of broker {name} have not confirmed the change, so it may be undone; repeat it: {cause}"
-            ))),
+        let finish = move |outcome: Result<(), Refusal>| match outcome {
+            Err(refusal) if has_controller => then(Err(unconfirmed(&name, &refusal))),
             _ => then(Ok(())),
         };
         match recorded {
             Ok(ticket) if has_controller || self.has_responsive_slave() => {
-                let finish = move |outcome: Result<(), Refusal>| finish(outcome.map_err(|refusal| refusal.remark));
                 self.acknowledge(ticket, WAITING_BYTES, Box::new(finish));
             }
             recorded => finish(recorded.map(drop)),

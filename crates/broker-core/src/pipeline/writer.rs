@@ -164,7 +164,7 @@ impl Writer {
         let writable = self.writable.read();
         if !*writable {
             let remark = format!("broker {} is read-only now", self.meta.config().broker_name);
-            return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+            return Err(Refusal::not_master(remark));
         }
         if batch.puts.has_sends() {
             self.replicas.check_enough()?;
@@ -232,7 +232,7 @@ impl Writer {
             (Ok(()), Some((replicas, term))) => replicas.complete_when_copied(term, ticket.end, ack.left_to_slaves()),
             (outcome, _) => ack.complete(outcome),
         };
-        let after_topic = move |written: Result<(), String>| match written {
+        let after_topic = move |written: Result<(), Refusal>| match written {
             Err(cause) => after_disk(Err(unavailable(format!("the topic is not on disk yet: {cause}")))),
             Ok(()) if !ticket.awaits_flush => after_disk(Ok(())),
             Ok(()) => store.when_flushed(

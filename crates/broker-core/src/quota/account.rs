@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Cause, Refusal, response_code};
 
 use super::meter::{Effect, Meter};
 use super::places::Places;
@@ -101,6 +101,6 @@ impl Account {
         let remark = format!(
             "[QUOTA {name}] {subject} has reached its quota of {value} {units} on broker {broker}; {remedy}, or have the quota raised"
         );
-        Refusal::new(code, remark)
+        Refusal::new(code, remark).because(Cause::Quota)
     }
 }

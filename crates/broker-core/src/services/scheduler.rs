@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use rocketmq_codec::Refusal;
 use rocketmq_codec::body::perm;
-use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::Unparker;
 
 use crate::limits::NOTABLE_STEP_MS;
@@ -204,7 +204,7 @@ impl Scheduler {
         if state.service.is_none() {
             let name = &writer.meta.config().broker_name;
             let remark = format!("broker {name} is a slave or read-only here; ask its master about schedules");
-            return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+            return Err(Refusal::not_master(remark));
         }
         if state.plans.is_none() {
             let progress = self.firings.read_progress()?;

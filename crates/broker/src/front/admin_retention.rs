@@ -45,7 +45,7 @@ fn is_waiting_included(request: &Command<'_>) -> bool {
 fn respond<T: Serialize>(
     connection: &Arc<Connection>,
     request: &Command<'_>,
-) -> impl FnOnce(Result<T, String>) + use<T> {
+) -> impl FnOnce(Result<T, Refusal>) + use<T> {
     let responder = Responder::of(connection, request);
     move |result| match result {
         Ok(body) => {
@@ -53,6 +53,6 @@ fn respond<T: Serialize>(
                 frame.begin_body().extend_from_slice(&json::to_vec(&body))
             }))
         }
-        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
+        Err(refusal) => responder.refuse(&refusal),
     }
 }

@@ -8,7 +8,7 @@ use rocketmq_codec::body::{
     CheckClientRequestBody, GetConsumerListByGroupResponseBody, HeartbeatData, LockBatchResponseBody,
 };
 use rocketmq_codec::header::{GetConsumerListByGroupRequestHeader, HeartbeatResponseHeader};
-use rocketmq_codec::{Refusal, json, response_code};
+use rocketmq_codec::{json, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, header, json_body, succeed_empty, succeed_with_json};
 
 use super::channel::RemotingChannel;
@@ -67,7 +67,7 @@ pub(super) fn lock_batch_mq(Call { core, connection, request, .. }: Call<'_>) ->
         Ok(lock_ok_mq_set) => responder.send(&responder.frame(response_code::SUCCESS, None, |frame| {
             frame.begin_body().extend_from_slice(&json::to_vec(&LockBatchResponseBody { lock_ok_mq_set }));
         })),
-        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
+        Err(refusal) => responder.refuse(&refusal),
     };
     ops::clients::locks::lock(core, &*RemotingChannel::of(connection), json_body(request)?, Box::new(respond))
 }

@@ -23,7 +23,7 @@ pub(super) fn respond_with_when_written(connection: &Arc<Connection>, request: &
     Box::new(move |written| match written {
         Ok(()) => responder
             .send(&responder.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body))),
-        Err(remark) => responder.refuse(&Refusal::system_error(remark)),
+        Err(refusal) => responder.refuse(&refusal),
     })
 }
 
@@ -55,25 +55,25 @@ pub(super) fn send_when_acknowledged(
             Some(delay) => delay.then(move || connection.send(&frames)),
             None => connection.send(&frames),
         },
-        Err(Refusal { code, remark, .. }) => {
-            connection.send(&with_code(&frames, code, Some(&*remark).filter(|remark| !remark.is_empty())))
-        }
+        Err(refusal) => connection.send(&refused(&frames, &refusal)),
     };
     when_acknowledged(core, ticket, bytes, Box::new(send));
 }
 
-/// The same responses with another code.
-fn with_code(mut frames: &[u8], code: i32, remark: Option<&str>) -> Vec<u8> {
+/// The same responses with the code, remark and cause of a refusal.
+fn refused(mut frames: &[u8], refusal: &Refusal) -> Vec<u8> {
+    let remark = if refusal.remark.is_empty() { None } else { Some(&*refusal.remark) };
     let mut out = Vec::with_capacity(frames.len());
     while let Ok(Some(total)) = frame_length(frames, MAX_FRAME_BYTES) {
         let Some((frame, rest)) = frames.split_at_checked(total) else { break };
         frames = rest;
         if let Ok(command) = Command::decode(frame) {
-            let head = Head { remark, flag: command.flag, ..Head::response(code, command.opaque) };
+            let head = Head { remark, flag: command.flag, ..Head::response(refusal.code, command.opaque) };
             let mut writer = FrameWriter::begin(&mut out, command.serialize_type, head);
             for (key, value) in command.ext.iter() {
                 writer.ext_str(key, value);
             }
+            refusal.write_fields(&mut writer);
             writer.begin_body().extend_from_slice(command.body);
             // It was within the limits before.
             let _ = writer.finish();

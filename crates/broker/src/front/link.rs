@@ -251,7 +251,7 @@ impl Shared {
             "this replica of broker {broker_name} could not forward the request to its master at {address}: {cause}; \
              fetch the route again"
         );
-        let refusal = Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
+        let refusal = Refusal::not_master(remark);
         let ended = State { failure: Some(refusal.clone()), ..State::default() };
         let State { unsent, open, due, .. } = mem::replace(&mut *self.state.lock(), ended);
         let mut refusals = Vec::new();

@@ -2,7 +2,7 @@
 
 use rocketmq_broker_core::ops::query::{self, Found};
 use rocketmq_codec::header::QueryMessageRequestHeader;
-use rocketmq_codec::{Head, Refusal, response_code};
+use rocketmq_codec::{Cause, Head, Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, answer, field, header, needed, succeed};
 use rocketmq_store::IndexKey;
 
@@ -46,7 +46,8 @@ pub(super) fn query_message(mut call: Call<'_>) -> Handled {
 
 pub(super) fn view_message_by_id(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let offset = field(request, "offset")?.parse::<i64>().map_err(Refusal::system_error)?;
-    let record = query::by_offset(core, offset)?
-        .ok_or_else(|| Refusal::system_error(format_args!("can not find message by the offset, {offset}")))?;
+    let record = query::by_offset(core, offset)?.ok_or_else(|| {
+        Refusal::system_error(format_args!("can not find message by the offset, {offset}")).because(Cause::NoMessage)
+    })?;
     succeed(request, out, |frame| frame.begin_body().extend_from_slice(&record))
 }

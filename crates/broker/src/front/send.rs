@@ -194,8 +194,12 @@ pub(super) fn recall_message(call: Call<'_>) -> Handled {
             frame.header(&RecallMessageResponseHeader { msg_id: msg_id.into() });
             region(frame);
         }),
-        Err(Refusal { code, remark, .. }) => {
-            answer(request, call.out, Head { remark: Some(&remark), ..Head::response(code, request.opaque) }, region)
+        Err(refusal) => {
+            let head = Head { remark: Some(&refusal.remark), ..Head::response(refusal.code, request.opaque) };
+            answer(request, call.out, head, |frame| {
+                refusal.write_fields(frame);
+                region(frame);
+            })
         }
     }
 }

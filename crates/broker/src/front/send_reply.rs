@@ -161,6 +161,7 @@ pub(super) fn refuse_send(
 /// A refusal of a send; its response carries the broker's fields like every other.
 pub(super) fn write_send_refusal(config: &BrokerConfig, refusal: &Refusal, to: ReplyTo, out: &mut Vec<u8>) {
     let mut frame = begin_reply(to, refusal.code, Some(&refusal.remark), out);
+    refusal.write_fields(&mut frame);
     write_broker_fields(config, &mut frame);
     // A remark is far below the frame limit, so this cannot fail.
     let _ = frame.finish();

@@ -1,6 +1,6 @@
 //! Repeats the part of a call that has to wait for the disk on a thread that may block.
 
-use rocketmq_broker_core::ops::backlog::WOULD_BLOCK;
+use rocketmq_codec::Cause;
 use rocketmq_remoting::task::spawn_blocking;
 
 use super::context::Call;
@@ -9,7 +9,7 @@ use super::status::Outcome;
 
 /// Whether an operation has to be repeated on a thread that may block.
 pub(super) fn would_block<T>(outcome: &Outcome<T>) -> bool {
-    outcome.as_ref().is_err_and(|status| status.message == WOULD_BLOCK)
+    outcome.as_ref().is_err_and(|status| status.cause == Some(Cause::WouldBlock))
 }
 
 /// Runs `work` here, and again on another thread if it [would block](would_block). Only then is the request copied.

@@ -1,6 +1,6 @@
 //! The protocol's statuses. They travel in the response, under the gRPC status OK.
 
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Cause, Refusal, response_code};
 
 use super::proto::{Code, Status, StatusResponse};
 
@@ -9,7 +9,7 @@ pub(super) type Outcome<T> = Result<T, Status>;
 
 impl Status {
     pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code: code.into(), message: message.into() }
+        Self { code: code.into(), message: message.into(), cause: None }
     }
 
     pub(super) fn ok() -> Self {
@@ -18,7 +18,7 @@ impl Status {
 
     /// Whether a quota has refused the call.
     pub(super) fn is_of_quota(&self) -> bool {
-        self.message.starts_with("[QUOTA ")
+        self.cause == Some(Cause::Quota)
     }
 
     /// The status of a request with several entries: theirs if they agree.
@@ -39,7 +39,7 @@ impl StatusResponse {
 }
 
 impl From<Refusal> for Status {
-    fn from(Refusal { code, remark, .. }: Refusal) -> Self {
+    fn from(Refusal { code, remark, cause, .. }: Refusal) -> Self {
         use response_code::*;
         let mapped = match code {
             SYSTEM_BUSY | POLLING_FULL | FLOW_CONTROL => Code::TooManyRequests,
@@ -57,7 +57,8 @@ impl From<Refusal> for Status {
             _ => Code::InternalServerError,
         };
         // Timeouts of the disk and of slaves come without a remark.
-        Self::new(mapped, if remark.is_empty() { name(code).unwrap_or_default().to_owned() } else { remark })
+        let message = if remark.is_empty() { name(code).unwrap_or_default().to_owned() } else { remark };
+        Self { cause, ..Self::new(mapped, message) }
     }
 }
 

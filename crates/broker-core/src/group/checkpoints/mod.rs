@@ -160,7 +160,7 @@ impl Checkpoints {
         MutexGuard::try_map(self.state.lock(), Option::as_mut).map_err(|_unloaded| {
             let remark =
                 format!("broker {} is read-only now, and POP needs to write", self.writer.meta.config().broker_name);
-            Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark)
+            Refusal::not_master(remark)
         })
     }
 

@@ -1,8 +1,10 @@
 //! Rare administrative work that waits for the disk, off the event loops.
 
+use std::error::Error;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rocketmq_codec::Refusal;
 use rocketmq_env::panics::FaultDomain;
 use rocketmq_log::with_causes;
 
@@ -27,11 +29,17 @@ fn start_thread(core: &Arc<Core>, work: Box<dyn FnOnce(&Core) -> Attempt + Send>
     let join_domain = FaultDomain::inherit();
     let run = move || {
         join_domain();
-        in_thread(work(&core).map_err(|error| with_causes(&*error)));
+        in_thread(work(&core).map_err(|error| refusal_of(&*error)));
     };
     if let Err(error) = std::thread::Builder::new().name("rocketmq-admin".to_owned()).spawn(run) {
-        finish(Err(format!("cannot start a thread: {error}")));
+        finish(Err(Refusal::system_error(format_args!("cannot start a thread: {error}"))));
     }
+}
+
+/// Keeps the cause of a refusal, such as that the role has changed during the work.
+fn refusal_of(error: &(dyn Error + 'static)) -> Refusal {
+    let cause = error.downcast_ref::<Refusal>().and_then(|refusal| refusal.cause);
+    Refusal { cause, ..Refusal::system_error(with_causes(error)) }
 }
 
 /// Writes the consumer offsets now. Blocks.

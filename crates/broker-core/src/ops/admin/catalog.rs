@@ -136,10 +136,10 @@ impl<'a> Catalog<'a> {
     fn copy_deletion(&self, item: &Item, newest: Version, exists: bool) -> Result<(), Refusal> {
         let core = self.core;
         let removed = || self.set(item, Some(Version { is_deleted: true, counter: 0, ..newest }));
-        let log = Box::new(|deleted: Result<(), String>| {
-            deleted.unwrap_or_else(|cause| {
-                tracing::warn!(cause, "a deletion of another replica group is not finished yet")
-            })
+        let log = Box::new(|deleted: Result<(), Refusal>| {
+            deleted.unwrap_or_else(
+                |cause| tracing::warn!(%cause, "a deletion of another replica group is not finished yet"),
+            )
         });
         match item {
             Item::Topic(name) if exists => {

@@ -57,8 +57,8 @@ pub(crate) fn resume(core: &Arc<Core>) -> Duration {
     let topics = if core.writer.check_confirmable().is_ok() { core.meta.topics.resume_deletions() } else { Vec::new() };
     if !topics.is_empty() {
         topics.iter().for_each(|topic| core.groups.forget_topic(topic));
-        let log = |deleted: Result<(), String>| {
-            deleted.unwrap_or_else(|cause| tracing::warn!(cause, "the deletion of a topic is not finished yet"))
+        let log = |deleted: Result<(), Refusal>| {
+            deleted.unwrap_or_else(|cause| tracing::warn!(%cause, "the deletion of a topic is not finished yet"))
         };
         delete_when_written(core, topics, core.writer.confirmation(), Box::new(log));
     }

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rocketmq_codec::Refusal;
+
 use super::background::{in_background, save_offsets};
 use crate::context::Core;
 use crate::meta::creators::Kind;
@@ -66,10 +68,10 @@ pub(super) fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, removal
         let Some(core) = weak.upgrade() else { return };
         if written.is_err() {
             then(written);
-            let log = |deleted: Result<(), String>| {
-                deleted.unwrap_or_else(|cause| {
-                    tracing::error!(cause, "the queues of a deleted topic remain; delete it again")
-                })
+            let log = |deleted: Result<(), Refusal>| {
+                deleted.unwrap_or_else(
+                    |cause| tracing::error!(%cause, "the queues of a deleted topic remain; delete it again"),
+                )
             };
             return delete_when_written(&core, topics, removal, Box::new(log));
         }
@@ -105,10 +107,10 @@ pub(super) fn delete_when_confirmed(
         prepare(core)?;
         core.writer.in_same_role(&role, || delete_queues(core, &topics))?
     };
-    let confirmed = move |outcome: Result<(), String>| {
+    let confirmed = move |outcome: Result<(), Refusal>| {
         let Some(core) = weak.upgrade() else { return };
         let (meta, writer) = (Arc::clone(&core.meta), Arc::clone(&core.writer));
-        let finish = move |deleted: Result<(), String>| {
+        let finish = move |deleted: Result<(), Refusal>| {
             fenced.iter().for_each(|topic| meta.topics.end_deletion(topic));
             if deleted.is_ok() { writer.confirming(then)(deleted) } else { then(deleted) }
         };

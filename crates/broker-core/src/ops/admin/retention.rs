@@ -86,7 +86,7 @@ pub fn preview_purge(
     core: &Arc<Core>,
     topic: &str,
     before_ms: i64,
-    then: impl FnOnce(Result<TopicStorage, String>) + Send + 'static,
+    then: impl FnOnce(Result<TopicStorage, Refusal>) + Send + 'static,
 ) -> Result<(), Refusal> {
     let (stored, topic, counted) =
         (storage(core, topic, Some(before_ms))?, topic.to_owned(), Arc::new(Mutex::new(None)));
@@ -146,7 +146,7 @@ pub fn purge(
     core: &Arc<Core>,
     topic: &str,
     (before_ms, includes_waiting): (i64, bool),
-    then: impl FnOnce(Result<Messages, String>) + Send + 'static,
+    then: impl FnOnce(Result<Messages, Refusal>) + Send + 'static,
 ) -> Result<(), Refusal> {
     check_purge(core, topic)?;
     core.writer.check_confirmable()?;
@@ -191,14 +191,14 @@ pub fn purge(
         holders.release(core, &topic, &received, waiting)
     };
     let weak = Arc::downgrade(core);
-    let confirmed = move |outcome: Result<(), String>| {
+    let confirmed = move |outcome: Result<(), Refusal>| {
         let Some(core) = weak.upgrade() else { return };
         if outcome.is_err() {
             return then(outcome);
         }
         let writer = Arc::clone(&core.writer);
         let finish =
-            move |done: Result<(), String>| if done.is_ok() { writer.confirming(then)(done) } else { then(done) };
+            move |done: Result<(), Refusal>| if done.is_ok() { writer.confirming(then)(done) } else { then(done) };
         in_background(&core, drop_messages, Box::new(finish));
     };
     core.writer.when_confirmed(confirmation, Box::new(confirmed));

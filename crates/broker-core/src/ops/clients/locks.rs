@@ -10,7 +10,7 @@ use crate::clients::renewer::Renewer;
 use crate::context::Core;
 
 /// Gets the queues that a client holds, or why it got none.
-pub type OnLocked = Box<dyn FnOnce(Result<Vec<MessageQueue>, String>) + Send>;
+pub type OnLocked = Box<dyn FnOnce(Result<Vec<MessageQueue>, Refusal>) + Send>;
 
 /// Takes or renews locks. A new holder is confirmed like any change. A renewal is not, so that members keep their queues while
 /// replicas are missing.
@@ -31,7 +31,7 @@ pub fn lock(
     let renewer = Renewer::new(channel, &**core.connection_clock());
     let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &client_id, Some(&renewer));
     let meta = Arc::clone(&core.meta);
-    let settle = Box::new(move |outcome: Result<(), String>| {
+    let settle = Box::new(move |outcome: Result<(), Refusal>| {
         let held = meta.locks.settle(&group, held, &client_id, outcome.is_ok());
         then(if held.is_empty() { outcome.map(|()| held) } else { Ok(held) });
     });

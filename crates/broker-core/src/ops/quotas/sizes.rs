@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 use rocketmq_env::Unparker;
 use rocketmq_store::StoreError;
 
+use rocketmq_codec::Refusal;
+
 use crate::context::Core;
 use crate::error::Attempt;
 use crate::meta::journal::Key;
@@ -91,7 +93,7 @@ fn request(core: &Core, permission: Arc<Mutex<Permission>>, wake: Unparker) {
     let generation = core.meta.quotas.generation();
     let role = core.writer.confirmation();
     let granted = Permission::Granted(role.clone(), generation);
-    let confirmed = move |outcome: Result<(), String>| {
+    let confirmed = move |outcome: Result<(), Refusal>| {
         // The next round asks again, and the replicas' trouble is reported where it arises.
         *permission.lock() = if outcome.is_ok() { granted } else { Permission::None };
         outcome.iter().for_each(|()| wake.unpark());

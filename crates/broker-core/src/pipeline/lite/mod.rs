@@ -141,7 +141,7 @@ impl Lite {
         if !self.is_writer.load(Ordering::Acquire) {
             let remark =
                 format!("broker {broker} serves no lite topics now, because it is not a master that takes writes");
-            return Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
+            return Refusal::not_master(remark);
         }
         let end = self.store.max_physical_offset();
         let left = end - state.applied.unwrap_or(end).min(self.index.lock().position(&self.store));

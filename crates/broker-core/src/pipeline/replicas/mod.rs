@@ -202,10 +202,10 @@ impl Replicas {
 
     /// The refusal for what only a master does. Clients retry it.
     pub fn not_master(&self) -> Refusal {
-        Refusal::new(
-            response_code::SERVICE_NOT_AVAILABLE,
-            format!("this replica of broker {} is not its master now; fetch the route again", self.broker_name),
-        )
+        Refusal::not_master(format!(
+            "this replica of broker {} is not its master now; fetch the route again",
+            self.broker_name
+        ))
     }
 
     /// Up to where no failover truncates the log.

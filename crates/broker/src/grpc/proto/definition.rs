@@ -186,14 +186,6 @@ pub(crate) struct Assignment {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Status {
-    #[prost(enumeration = "Code", tag = "1")]
-    pub(crate) code: i32,
-    #[prost(string, tag = "2")]
-    pub(crate) message: String,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Ua {
     #[prost(enumeration = "Language", tag = "1")]
     pub(crate) language: i32,

@@ -4,11 +4,13 @@
 mod definition;
 mod enums;
 mod service;
+mod status;
 mod time;
 
 pub(crate) use definition::*;
 pub(crate) use enums::*;
 pub(crate) use service::*;
+pub(crate) use status::Status;
 pub(crate) use time::{Duration, Timestamp};
 
 /// Every response has its status in field 1, so this is a valid response to any method.

@@ -2,6 +2,7 @@
 
 use super::definition::*;
 use super::enums::*;
+use super::status::Status;
 use super::time::{Duration, Timestamp};
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -105,6 +105,21 @@ fn a_replaced_master_confirms_nothing_and_keeps_the_messages_that_it_was_asked_t
 }
 
 #[test]
+fn a_change_that_waits_when_its_master_is_replaced_is_refused_with_that_cause() {
+    let (controller, a, b) = pair("slaveTimeout=600000");
+    until("a send works", || a.send("kept") == SUCCESS);
+    controller.0.lock().cut_off.insert(1);
+    controller.elect(2, &b);
+    let (mut admin, end) = (a.peer(), a.end());
+    let deletion = admin.frame(DELETE_TOPIC_IN_BROKER, &[("topic", "T")], &[]);
+    admin.write(&deletion);
+    until("the change is in the log", || a.end() > end);
+    controller.0.lock().cut_off.clear();
+    let refusal = admin.receive();
+    assert_eq!((refusal.code, refusal.field("cause")), (SYSTEM_ERROR, "notMaster"), "{refusal:?}");
+}
+
+#[test]
 fn pops_before_a_reset_do_not_undo_it_after_a_failover() {
     let (controller, a, b) = pair("");
     assert_eq!([a.send("a"), a.send("b")], [SUCCESS; 2]);

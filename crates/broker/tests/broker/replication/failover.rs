@@ -30,7 +30,7 @@ fn a_deposed_master_acknowledges_nothing_shows_nothing_and_is_truncated() {
     assert_eq!(b.send("next"), SUCCESS);
     controller.0.lock().cut_off.clear();
     let refusal = sending.receive();
-    assert!(refusal.code == SERVICE_NOT_AVAILABLE && refusal.remark.contains("not its master"), "{refusal:?}");
+    assert!(refusal.code == SERVICE_NOT_AVAILABLE && refusal.field("cause") == "notMaster", "{refusal:?}");
     assert_eq!(consumer.receive().records()[0].body, b"next");
     controller.until_in_sync(&[1, 2]);
     assert_eq!((a.end(), epochs(&a)), (b.end(), epochs(&b)));

@@ -1,0 +1,85 @@
+/**
+ * Why a server has refused a request. This package's servers say so in a field of the response. Apache's servers and earlier
+ * releases have only their remarks, and no other file matches those.
+ */
+
+/** The causes that code decides by. The first five are values of the field `cause` (`crates/codec/src/refusal.rs`). */
+export type RefusalCause =
+  | 'notMaster'
+  | 'quota'
+  | 'exists'
+  | 'notFound'
+  | 'noMessage'
+  /** An attribute to remove is absent, or one that cannot be changed is there. */
+  | 'attributeConflict'
+  | 'noTopicRetention'
+  /** A table has changed between counting and copying it. */
+  | 'tornPage'
+  /** A queue has no stored offset of the group. */
+  | 'noOffset'
+  | 'delayTooLong'
+
+/** What a cause is read from. */
+export interface Refusal {
+  readonly responseCode: number
+  readonly requestCode: number
+  readonly remark: string
+  readonly fields: Readonly<Record<string, string>>
+}
+
+const SYSTEM_ERROR = 1
+
+/** For a topic, a group, a user and a policy. */
+const NOT_FOUND_RESPONSE_CODES: ReadonlySet<number> = new Set([17, 26, 3001, 3002])
+
+const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
+  ['notMaster', /is not its master now|is a slave or read-only here|is read-only now|could not forward the request to/],
+  ['noMessage', /can not find message by the offset/],
+  ['attributeConflict', /attempt to (?:delete a nonexistent|update an unchangeable)/],
+  ['noTopicRetention', /unsupported key: retention\.ms/],
+  ['tornPage', /IndexOutOfBoundsException/],
+  ['noOffset', /consumer group <.*> not exist/i],
+  ['delayTooLong', /^timer message illegal/]
+]
+
+/** The cause of a refusal, if it is one that code decides by. */
+export function causeOf({ responseCode, requestCode, remark, fields }: Refusal): RefusalCause | undefined {
+  if (NOT_FOUND_RESPONSE_CODES.has(responseCode)) return 'notFound'
+  if (fields['cause'] !== undefined) return fields['cause'] as RefusalCause
+  // Changes of users and policies all fail with one code.
+  if (responseCode === SYSTEM_ERROR && requestCode >= 3001 && requestCode <= 3010) {
+    if (/^User:.* already exists$|\buser is existed/s.test(remark)) return 'exists'
+    if (/^User:.* (?:does not exist$|has no policy for )|\bis not exist/s.test(remark)) return 'notFound'
+  }
+  return REMARKS.find(([, pattern]) => pattern.test(remark))?.[0]
+}
+
+/** The limit that has refused a request. The protocol puts it in front of the remark, which proxies and gRPC pass on too. */
+export function quotaOf(remark: string): string | undefined {
+  return /^\[QUOTA (\w+)\]/.exec(remark)?.[1]
+}
+
+/** Whether a successful response to a commit says that the broker has ignored it, because a reset is pending. */
+export function isCommitIgnored(remark: string | undefined): boolean {
+  return remark === 'Offset has been previously reset'
+}
+
+/** Why access was refused. */
+export type Denial =
+  | { readonly cause: 'unsigned' | 'wrongSignature' | 'unknownUser' | 'disabledUser' | 'noPermission' }
+  | { readonly cause: 'resource'; readonly kind: string; readonly name: string }
+
+/**
+ * The cause of a response with code NO_PERMISSION (16), by the remarks of Apache's broker: those of ACL 2.0
+ * (`auth/authentication/chain/DefaultAuthenticationHandler.java`, `auth/authorization/chain/AclAuthorizationHandler.java`) and of
+ * ACL 1.0 (`acl/plain/PlainPermissionManager.java`). This package's broker repeats them for Apache's tools.
+ */
+export function denialOf(remark: string): Denial | undefined {
+  if (/username cannot be null|no accesskey is configured/i.test(remark)) return { cause: 'unsigned' }
+  if (/signature/i.test(remark)) return { cause: 'wrongSignature' }
+  if (/^User:.* not found\.|no acl config for/i.test(remark)) return { cause: 'unknownUser' }
+  if (/^User:.* is disabled\./.test(remark)) return { cause: 'disabledUser' }
+  const denied = /has no permission to access (Topic|Group|Cluster)?(\S*) from/.exec(remark)
+  if (denied !== null) return { cause: 'resource', kind: denied[1] ?? '', name: denied[2]! }
+  return /no default permission|no permission/i.test(remark) ? { cause: 'noPermission' } : undefined
+}
