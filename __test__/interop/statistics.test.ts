@@ -177,12 +177,12 @@ describe('of the same work', () => {
       'latestMessageTimeStamp',
       'memoryBytes',
       'packageVersion',
-      'stateKeeper',
       'removedMessages',
       'repairedPlaces',
       'sendObstacle',
       'sendObstacleDescription',
       'stalledServices',
+      'stateKeeper',
       'tlsMode'
     ]
     const more = Object.keys(own).filter(key => !(key in their))

@@ -12,7 +12,14 @@ import { ClusterAdmin } from './cluster.js'
 import { ClientAdmin } from './clients.js'
 import { apply, describe } from './declaration/apply.js'
 import type { AdminParts } from './declaration/section.js'
-import type { AnyKind, SettingDeclarations, AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './declaration/types.js'
+import type {
+  AnyKind,
+  SettingDeclarations,
+  AppliedChange,
+  ApplyOptions,
+  Declaration,
+  DescribeOptions
+} from './declaration/types.js'
 import { GroupAdmin } from './groups.js'
 import { LiteTopicAdmin } from './lite-topics.js'
 import { MessageAdmin } from './messages.js'

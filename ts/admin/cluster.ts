@@ -48,7 +48,9 @@ export class ClusterAdmin {
     const setOnOne = async (replica: BrokerAt): Promise<void> => {
       if (!isChosen(replica)) return
       if (Object.values(values).includes(null))
-        throw new NotSupportedError(`broker ${replica.brokerName} has no settings of the cluster to remove; set a value`)
+        throw new NotSupportedError(
+          `broker ${replica.brokerName} has no settings of the cluster to remove; set a value`
+        )
       await this.#brokers.updateConfig(replica.address, values as Record<string, string>, options)
     }
     const request = { body: { settings: { values, broker } } }
@@ -63,13 +65,16 @@ export class ClusterAdmin {
     return changeState(this.#requests, { toMaster, toReplica: setOnOne }, where)
   }
 
-  /** The settings that were set for all brokers, as they were given. Undefined on Apache's brokers and earlier releases. */
-  async settings(options: ClusterChoice = {}): Promise<Readonly<Record<string, string>> | undefined> {
+  /**
+   * Each setting that can be set for the cluster, with its value as it was given, or `null` where every broker has its own. Undefined on
+   * Apache's brokers and earlier releases.
+   */
+  async settings(options: ClusterChoice = {}): Promise<Readonly<Record<string, string | null>> | undefined> {
     const [master] = await this.#requests.chosen(options, 'shared')
     const request = { fields: { withSources: true } }
     const { extFields } = await this.#requests.invoke(master!.address, RequestCode.GET_BROKER_CONFIG, request, options)
     const { ofCluster } = extFields
-    return ofCluster === undefined ? undefined : (JSON.parse(ofCluster) as Record<string, string>)
+    return ofCluster === undefined ? undefined : (JSON.parse(ofCluster) as Record<string, string | null>)
   }
 
   /** The users and quotas in which sets of nodes differed when they were upgraded, and of which no version has been chosen yet. */

@@ -30,7 +30,9 @@ export function checkSettings(settings: Readonly<Record<string, string>>): void 
 function formatProperties(settings: Readonly<Record<string, string>>): string {
   checkSettings(settings)
   // Servers read it with java.util.Properties.
-  return Object.entries(settings).map(([key, value]) => `${key}=${value.replaceAll('\\', '\\\\')}\n`).join('')
+  return Object.entries(settings)
+    .map(([key, value]) => `${key}=${value.replaceAll('\\', '\\\\')}\n`)
+    .join('')
 }
 
 /**

@@ -87,10 +87,12 @@ export async function changeState(requests: AdminRequests, change: Change, where
     }
   }
   await Promise.all(
-    uncopied.map(replica => change.toReplica(replica).catch(error => void failures.set(replica.address, toError(error))))
+    uncopied.map(replica =>
+      change.toReplica(replica).catch(error => void failures.set(replica.address, toError(error)))
+    )
   )
   const [error] = failures.values()
-  if (error === undefined) return { outdatedBrokers: outdated } as StateChange
+  if (error === undefined) return { outdatedBrokers: outdated as readonly OutdatedBroker[] } as StateChange
   const addressOf = (name: string): string => chosen.masters.find(it => it.brokerName === name)?.address ?? name
   const addresses = new Set([...Array.from(failures.keys(), addressOf), ...outdated.map(({ address }) => address)])
   error.message += `; the change was applied on all brokers except ${[...addresses].join(', ')}`

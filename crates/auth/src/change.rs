@@ -51,12 +51,24 @@ pub enum ChangeError {
     /// It is malformed, or conflicts with the existing users.
     #[error("{0}")]
     Invalid(String),
+    /// The user that it would create exists.
+    #[error("User:{0} already exists")]
+    Exists(String),
+    /// The user or the policy that it names does not exist.
+    #[error("{0}")]
+    NotFound(String),
     /// It concerns a super user, and the caller is not one.
     #[error("only a super user can create, change or delete the super user User:{0}")]
     NeedsSuperUser(String),
     /// It could not be made durable.
     #[error(transparent)]
     Storage(#[from] SecurityError),
+}
+
+impl From<String> for ChangeError {
+    fn from(cause: String) -> Self {
+        Self::Invalid(cause)
+    }
 }
 
 impl User {
@@ -99,7 +111,7 @@ impl Change {
     pub(crate) fn apply(&self, users: &mut Users, by_super_user: bool) -> Result<String, ChangeError> {
         let name = self.user_name().to_owned();
         let before = users.versions(&name);
-        let (next, others) = self.results(users, &before).map_err(ChangeError::Invalid)?;
+        let (next, others) = self.results(users, &before)?;
         let mut versions =
             users.get(&name).into_iter().chain(&next).chain(before.values().chain(others.values()).flatten());
         if !by_super_user && versions.any(|user| user.is_super) {
@@ -128,7 +140,7 @@ impl Change {
 
     /// The cluster's next version of the user, and those of the sets that differ. It is enough that the change applies to one of them,
     /// so that a user which only one set has can be revoked. But no set gets a user that the cluster has with another password.
-    fn results(&self, users: &Users, before: &Versions) -> Result<(Option<Arc<User>>, Versions), String> {
+    fn results(&self, users: &Users, before: &Versions) -> Result<(Option<Arc<User>>, Versions), ChangeError> {
         let of_cluster = self.result(users);
         if matches!(self, Self::Choose { .. }) {
             return Ok((of_cluster?, Versions::new()));
@@ -152,7 +164,8 @@ impl Change {
     }
 
     /// The next version of the user among `users`.
-    fn result(&self, users: &Users) -> Result<Option<Arc<User>>, String> {
+    fn result(&self, users: &Users) -> Result<Option<Arc<User>>, ChangeError> {
+        let existing = |subject: &str| users.subject(subject).map_err(ChangeError::NotFound);
         let user = match self {
             Self::DeleteUser(_) => return Ok(None),
             Self::Choose { username, set: None } => return Ok(users.get(username).cloned()),
@@ -160,27 +173,27 @@ impl Change {
                 return Ok(users.versions(username).remove(set).unwrap_or_else(|| users.get(username).cloned()));
             }
             Self::CreateUser(info) if users.get(&info.username).is_some() => {
-                return Err(format!("User:{} already exists", info.username));
+                return Err(ChangeError::Exists(info.username.clone()));
             }
             Self::CreateUser(info) => User::from_info(info)?,
-            Self::UpdateUser(info) => users.subject(&format!("User:{}", info.username))?.updated(info)?,
+            Self::UpdateUser(info) => existing(&format!("User:{}", info.username))?.updated(info)?,
             Self::PutAcl(acl) => {
-                let mut user = User::clone(users.subject(&acl.subject)?);
+                let mut user = User::clone(existing(&acl.subject)?);
                 let rules = Rule::parse_all(&acl.policies)?;
                 if rules.is_empty() {
-                    return Err("the request has no policy entries".to_owned());
+                    return Err(ChangeError::Invalid("the request has no policy entries".to_owned()));
                 }
                 user.rules.put(rules);
                 if json::to_vec(&StoredUser::of(&user)).len() > MAX_USER_BYTES {
-                    return Err(format!(
+                    return Err(ChangeError::Invalid(format!(
                         "the policies of {} would exceed {MAX_USER_BYTES} bytes; use prefixes",
                         acl.subject
-                    ));
+                    )));
                 }
                 user
             }
             Self::DeleteAcl { subject, policy_type, resource } => {
-                let mut user = User::clone(users.subject(subject)?);
+                let mut user = User::clone(existing(subject)?);
                 let removed = match resource.as_deref().map(Pattern::parse).transpose()? {
                     None => user.rules.remove(|_| true),
                     Some(pattern) => {
@@ -191,10 +204,10 @@ impl Change {
                     }
                 };
                 if !removed {
-                    return Err(format!(
+                    return Err(ChangeError::NotFound(format!(
                         "{subject} has no policy for {}",
                         resource.as_deref().unwrap_or("any resource")
-                    ));
+                    )));
                 }
                 user
             }

@@ -16,7 +16,14 @@ import { describeTopics, topicEntry } from './topics.js'
 import type { AnyKind, AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './types.js'
 import { describeUsers, userEntry } from './users.js'
 
-const SECTIONS = { topics: 'any', groups: 'any', users: 'any', quotas: 'any', schedules: 'any', settings: 'any' } as const
+const SECTIONS = {
+  topics: 'any',
+  groups: 'any',
+  users: 'any',
+  quotas: 'any',
+  schedules: 'any',
+  settings: 'any'
+} as const
 const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', 'onChange', 'onWarning']
 /** Bounds the retries of one entry. It is retried only if somebody else has changed it meanwhile. */
 const MAX_ATTEMPTS = 10

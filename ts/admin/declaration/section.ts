@@ -70,7 +70,7 @@ export class Survey {
       }
       // The keeper comes first, because users are read from the first master, and a further set may have its own version of one.
       const keeperFirst = ([keeper, names]: [string, string[]]): string[] =>
- names.toSorted((a, b) => Number(b === keeper) - Number(a === keeper))
+        names.toSorted((a, b) => Number(b === keeper) - Number(a === keeper))
       return [...sets].map(set => new Survey(this.admin, { ...this.where, brokers: keeperFirst(set) }))
     })
   }

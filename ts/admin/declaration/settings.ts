@@ -15,15 +15,18 @@ export function settingEntry(path: Path, name: string, given: unknown): Entry {
 
   const plan = async (survey: Survey): Promise<Step[]> => {
     const configs = await configsOf(survey)
-    const unknown = configs.find(config => config[name] === undefined)
-    if (unknown !== undefined) throw mistake(path, `there is no such setting${suggestion(name, Object.keys(unknown))}`)
     const ofCluster = await settingsOf(survey)
-    const effective = configs.map(config => config[name]!)
+    const known = Object.keys(ofCluster ?? configs[0]!)
+    if (!known.includes(name) && name in configs[0]!)
+      throw mistake(path, 'it cannot change while a broker runs; write it into the broker.conf of each node')
+    if (!known.includes(name)) throw mistake(path, `there is no such setting${suggestion(name, known)}`)
+    const effective = configs.map(config => config[name])
+    const present = ofCluster?.[name] ?? undefined
     // Apache's brokers have only their own settings.
-    const isSet = ofCluster === undefined ? effective.every(value => value === to) : ofCluster[name] === to
-    if (isSet || (ofCluster === undefined && to === undefined)) return []
-    const action = to === undefined ? 'delete' : ofCluster?.[name] === undefined ? 'create' : 'update'
-    const settings = [{ name: 'value', from: ofCluster?.[name] ?? effective[0], to }]
+    const isSet = ofCluster === undefined ? to === undefined || effective.every(it => it === to) : present === to
+    if (isSet) return []
+    const action = to === undefined ? 'delete' : present === undefined ? 'create' : 'update'
+    const settings = [{ name: 'value', from: present ?? effective[0], to }]
     const loss = lossOf(name, effective, to)
     const run = (): Promise<unknown> => survey.admin.cluster.updateSettings({ [name]: to ?? null }, survey.where)
     return [{ change: { action, kind: 'setting', name, settings, ...(loss !== undefined && { loss }) }, run }]
@@ -31,15 +34,15 @@ export function settingEntry(path: Path, name: string, given: unknown): Entry {
   return { path, isAbsent: false, plan }
 }
 
-function lossOf(name: string, effective: readonly string[], to: string | undefined): string | undefined {
+function lossOf(name: string, effective: readonly (string | undefined)[], to: string | undefined): string | undefined {
   if (!RETENTION.includes(name)) return undefined
   if (to === undefined) return "the brokers' own values may keep fewer messages"
-  // A size of 0 is no limit.
-  const limitOf = (value: string): number => (name === 'commitLogMaxBytes' && !(Number(value) > 0) ? Infinity : +value)
-  return effective.some(value => limitOf(to) < limitOf(value)) ? 'the brokers delete older messages' : undefined
+  return effective.some(value => Number(to) < Number(value ?? Infinity))
+    ? 'the brokers delete older messages'
+    : undefined
 }
 
-function settingsOf(survey: Survey): Promise<Readonly<Record<string, string>> | undefined> {
+function settingsOf(survey: Survey): Promise<Readonly<Record<string, string | null>> | undefined> {
   return survey.list('settings', () => survey.admin.cluster.settings(survey.where))
 }
 
@@ -51,5 +54,5 @@ function configsOf(survey: Survey): Promise<Readonly<Record<string, string>>[]> 
 
 /** Only those that were set for the whole cluster. */
 export async function describeSettings(survey: Survey): Promise<SettingDeclarations> {
-  return (await settingsOf(survey)) ?? {}
+  return Object.fromEntries(Object.entries((await settingsOf(survey)) ?? {}).filter(([, value]) => value !== null))
 }

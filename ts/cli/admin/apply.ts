@@ -30,7 +30,9 @@ deleted. "rocketmq-native describe" prints what exists in this form:
 /** `rocketmq-native apply` */
 export function applyCommand(): Command {
   return inCluster(adminCommand('apply', 'create and change what a file declares'))
-    .description('Brings topics, groups, users, quotas, schedules and settings to what a file declares. It is safe to repeat.')
+    .description(
+      'Brings topics, groups, users, quotas, schedules and settings to what a file declares. It is safe to repeat.'
+    )
     .argument('<file>', 'YAML or JSON; - is standard input')
     .option('--dry-run', 'show the changes without making them')
     .option('--check', 'as --dry-run, and exit with 1 if anything differs')
@@ -42,7 +44,9 @@ export function applyCommand(): Command {
 /** `rocketmq-native describe` */
 export function describeCommand(): Command {
   return inCluster(adminCommand('describe', 'print what exists, as a file for apply'))
-    .description('Prints the topics, groups, users, quotas, schedules and settings as YAML for apply, without passwords.')
+    .description(
+      'Prints the topics, groups, users, quotas, schedules and settings as YAML for apply, without passwords.'
+    )
     .action(describe)
 }
 

@@ -86,7 +86,9 @@ async function setForCluster(admin: Admin, set: Settings, options: Options): Pro
     throw new Error(`no name server lists the broker ${options.broker}, so its replicas are unknown`)
   const broker = known?.brokerName
   warnOfOutdated(await admin.cluster.updateSettings(set, { broker }))
-  done(`${Object.keys(set).join(', ')} changed for ${broker === undefined ? 'the cluster' : `the replicas of ${broker}`}`)
+  done(
+    `${Object.keys(set).join(', ')} changed for ${broker === undefined ? 'the cluster' : `the replicas of ${broker}`}`
+  )
 }
 
 /** @param broker a name or an address */

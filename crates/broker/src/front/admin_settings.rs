@@ -17,7 +17,10 @@ pub(super) fn get_broker_config(Call { core, request, out, .. }: Call<'_>) -> Ha
         // Not Apache's.
         if request.ext.get("withSources") == Some("true") {
             frame.ext_str("sources", &String::from_utf8_lossy(&json::to_vec(&ops::admin::settings::sources(core))));
-            frame.ext_str("ofCluster", &String::from_utf8_lossy(&json::to_vec(&ops::admin::settings::of_cluster(core))));
+            frame.ext_str(
+                "ofCluster",
+                &String::from_utf8_lossy(&json::to_vec_strict(&ops::admin::settings::of_cluster(core))),
+            );
         }
         frame.begin_body().extend_from_slice(text.as_bytes());
     })

@@ -6,7 +6,7 @@ use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError, User};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::admin::users::UserChange;
 use rocketmq_codec::body::{AclInfo, UserInfo};
-use rocketmq_codec::{Command, Refusal, json, response_code};
+use rocketmq_codec::{Cause, Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
@@ -139,23 +139,35 @@ pub(super) fn apply(call: &Call<'_>, change: Change) -> Handled {
                 accepted.confirm(name, respond);
             }
             // The first of the requests may still wait for its confirmation.
-            Err(ChangeError::Invalid(_)) if may_be_repeated && is_repeated(&state, &change, user.as_deref()) => {
+            Err(ChangeError::Exists(_) | ChangeError::NotFound(_))
+                if may_be_repeated && is_repeated(&state, &change, user.as_deref()) =>
+            {
                 accepted.confirm(change.user_name().to_owned(), respond);
             }
             // The master, which gets the same request, says whether the change is valid.
-            Err(ChangeError::Invalid(_)) if accepted.may_have_copied() && is_in_effect(&state.access, &change) => {
+            Err(ChangeError::Exists(_) | ChangeError::NotFound(_))
+                if accepted.may_have_copied() && is_in_effect(&state.access, &change) =>
+            {
                 respond(Ok(()));
             }
             Err(error) => {
                 let text = format!("refused a change of users by {caller}: {error}");
                 audit.record(AuditKind::Refusal, || caller.line(resource, text));
-                let is_forbidden = matches!(error, ChangeError::NeedsSuperUser(_));
-                let code = if is_forbidden { response_code::NO_PERMISSION } else { response_code::SYSTEM_ERROR };
-                responder.refuse(&Refusal::new(code, error.to_string()));
+                responder.refuse(&refusal_of(&error));
             }
         }
     };
     front.user_changes.push(run)
+}
+
+fn refusal_of(error: &ChangeError) -> Refusal {
+    let refusal = Refusal::system_error(error);
+    match error {
+        ChangeError::NeedsSuperUser(_) => Refusal { code: response_code::NO_PERMISSION, ..refusal },
+        ChangeError::Exists(_) => refusal.because(Cause::Exists),
+        ChangeError::NotFound(_) => refusal.because(Cause::NotFound),
+        ChangeError::Invalid(_) | ChangeError::Storage(_) => refusal,
+    }
 }
 
 /// Whether a change that the keeper may get several times asks for what is in effect.

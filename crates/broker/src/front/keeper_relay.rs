@@ -13,7 +13,7 @@ use super::deferred::respond_when_written;
 /// In a change that another node has passed on: whether its caller is a super user. It can only lower the rights of the signer.
 pub(super) const BY_SUPER_USER: &str = "bySuperUser";
 /// The header fields of the changes.
-const FIELDS: [&str; 5] = ["username", "subject", "policyType", "resource", "set"];
+const FIELDS: [&str; 6] = ["username", "subject", "policyType", "resource", "set", "isRepeated"];
 
 /// Whether a super user has asked for the change, or nobody has to be one.
 pub(super) fn is_by_super_user(call: &Call<'_>) -> bool {
@@ -52,7 +52,7 @@ pub(super) fn pass_on(call: &Call<'_>, line: AuditLine, then: Written) -> Handle
                 let remark = format!(
                     "users, quotas and the cluster's settings are changed by the master of {keeper}, but {cause}; repeat the change"
                 );
-                responder.refuse(&Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+                responder.refuse(&Refusal::not_master(remark));
             }
         }
         drop(slot);

@@ -7,6 +7,7 @@ use rocketmq_codec::{Refusal, response_code};
 use serde::Serialize;
 
 use crate::config::BrokerConfig;
+use crate::config::settings::SETTINGS;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::cluster::{ClusterRecord, ClusterSetting};
@@ -39,11 +40,12 @@ pub fn sources(core: &Core) -> BTreeMap<String, Source> {
     sources
 }
 
-/// The settings that were set for all brokers, as they were written.
-pub fn of_cluster(core: &Core) -> BTreeMap<String, String> {
+/// Each setting that can be set for all brokers, with its value as it was written, if it is set.
+pub fn of_cluster(core: &Core) -> BTreeMap<&'static str, Option<String>> {
     let copy = core.meta.cluster.lock();
-    let for_all = copy.record.settings.iter().filter(|setting| setting.broker.is_none());
-    for_all.map(|setting| (setting.key.clone(), setting.given.clone())).collect()
+    let given =
+        |key| copy.record.settings.iter().find(|it| it.key == key && it.broker.is_none()).map(|it| it.given.clone());
+    SETTINGS.iter().filter(|it| it.changes_while_running).map(|it| (it.key, given(it.key))).collect()
 }
 
 /// Applies lines of a broker.conf, all or none. Calls `then` when they are on disk and the name servers have any

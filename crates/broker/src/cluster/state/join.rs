@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use rocketmq_auth::Selection;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange, SharedState};
+use rocketmq_codec::Refusal;
 use rocketmq_codec::request_code::CHANGE_CLUSTER_STATE;
-use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::Client;
 use rocketmq_remoting::task::spawn_blocking;
 use tokio::sync::RwLockReadGuard;
@@ -37,7 +37,7 @@ impl ClusterState {
         let joining = || {
             let set = self.own_group();
             let remark = format!("the set of broker {set} is joining the cluster's state; repeat the change");
-            Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark)
+            Refusal::not_master(remark)
         };
         let held = self.joining.try_read().map_err(|_locked| joining())?;
         // It has joined since the change arrived.

@@ -116,7 +116,11 @@ fn a_change_that_waits_when_its_master_is_replaced_is_refused_with_that_cause() 
     until("the change is in the log", || a.end() > end);
     controller.0.lock().cut_off.clear();
     let refusal = admin.receive();
-    assert_eq!((refusal.code, refusal.field("cause")), (SYSTEM_ERROR, "notMaster"), "{refusal:?}");
+    assert_eq!(
+        (refusal.code, refusal.field("cause")),
+        (rocketmq_codec::response_code::SYSTEM_ERROR, "notMaster"),
+        "{refusal:?}"
+    );
 }
 
 #[test]
