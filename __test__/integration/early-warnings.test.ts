@@ -89,10 +89,9 @@ describe('doctor', () => {
     const master = await cluster.master()
     const slave = cluster.nodes.find(each => each !== master)!
     await slave.stop()
-    await using partly = cli('config', '--set', 'fileReservedTime=120', '--replicas', '-n', namesrvAddr)
-    assert.equal(await partly.exited(), 1)
-    assert.equal(partly.stderr.match(/fileReservedTime changed on/g)?.length, 2)
-    assert.match(partly.stderr, /some replicas of broker-a may be unchanged/)
+    const { stderr } = await succeeds(['config', '--set', 'fileReservedTime=120', '--replicas', '-n', namesrvAddr])
+    assert.equal(stderr.match(/warning: broker broker-a at \S+ may lack the change/g)?.length, 1)
+    assert.match(stderr, /fileReservedTime changed for the cluster/)
   })
 
   it("warns of different versions of this package, but not of Apache's brokers beside it", () => {

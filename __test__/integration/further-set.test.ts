@@ -4,16 +4,10 @@ import { it } from 'node:test'
 import { until } from '../interop/helpers/until.js'
 import { TestConsumer, startProducer } from './helpers/clients.js'
 import { keyOf } from './helpers/secured-setup.js'
+import { SECURED, env } from './helpers/secured-site.js'
 import { Site, succeeds } from './helpers/site.js'
 
 const topic = 'Orders'
-const env = {
-  ROCKETMQ_ACCESS_KEY: 'root',
-  ROCKETMQ_SECRET_KEY: keyOf('root').secretKey,
-  ROCKETMQ_NAMESRV_ACCESS_KEY: 'nodes',
-  ROCKETMQ_NAMESRV_SECRET_KEY: keyOf('nodes').secretKey
-}
-const SECURED = { flags: ['--auth'], env, client: { credentials: keyOf('root') } }
 const DECLARATION = {
   topics: { [topic]: { queues: 2 } },
   groups: { consumers: {} },
@@ -45,7 +39,7 @@ it('a further set of nodes takes its share under load, through the addresses tha
     changes
       .map(({ action, kind, brokers }) => `${action} ${kind} on ${brokers?.join()}`)
       .filter(line => !line.includes('group')),
-    ['create user on set2', 'create policy on set2', 'create topic on set2']
+    ['create topic on set2']
   )
   assert.deepEqual(await first.admin.apply(DECLARATION), [])
   await load

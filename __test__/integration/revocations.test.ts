@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, type Socket, createServer } from 'node:net'
 import { after, before, describe, it } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Relay } from '../../ts/cluster/relay.js'
@@ -52,6 +54,26 @@ describe('a consumer whose user is enabled again', () => {
       await admin.access.updateUser('billing', { userStatus: 'enable' })
       await until('it consumes again', () => bodies.includes('meanwhile'))
     })
+  }
+})
+
+it('a change of users does not wait for a name server that hangs', async () => {
+  await using server = await startServer({ auth: { admin: ADMIN } })
+  const sockets: Socket[] = []
+  const hanging = createServer(socket => sockets.push(socket.resume())).listen(0, '127.0.0.1')
+  await once(hanging, 'listening')
+  try {
+    const namesrvAddr = `${server.nameServerAddress};127.0.0.1:${(hanging.address() as AddressInfo).port}`
+    await using admin = new Admin({ namesrvAddr, credentials: ADMIN, onError: () => undefined })
+    await admin.start()
+    await until('it has found the one that responds', () => admin.brokers.list())
+    const asked = (): number => sockets.reduce((sum, socket) => sum + socket.bytesRead, 0)
+    const before = asked()
+    assert.deepEqual((await admin.access.createUser('shop', { password })).outdatedBrokers, [])
+    assert.equal(asked(), before)
+  } finally {
+    for (const socket of sockets) socket.destroy()
+    hanging.close()
   }
 })
 

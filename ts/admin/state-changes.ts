@@ -108,7 +108,8 @@ export async function surveyState(
   const found = await findKeepers(requests, masters, names, where)
   const keepers = [...new Map(found.flatMap(({ keeper }) => (keeper ? [[keeper.name, keeper]] : []))).values()]
   const outdated = async (): Promise<OutdatedBroker[]> => {
-    const comparisons = await Promise.all(keepers.map(keeper => compareWith(requests, keeper, registered, where)))
+    const options = { signal: where.signal, awaitsDead: true }
+    const comparisons = await Promise.all(keepers.map(keeper => compareWith(requests, keeper, registered, options)))
     const all = comparisons.flatMap(comparison => comparison.outdated)
     for (const { master, error } of found) {
       const replicas = registered.filter(({ brokerName }) => brokerName === master.brokerName)

@@ -7,7 +7,7 @@ import { ResponseBody } from './response-body.js'
 
 /** A server that does not know the field `part` lists the users whose names contain this. */
 const NO_USER = '\t'
-/** For a replica that its controller takes for dead. It responds at once, if at all. */
+/** For a replica that its controller takes for dead, so that it does not hold up every change. */
 const DEAD_TIMEOUT_MS = 500
 
 /** A broker that lacks a change of the cluster's users, policies, quotas or settings. It keeps serving with those that it has. */
@@ -83,12 +83,13 @@ export async function keeperOf(
  * Compares all replicas with their keeper. One that differs first tries for 2 s to get the state. It never rejects.
  *
  * @param registered the replicas that a name server lists. With fixed roles no controller knows them
+ * @param options with `awaitsDead`, a replica that is only cut off from its controller has the time to say that it differs
  */
 export async function compareWith(
   requests: AdminRequests,
   keeper: Keeper,
   registered: readonly BrokerAt[],
-  options: AdminCallOptions
+  options: AdminCallOptions & { readonly awaitsDead?: boolean }
 ): Promise<Comparison> {
   const listed = registered.filter(({ brokerName }) => keeper.brokerNames.includes(brokerName))
   const replicas = new Map([...listed, ...keeper.replicas].map(({ brokerName, address }) => [address, brokerName]))
@@ -98,7 +99,8 @@ export async function compareWith(
     return known.length > 0 && !known.some(({ isAlive }) => isAlive)
   }
   const ask = async (address: string): Promise<RemotingCommand> => {
-    const limits = { ...requests.limits(options), ...(isDead(address) && { timeoutMs: DEAD_TIMEOUT_MS }) }
+    const isBrief = options.awaitsDead !== true && isDead(address)
+    const limits = { ...requests.limits(options), ...(isBrief && { timeoutMs: DEAD_TIMEOUT_MS }) }
     const fields = { filter: NO_USER, part: 'compare', ...keeper.digests }
     return requests.instance.brokerApi.invoke(address, RequestCode.AUTH_LIST_USER, fields, limits)
   }

@@ -1,8 +1,9 @@
 /** Topics and groups exist on each broker by themselves, so a change may concern only some brokers. */
 import { isDeepStrictEqual } from 'node:util'
 import { compareText } from '../../message/message-queue.js'
+import type { BrokerAt } from '../requests.js'
 import { type Path, mistake } from './paths.js'
-import { type Step, type Survey, differences } from './section.js'
+import { type Step, type Survey, differences, unlessNotFound } from './section.js'
 import type { Fields } from './shape.js'
 import type { ChangedSetting } from './types.js'
 
@@ -66,14 +67,21 @@ export async function planPlaced(survey: Survey, placed: Placed, present: Placem
 
 /** The replica groups of a node copy each other's topics and groups, except retries and dead letters. */
 async function checkSeparate(survey: Survey, path: Path, targets: readonly string[]): Promise<void> {
-  for (const { address } of await survey.brokers(targets)) {
-    const sharing = await survey.list(address, () => survey.admin.requests.replicaGroupsOf(address, survey.where))
+  for (const broker of await survey.brokers(targets)) {
+    const sharing = await survey.list(broker.address, () => groupsBeside(survey, broker))
     if (sharing.some(other => !targets.includes(other)))
       throw mistake(
         path,
         `the replica groups ${sharing.join(', ')} share their topics and groups, so name all or none of them`
       )
   }
+}
+
+/** A broker's own topic has them in its route, which unlike the broker's runtime information needs no permission on the cluster. */
+async function groupsBeside({ admin, where }: Survey, { brokerName, address }: BrokerAt): Promise<readonly string[]> {
+  const route = await unlessNotFound(admin.requests.route(brokerName, where))
+  if (route === undefined) return admin.requests.replicaGroupsOf(address, where)
+  return route.replicaGroups?.get(brokerName) ?? []
 }
 
 /** Groups the settings of each master by name, in the order of the names. */

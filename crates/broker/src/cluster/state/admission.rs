@@ -55,7 +55,7 @@ impl ClusterState {
         if is_first && self.has_to_join() {
             // A set of an earlier release serves by its own state until it can join.
             let joined = self.join(&*self.client()?).await;
-            if self.is_new {
+            if !self.has_own_state() {
                 joined.map_err(|cause| format!("this new set does not have the cluster's state yet: {cause}"))?;
             }
         }

@@ -92,8 +92,13 @@ impl ClusterState {
         Ok(())
     }
 
+    /// Whether the set has served without the keeper, as far as this node can tell.
+    pub(super) fn has_own_state(&self) -> bool {
+        !self.is_new || self.parts.store.max_physical_offset() > 0 || self.core.is_master()
+    }
+
     async fn report_own_state(&self, client: &Client, keeper: &str) -> Attempt {
-        let has_own_state = self.parts.store.max_physical_offset() > 0 || self.core.is_master();
+        let has_own_state = self.has_own_state();
         let send = async |fields: &[(&str, &str)], body: &[u8]| {
             let response = client.invoke(keeper, CHANGE_CLUSTER_STATE, &Fields(fields), body, timeout_of("")).await?;
             successful(CHANGE_CLUSTER_STATE, response)
