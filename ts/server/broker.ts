@@ -1,4 +1,3 @@
-import { locateStore } from '../data-directory/locate.js'
 import { ConfigError, quoted } from '../errors.js'
 import {
   type NativeBroker,
@@ -11,7 +10,6 @@ import {
 import { readOptions } from '../options.js'
 import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
-import { checkStart, recordStart } from './recorded-start.js'
 import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
 import { sizeByContainer } from './container.js'
@@ -62,6 +60,8 @@ export class Broker {
   ): Promise<Broker> {
     const own = readOptions('Broker', BROKER_OPTIONS, options)
     const { config, configText, grpcPort, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = own
+    const { locateStore } = await import('../data-directory/locate.js')
+    const { checkStart, recordStart } = await import('./recorded-start.js')
     try {
       const givenText =
         configText +

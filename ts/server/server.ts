@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type LocatedStore, locateStore } from '../data-directory/locate.js'
+import type { LocatedStore } from '../data-directory/locate.js'
 import { ClientStateError, toError } from '../errors.js'
 import { type NativeBrokerConf, readBrokerConf } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
@@ -10,7 +10,6 @@ import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { NodeBrokers, type ServerBroker } from './node-brokers.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
-import { checkStart } from './recorded-start.js'
 import { planGroups } from './replica-groups.js'
 import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
@@ -75,6 +74,9 @@ export class Server {
   /** See {@link startServer}. */
   static async start(given: ServerOptions): Promise<Server> {
     const own = readOptions('startServer', SERVER_OPTIONS, given)
+    // A program that only has clients does not load these.
+    const { locateStore } = await import('../data-directory/locate.js')
+    const { checkStart } = await import('./recorded-start.js')
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
     const store = locateStore(own, temporaryDir)
     // A restored directory has its own broker name, which a cluster's default name must not replace.

@@ -1,6 +1,5 @@
 import { join } from 'node:path'
 import Long from 'long'
-import { storeIn } from '../data-directory/locate.js'
 import { ClientStateError, ConfigError, InvalidArgumentError, StoreError, toError } from '../errors.js'
 import { mustYield, ownTurn } from '../event-loop.js'
 import { Fields } from '../message/fields.js'
@@ -118,7 +117,7 @@ export class MessageStore {
     const native = await openMessageStore(
       {
         directory: settings.directory,
-        logDirectory: logOf(settings.directory),
+        logDirectory: await logOf(settings.directory),
         readOnly: settings.readOnly,
         syncFlush: settings.flushDiskType === 'SYNC_FLUSH',
         ...(commitLogFileBytes === undefined ? {} : { commitLogFileBytes }),
@@ -523,7 +522,8 @@ function attempt<T>(call: () => T, isGiven = true): T {
 }
 
 /** A broker may have kept the log of this directory on another disk. */
-function logOf(directory: string): string {
+async function logOf(directory: string): Promise<string> {
+  const { storeIn } = await import('../data-directory/locate.js')
   try {
     return storeIn(directory).log
   } catch (error) {

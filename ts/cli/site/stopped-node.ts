@@ -13,7 +13,7 @@ import { quotedPath } from '../shell.js'
 export function rootsOf(directory: string): string[] {
   if (!existsSync(storeIn(directory).log))
     throw new Error(
-      `${directory} is not a data directory: it has no commitlog/, and no record of a log elsewhere that exists`
+      `${directory} is not a data directory: it has no commitlog/. If its log is elsewhere, mount that disk, or make commitlog a link to it`
     )
   const lock = tryLock(join(directory, 'lock'))
   if (lock === null) throw new Error(`a broker runs on ${directory}. Nothing was changed; stop it first`)
