@@ -12,7 +12,9 @@ import { rawCommand } from '../interop/helpers/raw-command.js'
 import { until } from '../interop/helpers/until.js'
 import { Cli, cli } from './helpers/cli.js'
 import { startProducer } from './helpers/clients.js'
+import { GROUPS, brokersWith, deleteTopic, send } from './helpers/replica-groups.js'
 import { DAY_MS, HOUR_MS, bodiesOf, createTopic, sendNamed } from './helpers/retention.js'
+import { Site } from './helpers/site.js'
 
 const onError = (): void => undefined
 
@@ -97,6 +99,23 @@ describe('a wrong clock', () => {
   })
 
   const skip = (process.platform !== 'linux' || process.arch !== 'x64') && 'preloads a library'
+  it('of one replica group does not bring back a topic that another one has deleted', { skip }, async () => {
+    using directory = new TemporaryDirectory()
+    const [library, clock] = [join(directory.path, 'clock.so'), join(directory.path, 'clock')]
+    execFileSync('cc', ['-shared', '-fPIC', '-o', library, '-xc', '-'], { input: CLOCK_LIBRARY })
+    writeFileSync(clock, Buffer.alloc(5))
+    await using site = await Site.plan({ groups: 3 })
+    site.nodes[1]!.env = { LD_PRELOAD: library, CLOCK: clock }
+    const { admin } = await site.start()
+    const masters = async (): Promise<string[]> =>
+      Promise.all(GROUPS.map(async name => (await admin.replicas.get(name)).master!.address))
+    await admin.apply({ topics: { Brief: { queues: 1 } } })
+    await until('each node has a master', () => admin.replicas.balance())
+    for (const address of await masters()) await until('a send works', () => send(address, 'Brief').then(() => true))
+    await until('it is deleted', () => deleteTopic(site.nodes[0]!.address, 'Brief').then(() => true))
+    await until('it is gone everywhere', async () => (await brokersWith(admin, 'Brief')).length === 0)
+  })
+
   it('of a master costs it the role and no message, and is reported', { skip }, async () => {
     using directory = new TemporaryDirectory()
     const path = (name: string | number): string => join(directory.path, `${name}`)

@@ -35,7 +35,7 @@ export class SiteNode {
     readonly dataDir: string,
     private readonly block: number,
     private readonly flags: readonly string[],
-    private readonly env: NodeJS.ProcessEnv
+    public env: NodeJS.ProcessEnv
   ) {
     this.nameServer = `127.0.0.1:${block + 1}`
     this.address = `127.0.0.1:${block + 4}`

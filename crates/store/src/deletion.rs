@@ -121,6 +121,12 @@ impl MessageStore {
         self.is_deleted(topic, -1)
     }
 
+    /// Whether a queue of `topic` has a message that ends after `position` of the commit log.
+    pub fn has_messages_after(&self, topic: &str, position: i64) -> bool {
+        self.dispatcher.drain();
+        self.queues.of_topic(topic).iter().any(|queue| queue.max_physical_offset() > position)
+    }
+
     /// Each deleted topic with the end of the commit log at its deletion.
     pub fn deletions(&self) -> BTreeMap<String, i64> {
         self.deleted_topics.all().topic_table

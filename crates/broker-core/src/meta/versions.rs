@@ -25,6 +25,29 @@ pub enum Item {
     Ban(String, String),
 }
 
+/// The most replica groups that a node runs.
+const MAX_GROUPS: usize = 8;
+/// A counter's remainder by this is the index of the replica group that has made the change.
+const STRIDE: i64 = 1_024;
+
+/// What the master that deleted a topic saw of a replica group, in the replica on its own node. The records up to there were
+/// stored before the deletion, whatever the clocks say.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Seen {
+    /// The last epoch of that log; 0 without any.
+    pub(crate) epoch: i32,
+    pub(crate) log_end: i64,
+    pub(crate) has_topic: bool,
+}
+
+/// By the index of the group.
+pub(crate) type SeenGroups = [Option<Seen>; MAX_GROUPS];
+
+fn is_nothing_seen(seen: &SeenGroups) -> bool {
+    seen.iter().all(Option::is_none)
+}
+
 /// The version of an [`Item`]. One that no administrator has touched has the default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -35,8 +58,11 @@ pub struct Version {
     /// Greater than that of every change it replaced. Earlier releases use the time, under that name.
     #[serde(rename = "changedMs")]
     pub(crate) counter: i64,
-    /// The time of the last deletion.
+    /// The time of the last deletion. It only decides when that is forgotten.
     pub(crate) deleted_ms: i64,
+    /// The replica groups at the last deletion of a topic. Earlier releases record none.
+    #[serde(skip_serializing_if = "is_nothing_seen")]
+    pub(crate) seen: SeenGroups,
     /// The last deletion of a group took its offsets with it.
     pub(crate) cleans_offsets: bool,
     /// Some replica group may not have recorded the last deletion yet.
@@ -52,9 +78,13 @@ impl Version {
     /// The version after a change by the replica group with this index. Changes that two groups make without seeing each other get
     /// different counters, so that all groups choose the same one.
     pub(crate) fn changed_by(self, group: usize) -> Self {
-        const STRIDE: i64 = 1_024;
         let counter = (self.counter / STRIDE + 1).saturating_mul(STRIDE).saturating_add(group as i64 % STRIDE);
         Self { is_deleted: false, counter, ..self }
+    }
+
+    /// Whether the item may have been created in the replica group with this index, and not copied to it.
+    pub(crate) fn may_stem_from(&self, group: usize) -> bool {
+        self.counter == 0 || self.counter % STRIDE == group as i64
     }
 }
 

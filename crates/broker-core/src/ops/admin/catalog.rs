@@ -8,17 +8,16 @@ use std::sync::Arc;
 use parking_lot::MutexGuard;
 use rocketmq_codec::Refusal;
 
+use super::copied_deletion::{Verdict, judge, see};
 use super::removal::{remove_groups, remove_topics};
+use super::retention::purge_log_before;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::journal::Key;
-use crate::meta::versions::{Item, Version};
-use crate::pipeline::store_error;
+use crate::meta::versions::{Item, SeenGroups, Version};
 
 /// A deletion is remembered until every replica group has recorded it, and at least this long, because a failover may undo that record.
 const DELETION_KEPT_MS: i64 = 7 * 24 * 3_600_000;
-/// Messages that were stored this soon after the deletion of their topic count as sent before it.
-const DELETION_GRACE_MS: i64 = 3_000;
 
 /// The neighbors whose tables are a master's or a copy of one. Any other may be outdated, or of another cluster.
 fn sources(core: &Core) -> Vec<Arc<Core>> {
@@ -112,8 +111,9 @@ impl<'a> Catalog<'a> {
         if Arc::ptr_eq(source, self.core) || !self.is_shared(item) {
             return Ok(true);
         }
-        if newest.deletions > recorded_deletions(self.core, item) && !self.is_forgotten(&newest) {
-            self.copy_deletion(item, newest, own.is_some_and(|own| !own.is_deleted))?;
+        let has_missed_deletion = newest.deletions > recorded_deletions(self.core, item) && !self.is_forgotten(&newest);
+        if has_missed_deletion && !self.copy_deletion(item, own, source, newest)? {
+            return Ok(false);
         }
         if newest.is_deleted {
             return Ok(true);
@@ -133,37 +133,44 @@ impl<'a> Catalog<'a> {
         Ok(true)
     }
 
-    fn copy_deletion(&self, item: &Item, newest: Version, exists: bool) -> Result<(), Refusal> {
+    /// Returns false if that has to be repeated shortly.
+    fn copy_deletion(
+        &self,
+        item: &Item,
+        own: Option<Version>,
+        source: &Core,
+        newest: Version,
+    ) -> Result<bool, Refusal> {
         let core = self.core;
-        let removed = || self.set(item, Some(Version { is_deleted: true, counter: 0, ..newest }));
+        let deleted = Version { is_deleted: true, counter: 0, ..newest };
+        let removed = || self.set(item, Some(deleted));
         let log = Box::new(|deleted: Result<(), Refusal>| {
             deleted.unwrap_or_else(
                 |cause| tracing::warn!(%cause, "a deletion of another replica group is not finished yet"),
             )
         });
-        match item {
-            Item::Topic(name) if exists => {
-                // Once the topic exists again, every later message belongs to the new one.
-                let grace_ms = if newest.is_deleted { DELETION_GRACE_MS } else { 0 };
-                if last_store_time(core, name)? <= Some(newest.deleted_ms + grace_ms) {
-                    remove_topics(core, std::slice::from_ref(name), removed, log);
-                    return Ok(());
+        match (item, own) {
+            (Item::Topic(name), Some(own)) if !own.is_deleted => match judge(core, name, &own, source, &newest) {
+                Verdict::Delete => remove_topics(core, std::slice::from_ref(name), removed, log),
+                Verdict::DropBefore(position) if core.writer.check_confirmable().is_ok() => {
+                    purge_log_before(core, name, position, log)?;
+                    let text = format!(
+                        "topic {name} was deleted on another broker and made again, so it keeps the messages here that may \
+                         have been sent after the deletion; delete it again if they are not needed"
+                    );
+                    core.meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
+                    removed();
                 }
-                let text = format!(
-                    "topic {name} was deleted on another broker, but keeps its messages here because some were sent after that; \
-                     delete it again if they are not needed"
-                );
-                core.meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
-                removed();
-            }
-            Item::Group(name) => {
+                Verdict::DropBefore(_) | Verdict::Wait => return Ok(false),
+            },
+            (Item::Group(name), _) => {
                 // A member that is connected may already work for a new group of this name.
                 let cleans_offsets = newest.cleans_offsets && core.clients.consumers.members(name).is_empty();
                 remove_groups(core, std::slice::from_ref(name), cleans_offsets, removed, log);
             }
             _ => removed(),
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Returns whether this broker now has the value of `source`.
@@ -250,8 +257,20 @@ impl<'a> Edit<'a> {
             let before = before.unwrap_or_default();
             if !before.is_deleted || (cleans_offsets && !before.cleans_offsets) {
                 let (deletions, deleted_ms) = (before.deletions.saturating_add(1), self.catalog.now_ms);
-                let version =
-                    Version { deletions, is_deleted: true, counter: 0, deleted_ms, cleans_offsets, is_spreading: true };
+                let Catalog { core, sources, .. } = &self.catalog;
+                let seen = match item {
+                    Item::Topic(name) => see(core, sources.iter().map(|source| &**source), name),
+                    _ => SeenGroups::default(),
+                };
+                let version = Version {
+                    deletions,
+                    is_deleted: true,
+                    counter: 0,
+                    deleted_ms,
+                    seen,
+                    cleans_offsets,
+                    is_spreading: true,
+                };
                 self.catalog.set(item, Some(version));
             }
         }
@@ -275,15 +294,4 @@ fn parents(item: &Item) -> Vec<Item> {
 pub(super) fn has_messages_from(core: &Core, topic: &str, first: i32) -> bool {
     let queues = core.store.queues_of(topic).into_iter().filter(|queue| queue.queue_id() >= first);
     queues.map(|queue| core.store.offsets(&queue)).any(|(min, max)| min < max)
-}
-
-fn last_store_time(Core { store, .. }: &Core, topic: &str) -> Result<Option<i64>, Refusal> {
-    let mut last = None;
-    for queue in store.queues_of(topic) {
-        let end = store.max_offset(topic, queue.queue_id()).map_err(store_error)?;
-        if end > 0 {
-            last = last.max(store.store_timestamp_at(topic, queue.queue_id(), end - 1).map_err(store_error)?);
-        }
-    }
-    Ok(last)
 }

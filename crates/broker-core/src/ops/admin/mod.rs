@@ -4,6 +4,7 @@ mod background;
 mod catalog;
 pub(crate) mod catalog_copier;
 pub mod cluster;
+mod copied_deletion;
 pub mod delete;
 pub mod drain;
 pub mod groups;

@@ -148,9 +148,25 @@ pub fn purge(
     (before_ms, includes_waiting): (i64, bool),
     then: impl FnOnce(Result<Messages, Refusal>) + Send + 'static,
 ) -> Result<(), Refusal> {
+    purge_up_to(core, topic, (before_ms, includes_waiting), core.store.max_physical_offset(), then)
+}
+
+/// As [`purge`], for all messages before a position of the log, waiting ones too.
+pub(super) fn purge_log_before(core: &Arc<Core>, topic: &str, position: i64, then: Written) -> Result<(), Refusal> {
+    purge_up_to(core, topic, (i64::MAX, true), position, |purged| then(purged.map(drop)))
+}
+
+/// As [`purge`], but the records from `log_end` on stay in any case.
+fn purge_up_to(
+    core: &Arc<Core>,
+    topic: &str,
+    (before_ms, includes_waiting): (i64, bool),
+    log_end: i64,
+    then: impl FnOnce(Result<Messages, Refusal>) + Send + 'static,
+) -> Result<(), Refusal> {
     check_purge(core, topic)?;
     core.writer.check_confirmable()?;
-    let (topic, log_end) = (topic.to_owned(), core.store.max_physical_offset());
+    let topic = topic.to_owned();
     // A master that was replaced must keep the messages that the next one has.
     let confirmation = core.writer.confirmation();
     let (role, dropped) = (confirmation.clone(), Arc::new(Mutex::new(Messages::default())));
