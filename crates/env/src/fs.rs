@@ -46,6 +46,11 @@ pub trait Fs: Send + Sync + Debug {
     /// Renames a file, replacing the target.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
+    /// Gives a file a second name, which must not exist yet. Not every file system can.
+    fn hard_link(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Makes the directory's entries (creations, renames, removals) durable. Without effect where directories cannot be
     /// synced (Windows).
     fn sync_dir(&self, path: &Path) -> io::Result<()>;

@@ -95,6 +95,10 @@ impl Fs for OsFs {
         retrying(|| fs::rename(from, to))
     }
 
+    fn hard_link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::hard_link(from, to)
+    }
+
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         if cfg!(unix) { File::sync_all(&fs::File::open(path).map_err(explain_open)?) } else { Ok(()) }
     }

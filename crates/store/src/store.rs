@@ -2,12 +2,14 @@
 
 mod archive_copy;
 mod copy;
+mod fresh_copy;
 mod lifecycle;
 mod lite_queues;
 mod topic_retention;
 mod truncate;
 
 pub use archive_copy::{IncomingObject, ObjectName};
+pub use fresh_copy::{FRESH_COPY_FILE, Tail};
 pub(crate) use lifecycle::Parts;
 
 use std::path::PathBuf;
@@ -58,6 +60,7 @@ pub struct MessageStore {
     housekeeper: Worker,
     closed: AtomicBool,
     pub(crate) deleted_topics: Arc<DeletedTopics>,
+    fresh_copy: fresh_copy::FreshCopy,
     strays: Vec<PathBuf>,
     has_lost_flushed_records: bool,
     /// One deletion of queues at a time.

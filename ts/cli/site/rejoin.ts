@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Admin } from '../../admin/admin.js'
@@ -28,6 +29,10 @@ export async function rejoin(directory: string, options: AdminCommandOptions): P
     await rejoinStore(storeIn(root), position)
   }
   await rm(join(directory, 'namesrv', 'controller'), { recursive: true, force: true })
+  for (const root of roots.filter(each => existsSync(join(each, 'freshCopy.json')))) {
+    print(`${root}: a deletion or purge that the other site lacks cannot be undone, so it will be copied afresh`)
+    print(`its old files stay in ${join(root, 'set-aside')} until then, so the disk needs room for both`)
+  }
   const condition = controllers.length === 0 ? 'once the other site runs with --peers, ' : ''
   print(`${condition}start it as a standby, under its former broker name:`)
   print(`${startCommand(directory)} --join ${quotedAddress(options.nameServer.join(';'))} --standby`)

@@ -6,6 +6,7 @@ use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, RunFile, begin_epoch};
 
 use super::Runtime;
+use super::fresh_copy::check_complete;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, BrokerRole};
 use crate::context::Core;
@@ -21,6 +22,7 @@ impl Runtime {
             self.announce(ack_meaning(&config));
         }
         if self.core.meta.is_master() {
+            check_complete(&self.core.store).map_err(BrokerError::Replication)?;
             self.core.writer.replicas.lead(None);
         }
         self.set_writable(true)
@@ -35,6 +37,7 @@ impl Runtime {
     /// Makes this broker, replica `id`, the master of `epoch`. It keeps every record that it has, confirmed or not.
     pub fn promote(&self, id: i64, epoch: i32, set: SyncStateSet) -> Result<(), BrokerError> {
         let Core { store, meta, writer, epochs, .. } = &*self.core;
+        check_complete(store).map_err(BrokerError::Replication)?;
         self.resign()?;
         if let Some(file) = epochs {
             let epochs = begin_epoch(file.up_to(store.max_physical_offset()), epoch, store.max_physical_offset());

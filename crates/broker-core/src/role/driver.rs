@@ -166,6 +166,10 @@ impl Driver {
 /// Whether retention has to keep the log before `end`. The states then save themselves, or carry their messages forward.
 fn holds_log(core: &Core, end: i64) -> Result<bool, StoreError> {
     let Core { store, writer, .. } = core;
+    // The old files take space too, and making room for them would leave the copy without its oldest messages.
+    if store.is_copying_afresh() {
+        return Ok(true);
+    }
     // A retention may have been raised meanwhile, and the master can give records back only once it has archived them.
     if writer.replicas.is_cut_off() && store.writable().is_ok() && !store.lacks_space()? {
         return Ok(true);

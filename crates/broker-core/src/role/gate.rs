@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use rocketmq_log::with_causes;
 
-use super::Runtime;
 use super::driver::Driver;
 use super::states::{owner_of, states};
+use super::{Runtime, fresh_copy};
 use crate::error::Attempt;
 use crate::persist::checkpoint::Reach;
 use crate::persist::follower::Install;
@@ -26,19 +26,32 @@ pub enum Verdict {
 pub struct Gate<'a> {
     driver: &'a Driver,
     has_snapshots: bool,
+    /// Where the master's log ended when the link opened, if that is known.
+    master_end: Option<i64>,
     /// The snapshots that wait for the log, by part.
     pending: BTreeMap<&'static str, (Reach, Install<'a>)>,
 }
 
 impl<'a> Gate<'a> {
     /// `has_snapshots` says whether the master can send any.
-    pub fn new(runtime: &'a Runtime, has_snapshots: bool) -> Self {
-        Self { driver: &runtime.driver, has_snapshots, pending: BTreeMap::new() }
+    pub fn new(runtime: &'a Runtime, has_snapshots: bool, master_end: Option<i64>) -> Self {
+        Self { driver: &runtime.driver, has_snapshots, master_end, pending: BTreeMap::new() }
     }
 
     /// Installs the snapshots that the log has reached, and asks every state. Blocks.
     pub fn check(&mut self) -> Result<Verdict, String> {
-        self.verdict().map_err(|error| with_causes(&*error))
+        let verdict = self.verdict().map_err(|error| with_causes(&*error))?;
+        let core = &self.driver.core;
+        if verdict != Verdict::Open || !core.store.is_copying_afresh() {
+            return Ok(verdict);
+        }
+        // Once it is in sync it may be elected, so it does not even join early when sends need it.
+        let has_log = self.master_end.is_some_and(|end| end <= core.store.max_physical_offset());
+        if !has_log || core.store.is_archive_incomplete() {
+            return Ok(Verdict::Closed);
+        }
+        fresh_copy::complete(core)?;
+        Ok(Verdict::Open)
     }
 
     fn verdict(&mut self) -> Attempt<Verdict> {

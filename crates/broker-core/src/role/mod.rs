@@ -6,6 +6,7 @@ mod change;
 mod driver;
 mod expiry;
 mod foreign;
+pub mod fresh_copy;
 pub mod gate;
 mod indexes;
 pub mod inspect;

@@ -71,7 +71,7 @@ pub fn restore(
         if store.is_archive_incomplete() {
             store.set_archive_incomplete(false)?;
         }
-        let mut gate = Gate::new(runtime, true);
+        let mut gate = Gate::new(runtime, true, None);
         for (part, len) in &state.snapshots {
             let snapshot = rest.split_off(..*len).ok_or(MALFORMED)?;
             if let Verdict::Fetch(wanted) = gate.check()?

@@ -10,7 +10,6 @@ use rocketmq_store::{Expiry, IncomingObject, MessageStore, RunFile, StoreError};
 use super::snapshot::Tables;
 use super::{Runtime, expiry, replay};
 use crate::context::Core;
-use crate::event::BrokerEvent;
 use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
 use crate::names;
@@ -115,15 +114,19 @@ impl Runtime {
 
     /// Durably empties a log that ends before the master's starts.
     pub fn discard_log(&self) -> Result<(), String> {
-        let Core { store, meta, runs, writer, .. } = &*self.core;
+        let end = self.core.store.max_physical_offset();
+        self.empty_log(format!(
+            "copying the master anew: this log ends at {end}, and retention has deleted what follows that"
+        ))
+    }
+
+    /// Durably empties the log, and reports `text`.
+    pub(super) fn empty_log(&self, text: String) -> Result<(), String> {
+        let Core { meta, runs, writer, .. } = &*self.core;
         // The controller must not take the new copy for the log that it knows.
         runs.as_deref().map_or(Ok(()), RunFile::start_anew).map_err(|error| with_causes(&error))?;
         // The copy waits for the registration of the new run.
         writer.replicas.review.notify_one();
-        let text = format!(
-            "copying the master anew: this log ends at {}, and retention has deleted what follows that",
-            store.max_physical_offset()
-        );
         let discarded = self.shorten_log(0, text, MessageStore::discard_log);
         meta.topics.all().iter().for_each(|topic| meta.topics.forget_queues(topic.name()));
         discarded
@@ -136,7 +139,7 @@ impl Runtime {
         shorten: impl Fn(&MessageStore) -> Result<(), StoreError>,
     ) -> Result<(), String> {
         self.driver.truncate(end, shorten).map_err(|error| with_causes(&*error))?;
-        self.core.meta.config().events.emit(BrokerEvent::ReplicationProblem { text });
+        self.report(text);
         self.driver.save_tables(WritePolicy::Periodic)
     }
 

@@ -11,6 +11,7 @@ use rocketmq_env::{Clock, File, FilePool, Fs, OverlayFs, Parker, Worker, open_fi
 use rocketmq_log::{Appender, Flusher, FlusherOptions, Segments, Space, sync_failed, with_causes};
 
 use super::MessageStore;
+use super::fresh_copy::FreshCopy;
 use crate::background::Background;
 use crate::checkpoint::StoreCheckpoint;
 use crate::commit_log::CommitLog;
@@ -119,6 +120,7 @@ impl MessageStore {
         lock: Arc<dyn File>,
     ) -> Result<Arc<Self>, StoreError> {
         let Parts { log, queues, deleted_topics, checkpoint, recovered, strays, has_lost_flushed_records } = parts;
+        let fresh_copy = FreshCopy::load(&fs, &config.root)?;
         let health = Arc::clone(&queues.health);
         let disk = Disk::new(Arc::clone(&fs), &config, Arc::clone(&health));
         let (pending_writes, reason) = pending_writes.unzip();
@@ -203,6 +205,7 @@ impl MessageStore {
             housekeeper,
             closed: AtomicBool::new(false),
             deleted_topics,
+            fresh_copy,
             strays,
             has_lost_flushed_records,
             deleting: Mutex::default(),

@@ -10,9 +10,10 @@ use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::error::{Attempt, BrokerError};
 use rocketmq_broker_core::meta::cluster::TakeOver;
 use rocketmq_broker_core::role::Runtime;
+use rocketmq_broker_core::role::fresh_copy::{Survivor, check_complete};
 use rocketmq_env::{Clocks, Fs};
 use rocketmq_store::config_file::ConfigFile;
-use rocketmq_store::{Epoch, EpochFile, MessageStore, StoreConfig, common_end, io_at};
+use rocketmq_store::{Epoch, EpochFile, MessageStore, StoreConfig, Tail, common_end, io_at};
 
 use super::store_identity::{CLUSTER_FILE, REPLICA_FILE, text_of};
 
@@ -64,7 +65,9 @@ pub fn take_over(store: StoreConfig, controllers: Vec<String>, fs: &Arc<dyn Fs>,
     }
     let store = MessageStore::open_read_only(store, Arc::clone(fs), Arc::clone(&clocks.messages))?;
     let (log_end, last_ms) = (store.max_physical_offset(), store.last_store_timestamp());
+    let is_complete = check_complete(&store);
     store.close()?;
+    is_complete?;
     if let Some((cluster_id, broker_name)) = identity {
         let epochs = EpochFile::load(Arc::clone(fs), &root)?.up_to(log_end);
         let epochs = epochs.iter().map(|epoch| (epoch.number, epoch.start)).collect();
@@ -104,6 +107,10 @@ pub fn rejoin(store: StoreConfig, position: Option<i64>, fs: &Arc<dyn Fs>, clock
         // The node's own settings are unknown here, and as a slave it gets the master's timers anyway.
         let config = BrokerConfig { store, timer_wheel_enable: false, ..BrokerConfig::new(&root) };
         Runtime::offline(config, fs, clocks, |runtime| {
+            runtime.resume_fresh_copy()?;
+            if runtime.copy_afresh_if_needed(position, Survivor::default(), Tail::SetAside)? {
+                return Ok(());
+            }
             let has_prefix = position > runtime.core_parts().store.min_physical_offset();
             Ok(if has_prefix { runtime.truncate(position) } else { runtime.discard_log() }?)
         })?;

@@ -3,8 +3,9 @@
 //! Lengths prove nothing, and epochs not always: Apache's broker does not record one that follows an empty one. So a
 //! slave requests its last records again, and compares them.
 
+use rocketmq_broker_core::role::fresh_copy::Survivor;
 use rocketmq_remoting::ByteStream;
-use rocketmq_store::{Epoch, EpochFile, StoreError, common_end};
+use rocketmq_store::{Epoch, EpochFile, StoreError, Tail, common_end};
 
 use super::master_api::MasterApi;
 use super::receiver::{AHEAD, DELETED, Receiver, START_ANEW};
@@ -27,6 +28,7 @@ pub(super) async fn open_link<'n>(
     let master = snapshot.progress.as_ref();
     let master_start = master.map_or(0, |master| master.log_start);
     let is_passed = || (1..master_start).contains(&store.max_physical_offset());
+    node.runtime.resume_fresh_copy()?;
     loop {
         if is_passed() && snapshot.is_of_own_log(node) {
             node.runtime.discard_log()?;
@@ -38,7 +40,7 @@ pub(super) async fn open_link<'n>(
             api.greet(&mut stream.output, node.config.controller_mode)?;
         }
         let (epochs, shares_epoch) = match &node.core.epochs {
-            Some(file) => node.in_time(truncate_by_epochs(node, id, file, &mut stream)).await?,
+            Some(file) => node.in_time(truncate_by_epochs(node, id, file, &mut stream, snapshot)).await?,
             None => (Vec::new(), false),
         };
         // A truncation has begun a new run.
@@ -61,7 +63,7 @@ pub(super) async fn open_link<'n>(
         let Err(failure) = receiver.compare().await else { return Ok(receiver) };
         match failure.downcast_ref() {
             Some(&StoreError::Diverged { position }) if shares_epoch && position > from => {
-                node.runtime.truncate(position)?
+                cut(node, position, snapshot)?
             }
             Some(StoreError::Diverged { .. }) if shares_epoch && from > lowest => {
                 distance = distance.saturating_mul(16)
@@ -81,6 +83,7 @@ async fn truncate_by_epochs(
     broker_id: i64,
     file: &EpochFile,
     stream: &mut ByteStream,
+    snapshot: &Snapshot,
 ) -> Attempt<(Vec<Epoch>, bool)> {
     SlaveHandshake { broker_id, from_last_file: node.config.from_last_file, is_learner: node.config.is_learner }
         .write(&mut stream.output);
@@ -91,8 +94,20 @@ async fn truncate_by_epochs(
         return Ok((epochs, false));
     }
     let common = common_end((&own, end), (&epochs, log_end));
-    node.runtime.truncate(
-        common.ok_or_else(|| format!("this slave has diverged: it shares no epoch with the master. {START_ANEW}"))?,
-    )?;
+    let common =
+        common.ok_or_else(|| format!("this slave has diverged: it shares no epoch with the master. {START_ANEW}"))?;
+    cut(node, common, snapshot)?;
     Ok((epochs, true))
+}
+
+/// Gives up the part of this log that the master does not have.
+fn cut(node: &Node, position: i64, snapshot: &Snapshot) -> Attempt {
+    if position >= node.core.store.max_physical_offset() {
+        return Ok(());
+    }
+    let master = Survivor { tables: snapshot.tables.as_ref(), progress: snapshot.progress.as_ref() };
+    if !node.runtime.copy_afresh_if_needed(position, master, Tail::Kept)? {
+        node.runtime.truncate(position)?;
+    }
+    Ok(())
 }

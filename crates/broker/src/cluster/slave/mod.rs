@@ -58,7 +58,8 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(node, api.as_ref()).await?;
     let mut receiver = open_link(node, id, ha_address, api.as_ref(), &snapshot).await?;
-    let mut gate = Gate::new(&node.runtime, snapshot.knows_lite());
+    let master_end = snapshot.progress.as_ref().map(|progress| progress.log_end);
+    let mut gate = Gate::new(&node.runtime, snapshot.knows_lite(), master_end);
     let tables = TableCopy::start(node, api.as_ref().ok_or(NO_MASTER), snapshot).await?;
     tracing::info!(master = ha_address, position = node.core.store.max_physical_offset(), "copying from the master");
     let archive = ArchiveCopy::new(node, api.as_ref());

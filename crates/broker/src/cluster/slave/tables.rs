@@ -26,7 +26,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// What a slave fetches before it opens a link, so that once it has caught up it has also reached this progress.
 #[derive(Default)]
 pub(super) struct Snapshot {
-    tables: Option<Tables>,
+    pub(super) tables: Option<Tables>,
     pub(super) progress: Option<Progress>,
     /// The uptime before the first request.
     fetched_at: Duration,

@@ -4,6 +4,7 @@ mod access;
 mod changes;
 mod classic;
 mod failover;
+mod fresh_copy;
 mod life_cycle;
 mod pop;
 mod random_faults;
