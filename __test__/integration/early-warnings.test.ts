@@ -12,7 +12,6 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { PATIENT_CLUSTER } from '../interop/helpers/patient-cluster.js'
 import { tlsFixture } from '../interop/helpers/secured-flags.js'
 import { until } from '../interop/helpers/until.js'
-import { cli } from './helpers/cli.js'
 import { succeeds } from './helpers/site.js'
 
 const DAY_MS = 86_400_000
