@@ -24,14 +24,16 @@ async function growParent({ admin }: Setup): Promise<void> {
 }
 
 describe('what is read from a broker', () => {
-  it("is described without the broker's attributes and the nodes' own users, and applies elsewhere", async () => {
+  it("is described without the nodes' own users, and applies elsewhere", async () => {
     const nodes = JSON.stringify({ ...keyOf('nodes'), alsoAccept: keyOf('next') })
     await using first = await setUpSecured([], { config: { innerClientAuthenticationCredentials: nodes } })
     await using second = await setUpSecured([])
     await growParent(first)
     const described = await first.admin.describe()
     assert.deepEqual(described, {
-      topics: { Chats: { queues: 4, attributes: { 'message.type': 'LITE', 'queue.type': 'SimpleCQ' } } },
+      topics: {
+        Chats: { queues: 4, attributes: { 'message.type': 'LITE', 'queue.type': 'SimpleCQ', [FIRST_QUEUES]: '2' } }
+      },
       users: { root: { userType: 'Super' } }
     })
     await second.admin.apply(described)
@@ -47,19 +49,21 @@ describe('what is read from a broker', () => {
     const attributes = { ...read.attributes, 'deduplication.window.ms': '600000' }
     await first.admin.topics.update('Chats', { ...read, attributes })
     assert.deepEqual(await first.admin.topics.config('Chats', 'broker-a'), { ...read, attributes })
-    assert.deepEqual(await first.admin.apply({ topics: { Chats: { attributes } } }), [])
+    assert.deepEqual(await first.admin.apply({ topics: { Chats: { attributes } } }, { onWarning: assert.fail }), [])
     await second.admin.topics.create('Chats', read)
     assert.deepEqual(await second.admin.topics.config('Chats', 'broker-a'), read)
   })
 
-  it("is refused if it changes or removes one of the broker's attributes", async () => {
+  it("is refused or reported if it changes or removes one of the broker's attributes", async () => {
     await using setup = await setUpSecured([])
     await growParent(setup)
     const refusal = /the broker sets the attribute lite\.first\.queues/
     for (const value of ['3', undefined]) {
       await assert.rejects(setup.admin.topics.update('Chats', { attributes: { [FIRST_QUEUES]: value } }), refusal)
       const declaration = { topics: { Chats: { attributes: { [FIRST_QUEUES]: value ?? null } } } }
-      await assert.rejects(setup.admin.apply(declaration, { dryRun: true }), refusal)
+      const warnings: string[] = []
+      assert.deepEqual(await setup.admin.apply(declaration, { onWarning: text => warnings.push(text) }), [])
+      assert.match(warnings.join(), /^topics\.Chats\.attributes\.lite\.first\.queues: .* not applied/)
     }
   })
 })

@@ -151,8 +151,8 @@ export class Admin {
   }
 
   /**
-   * What exists, in the form that {@link apply} takes. It leaves out passwords, the nodes' own user, static topics, the
-   * attributes that the broker sets, and settings that have their default.
+   * What exists, in the form that {@link apply} takes. It leaves out passwords, the nodes' own user, static topics and
+   * settings that have their default.
    */
   describe(options: DescribeOptions = {}): Promise<Declaration> {
     return describe(this.#parts, options)

@@ -11,11 +11,6 @@ export function isBrokerAttribute(key: string): boolean {
   return BROKER_ATTRIBUTES.has(key) || key.startsWith(BROKER_ATTRIBUTE_PREFIX)
 }
 
-/** The error for a change of such an attribute. */
-export function brokerAttributeError(key: string): InvalidArgumentError {
-  return new InvalidArgumentError(`the broker sets the attribute ${key}, and it cannot be changed; leave it out`)
-}
-
 /**
  * The settings without the attributes that the topic has already. Brokers refuse some attributes even with their present value.
  *
@@ -28,7 +23,8 @@ export function withoutUnchangedAttributes(settings: TopicSettings, present: rea
     const having = present.filter(({ attributes }) => value !== undefined && attributes[key] === value)
     if (isBrokerAttribute(key)) {
       // Each broker has its own value, and the caller has read that of one.
-      if (having.length === 0) throw brokerAttributeError(key)
+      if (having.length === 0)
+        throw new InvalidArgumentError(`the broker sets the attribute ${key}, and it cannot be changed; leave it out`)
     } else if (having.length < present.length) {
       changes.push([key, value])
     }

@@ -38,11 +38,17 @@ export async function apply(
   checkOptions(options)
   const entries = readEntries(declaration, options.directory ?? '.', admin.caller())
   const { onWarning = (warning: string) => process.emitWarning(warning) } = options
-  for (const warning of placeholderWarnings(declaration)) onWarning(warning)
+  // The entries are planned again if a master moves.
+  const reported = new Set<string>()
+  const warn = (warning: string): void => {
+    if (!reported.has(warning)) onWarning(warning)
+    reported.add(warning)
+  }
+  placeholderWarnings(declaration).forEach(warn)
   const made = new Map<Entry, AppliedChange<AnyKind>[]>(entries.map(entry => [entry, []]))
   // Declarations are applied when a cluster starts, so its masters may not even be elected yet.
   const patience = { timeoutMs: MASTER_PATIENCE_MS, awaitsMissingMaster: true }
-  await whileMasterMoves(patience, () => applyEntries(admin, made, options))
+  await whileMasterMoves(patience, () => applyEntries(admin, made, options, warn))
   return [...made.values()].flat()
 }
 
@@ -50,7 +56,8 @@ export async function apply(
 async function applyEntries(
   admin: AdminParts,
   made: ReadonlyMap<Entry, AppliedChange<AnyKind>[]>,
-  { cluster, signal, dryRun, allowDeletions, onChange }: ApplyOptions<AnyKind>
+  { cluster, signal, dryRun, allowDeletions, onChange }: ApplyOptions<AnyKind>,
+  warn: (warning: string) => void
 ): Promise<void> {
   const entries = [...made.keys()]
   const topics = new Map(
@@ -64,6 +71,8 @@ async function applyEntries(
   const survey = new Survey(admin, { cluster, signal }, topics)
   await survey.masters()
   const plans = await mapInTurns(entries, async entry => ({ entry, steps: await plan(entry, survey) }))
+  const warnings = await mapInTurns(entries, async entry => (await entry.warnings?.(survey)) ?? [])
+  warnings.flat().forEach(warn)
   if (dryRun) return plans.forEach(({ entry, steps }) => made.get(entry)!.push(...steps.map(({ change }) => change)))
 
   for (const stage of inStages(plans)) {

@@ -96,6 +96,8 @@ export interface Entry {
   readonly isAbsent: boolean
   /** What has to change, in order. */
   plan(survey: Survey): Promise<Step[]>
+  /** What it declares, and no change can bring about. */
+  warnings?(survey: Survey): Promise<string[]>
   /** Waits until clients can use it. Another instance may have created it a moment ago. */
   settle?(survey: Survey): Promise<void>
 }

@@ -4,10 +4,10 @@ import { counted } from '../../format.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { pause, timers } from '../../timers.js'
 import { defaultRetentionMs } from '../retention.js'
-import { brokerAttributeError, isBrokerAttribute } from '../topic-attributes.js'
+import { isBrokerAttribute } from '../topic-attributes.js'
 import type { TopicConfig, TopicSettings } from '../topic-settings.js'
 import { SETTING_ATTRIBUTES, TOPIC_DEFAULTS, checkTopicSettings, wantedConfig } from '../topic-settings.js'
-import { type Path, checkAt, located, mistake } from './paths.js'
+import { type Path, checkAt, mistake, pathText } from './paths.js'
 import { type Placement, describePlaced, planPlaced, readPlacements } from './placement.js'
 import { type Entry, type Step, type Survey, mapInTurns, unlessNotFound, withoutDefaults } from './section.js'
 import { type Fields, checkType, entriesAt, fieldsAt, isAbsent } from './shape.js'
@@ -25,6 +25,8 @@ const FIELDS = {
   brokers: 'texts'
 } as const
 const ATTRIBUTE = 'attributes.'
+const SET_BY_BROKER =
+  'the broker sets this attribute of a topic that exists, so this value is not applied; leave it out'
 const ROUTE_TIMEOUT_MS = 10_000
 const ROUTE_POLL_MS = 20
 
@@ -49,6 +51,16 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
     check(at, name, { [ATTRIBUTE + key]: value })
     wanted[ATTRIBUTE + key] = value
   }
+  // A description has the broker's own attributes. They can be given to a new topic, but not to one that exists.
+  const ofBroker = Object.keys(wanted).filter(isSetByBroker)
+  const changeable = Object.fromEntries(Object.entries(wanted).filter(([setting]) => !ofBroker.includes(setting)))
+  const warnings = async (survey: Survey): Promise<string[]> => {
+    if (ofBroker.length === 0) return []
+    const present = [...(await placementOf(survey, name)).values()]
+    if (present.length === 0) return []
+    const differing = ofBroker.filter(setting => present.every(each => (each[setting] ?? null) !== wanted[setting]))
+    return differing.map(setting => `${pathText([...path, setting])}: ${SET_BY_BROKER}`)
+  }
   const plan = async (survey: Survey): Promise<Step[]> => {
     const [{ topics }, { signal }, present] = [survey.admin, survey.where, await placementOf(survey, name)]
     return planPlaced(
@@ -57,7 +69,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
         kind: 'topic',
         name,
         path,
-        wanted,
+        wanted: present.size === 0 ? wanted : changeable,
         brokers: brokers as string[] | undefined,
         check: (result, changed, exists) => checkChange(survey, path, name, { result, changed, exists }),
         create: (flat, on) => topics.create(name, settingsOf(flat), { brokers: on, signal }),
@@ -77,7 +89,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
   }
   const settle = async (survey: Survey): Promise<void> =>
     untilRouted(survey, name, (brokers as string[] | undefined) ?? (await survey.masters()))
-  return { path, isAbsent: false, plan, settle }
+  return { path, isAbsent: false, plan, warnings, settle }
 }
 
 /** A broker has a topic a moment before the name servers do, and only the request that has created it waits for them. */
@@ -101,11 +113,6 @@ async function checkChange(
   topic: string,
   { result, changed, exists }: { result: Fields; changed: readonly ChangedSetting[]; exists: boolean }
 ): Promise<void> {
-  const owned = exists ? changed.find(({ name }) => isSetByBroker(name)) : undefined
-  if (owned !== undefined) {
-    const key = owned.name.slice(ATTRIBUTE.length)
-    throw located([...path, 'attributes', key], brokerAttributeError(key))
-  }
   if (changed.some(({ name }) => name === 'liteExpirationMs')) check([...path, 'liteExpirationMs'], topic, result)
   const { readQueueNums, writeQueueNums } = { ...TOPIC_DEFAULTS, ...result }
   const count = changed.find(({ name }) => name.endsWith('QueueNums'))
@@ -202,7 +209,7 @@ function dropping(count: number, bound = ''): string | undefined {
   return count > 0 ? `it drops ${bound}${counted(count, 'message')}` : undefined
 }
 
-/** Without static topics, whose queues a declaration cannot place, and without the attributes that the broker sets. */
+/** Without static topics, whose queues a declaration cannot place. */
 export async function describeTopics(survey: Survey): Promise<Declared<TopicDeclaration>> {
   const { topics } = survey.admin
   const names = new Set(await topics.list(survey.where))
@@ -216,8 +223,7 @@ export async function describeTopics(survey: Survey): Promise<Declared<TopicDecl
   const described = await mapInTurns([...placements], async ([name, placement]) => {
     const route = await unlessNotFound(topics.route(name, survey.where))
     if (route === undefined || route.logicalQueues !== undefined) return []
-    const declarable = Object.entries(describePlaced(placement, masters)).filter(([key]) => !isSetByBroker(key))
-    const { readQueueNums, writeQueueNums, ...others } = settingsOf(Object.fromEntries(declarable))
+    const { readQueueNums, writeQueueNums, ...others } = settingsOf(describePlaced(placement, masters))
     const queues = readQueueNums === writeQueueNums ? { queues: readQueueNums } : { readQueueNums, writeQueueNums }
     return [[name, { ...withoutDefaults(queues, {}), ...withoutDefaults(others, TOPIC_DEFAULTS) }] as const]
   })

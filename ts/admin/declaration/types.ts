@@ -130,6 +130,9 @@ export interface ApplyOptions<Kind extends AnyKind = EntryKind> extends Describe
   readonly directory?: string | undefined
   /** Called after each change, so that those before a failure are known too. */
   readonly onChange?: ((change: AppliedChange<Kind>) => void) | undefined
-  /** Called before the first change for each `${NAME}` in the declaration, which is not expanded. @default `process.emitWarning` */
+  /**
+   * Called before the first change for each `${NAME}`, which is not expanded, and for each attribute that only the broker can change.
+   * @default `process.emitWarning`
+   */
   readonly onWarning?: ((warning: string) => void) | undefined
 }
