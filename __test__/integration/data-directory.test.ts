@@ -87,10 +87,10 @@ describe('the record of a data directory', () => {
   })
 })
 
-describe('a log on its own disk', () => {
-  const confOf = (at: ReturnType<typeof paths>): string =>
-    brokerConf({ ...SMALL_FILES, storePathRootDir: at.data, storePathCommitLog: at.disk })
+const confOf = (at: ReturnType<typeof paths>): string =>
+  brokerConf({ ...SMALL_FILES, storePathRootDir: at.data, storePathCommitLog: at.disk })
 
+describe('a log on its own disk', () => {
   it('is found by the check and by the start, if both name the directory beside its broker.conf', async () => {
     using at = paths()
     await fill({ configText: confOf(at) })
@@ -161,13 +161,13 @@ describe('check-migration', () => {
   })
 })
 
-describe('the restored directory of a secured server', () => {
-  async function backUpSecured(backup: string, tls: ServerOptions['tls']): Promise<void> {
-    await using server = await startServer({ auth: { admin: keyOf('root') }, tls })
-    const backUp = ['backup', backup, '-n', server.nameServerAddress]
-    await succeeds(tls === undefined ? backUp : [...backUp, '--tls-insecure'], ROOT_ENV)
-  }
+async function backUpSecured(backup: string, tls: ServerOptions['tls']): Promise<void> {
+  await using server = await startServer({ auth: { admin: keyOf('root') }, tls })
+  const backUp = ['backup', backup, '-n', server.nameServerAddress]
+  await succeeds(tls === undefined ? backUp : [...backUp, '--tls-insecure'], ROOT_ENV)
+}
 
+describe('the restored directory of a secured server', () => {
   it('starts only with users and TLS, also after it has run, unless it is opened on purpose', async () => {
     using at = paths()
     const tls = { mode: 'enforcing' } as const

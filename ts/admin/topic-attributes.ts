@@ -12,7 +12,8 @@ export function isBrokerAttribute(key: string): boolean {
 }
 
 /**
- * The settings without the attributes that the topic has already. Brokers refuse some attributes even with their present value.
+ * The settings without the attributes that the topic has already. Brokers refuse some attributes even with their
+ * present value.
  *
  * @param present the topic on each broker that is to be changed
  * @throws InvalidArgumentError for a change of an attribute that the broker sets

@@ -164,8 +164,8 @@ export class TopicAdmin {
   }
 
   /**
-   * Changes only the given settings, on the selected brokers. It accepts what {@link config} returns. An attribute that the
-   * broker sets, such as `lite.first.queues`, may be given only with its present value.
+   * Changes only the given settings, on the selected brokers. It accepts what {@link config} returns. An attribute that
+   * the broker sets, such as `lite.first.queues`, may be given only with its present value.
    *
    * @param where @default all brokers that have the topic
    * @throws BrokerError (17) if one of them lacks the topic; nothing is changed

@@ -53,7 +53,9 @@ export function chooseNode({ brokers }: Snapshot, name: string | undefined): Bro
   throw new Error(`${cause}; restore each of ${firsts.join(', ')} into a directory of its own, with --broker`)
 }
 
-/** What the node of these brokers asked of its clients. A backup of an earlier release tells only whether it had users. */
+/**
+ * What the node of these brokers asked of its clients. A backup of an earlier release tells only whether it had users.
+ */
 export function protectionOf(brokers: readonly BrokerBackup[]): Protection {
   return {
     users: brokers.some(({ users, protection }) => users !== undefined || protection?.users === true),

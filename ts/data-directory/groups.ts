@@ -17,8 +17,8 @@ export function groupDirectory(dataDir: string, index: number): string {
 }
 
 /**
- * The indexes of the groups after the first that have data in `dataDir`. The record lists those that were started, which may be
- * more: a replica stores nothing before it has an identity, unless it was restored or has changed sites.
+ * The indexes of the groups after the first that have data in `dataDir`. The record lists those that were started,
+ * which may be more: a replica stores nothing before it has an identity, unless it was restored or has changed sites.
  */
 export function storedGroups(dataDir: string): number[] {
   const further = Array.from({ length: MAX_REPLICA_GROUPS - 1 }, (_, index) => index + 1)

@@ -87,8 +87,8 @@ export function isSameDirectory(one: string, other: string): boolean {
 }
 
 /**
- * Whether the log that a broker.conf names belongs to a data directory that was named beside that file. Brokers with directories of
- * their own may share the file, and must never share a log.
+ * Whether the log that a broker.conf names belongs to a data directory that was named beside that file. Brokers with
+ * directories of their own may share the file, and must never share a log.
  */
 function isLogOf(dataDir: string, fileLog: string, fileRoot: string | undefined): boolean {
   if (existsSync(join(dataDir, OWN_LOG))) return false

@@ -1,6 +1,6 @@
 /**
- * `directory.json`: what a data directory is. Each replica group's store has its own. A directory of Apache's broker or of an
- * earlier release has none until its first start.
+ * `directory.json`: what a data directory is. Each replica group's store has its own. A directory of Apache's broker or
+ * of an earlier release has none until its first start.
  */
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'

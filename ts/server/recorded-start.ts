@@ -43,7 +43,10 @@ export function checkStart(store: StorePaths, conf: string, allowUnsecured: bool
   )
 }
 
-/** A restore puts the log into the directory. With the former setting, the broker would drop all queues as lacking their log. */
+/**
+ * A restore puts the log into the directory. With the former setting, the broker would drop all queues as lacking their
+ * log.
+ */
 function checkRestoredLog({ root, log }: StorePaths): void {
   const restored = join(root, OWN_LOG)
   if (!hasLogFiles(restored) || isSameDirectory(log, restored)) return
@@ -60,7 +63,10 @@ function protectionOf(conf: string): Protection {
   }
 }
 
-/** Runs while the broker holds the lock of its store. @returns a warning if it fails, because a broker starts on a full disk too */
+/**
+ * Runs while the broker holds the lock of its store.
+ * @returns a warning if it fails, because a broker starts on a full disk too
+ */
 export async function recordStart(
   { root, log }: StorePaths,
   replicaGroups: readonly string[],

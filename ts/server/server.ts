@@ -210,7 +210,8 @@ function reachable(address: string): string {
  * If the process exits without `shutdown()`, it stops the servers in a temporary directory and removes the directory. It
  * waits at most five seconds for each broker and name server. The directory may stay if the server is still starting, or
  * runs in a worker thread that is terminated.
- * @throws ConfigError if an option is unknown or invalid, or a directory that comes from a secured server would start unsecured
+ * @throws ConfigError if an option is unknown or invalid, or a directory that comes from a secured server would start
+ *   unsecured
  * @throws ServerError if a port is in use, the directory is locked or not writable, or a setting is invalid
  */
 export function startServer(options: ServerOptions = {}): Promise<Server> {

@@ -101,7 +101,10 @@ export interface AppliedChange<Kind extends AnyKind = EntryKind> {
   readonly brokers?: readonly string[]
   /** What is lost, such as `it drops 120 messages`. Such a change needs `allowDeletions`. */
   readonly loss?: string
-  /** How a change of a user or policy may let the user do more, such as `it allows Pub from anywhere`. Absent if it cannot. */
+  /**
+   * How a change of a user or policy may let the user do more, such as `it allows Pub from anywhere`. Absent if it
+   * cannot.
+   */
   readonly widens?: string
   /** The brokers that lack a change of a user, policy, quota or setting so far. Absent if there is none. */
   readonly outdatedBrokers?: readonly OutdatedBroker[]
@@ -131,7 +134,8 @@ export interface ApplyOptions<Kind extends AnyKind = EntryKind> extends Describe
   /** Called after each change, so that those before a failure are known too. */
   readonly onChange?: ((change: AppliedChange<Kind>) => void) | undefined
   /**
-   * Called before the first change for each `${NAME}`, which is not expanded, and for each attribute that only the broker can change.
+   * Called before the first change for each `${NAME}`, which is not expanded, and for each attribute that only the
+   * broker can change.
    * @default `process.emitWarning`
    */
   readonly onWarning?: ((warning: string) => void) | undefined

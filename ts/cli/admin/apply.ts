@@ -54,6 +54,8 @@ function inCluster(command: Command): Command {
   return command.option('-c, --cluster <name>', 'cluster name; needed if there are several')
 }
 
+const onWarning = (warning: string): void => printError(`warning: ${warning}`)
+
 async function apply(file: string, options: Options): Promise<void> {
   const { DeclarationFile } = await import('./declaration-file.js')
   const { cluster, check, allowDeletions, json } = options
@@ -62,7 +64,6 @@ async function apply(file: string, options: Options): Promise<void> {
     for (const line of json ? [toJson(change)] : linesOf(change)) print(line)
     warnOfOutdated({ outdatedBrokers: change.outdatedBrokers ?? [] })
   }
-  const onWarning = (warning: string): void => printError(`warning: ${warning}`)
   const settings = { cluster, dryRun, allowDeletions, directory: dirname(file), onChange, onWarning }
   const declared = await DeclarationFile.read(file)
   const changes = await declared.use(declaration => withAdmin(options, admin => admin.apply(declaration, settings)))
