@@ -57,7 +57,7 @@ pub(crate) struct FreshCopy {
 impl FreshCopy {
     pub(super) fn load(fs: &Arc<dyn Fs>, root: &Path) -> Result<Self, StoreError> {
         let file = ConfigFile::new(Arc::clone(fs), root.join(FRESH_COPY_FILE));
-        // Without this check its previous version would count, which an operator does not know to delete.
+        // Its `.bak` alone does not count, so that an operator has only one file to delete.
         if !fs.exists(file.path()).map_err(io_at("stat", file.path()))? {
             return Ok(Self { file, record: Mutex::default() });
         }
@@ -70,9 +70,9 @@ impl FreshCopy {
     }
 
     fn set(&self, record: Record) -> Result<(), StoreError> {
-        let bytes = serde_json::to_vec(&record).map_err(io::Error::from);
-        // The previous version must not name an earlier stage, whose work would replace the old files by the new ones.
-        bytes.and_then(|bytes| self.file.persist_with_copy(&bytes)).map_err(io_at("write", self.file.path()))?;
+        // Unlike `persist`, it leaves no moment without the file, in which a crash would end the fresh copy.
+        let written = self.file.persist_twice(|out| serde_json::to_writer(out, &record).map_err(io::Error::from));
+        written.map_err(io_at("write", self.file.path()))?;
         *self.record.lock() = Some(record);
         Ok(())
     }
