@@ -68,9 +68,9 @@ it('a change of users does not wait for a name server that hangs', async () => {
     await admin.start()
     await until('it has found the one that responds', () => admin.brokers.list())
     const asked = (): number => sockets.reduce((sum, socket) => sum + socket.bytesRead, 0)
-    const before = asked()
+    const askedBefore = asked()
     assert.deepEqual((await admin.access.createUser('shop', { password })).outdatedBrokers, [])
-    assert.equal(asked(), before)
+    assert.equal(asked(), askedBefore)
   } finally {
     for (const socket of sockets) socket.destroy()
     hanging.close()

@@ -68,10 +68,7 @@ export class Survey {
         const keeper = stateKeeper ?? replicaGroups?.split(';')[0] ?? brokerName
         sets.set(keeper, [...(sets.get(keeper) ?? []), brokerName])
       }
-      // The keeper comes first, because users are read from the first master, and a further set may have its own version of one.
-      const keeperFirst = ([keeper, names]: [string, string[]]): string[] =>
-        names.toSorted((a, b) => Number(b === keeper) - Number(a === keeper))
-      return [...sets].map(set => new Survey(this.admin, { ...this.where, brokers: keeperFirst(set) }))
+      return [...sets].map(set => new Survey(this.admin, { ...this.where, brokers: keeperFirst(...set) }))
     })
   }
 
@@ -80,6 +77,11 @@ export class Survey {
     const exists = this.declaredTopics.get(topic) ?? (await unlessNotFound(this.admin.topics.route(topic, this.where)))
     if (!exists) throw mistake(path, `topic ${topic} will not exist; declare it under topics`)
   }
+}
+
+/** Users are read from the first master, and a further set may have its own version of one. */
+function keeperFirst(keeper: string, names: readonly string[]): string[] {
+  return names.toSorted((a, b) => Number(b === keeper) - Number(a === keeper))
 }
 
 /** A change, and the call that makes it. */

@@ -5,7 +5,7 @@ import type { Entry, Step, Survey } from './section.js'
 import type { SettingDeclarations } from './types.js'
 
 /** A lower value of these deletes messages, and so may a broker's own. */
-const RETENTION = ['fileReservedTime', 'commitLogMaxBytes']
+const RETENTION = new Set(['fileReservedTime', 'commitLogMaxBytes'])
 
 /** @throws InvalidArgumentError */
 export function settingEntry(path: Path, name: string, given: unknown): Entry {
@@ -35,7 +35,7 @@ export function settingEntry(path: Path, name: string, given: unknown): Entry {
 }
 
 function lossOf(name: string, effective: readonly (string | undefined)[], to: string | undefined): string | undefined {
-  if (!RETENTION.includes(name)) return undefined
+  if (!RETENTION.has(name)) return undefined
   if (to === undefined) return "the brokers' own values may keep fewer messages"
   return effective.some(value => Number(to) < Number(value ?? Infinity))
     ? 'the brokers delete older messages'

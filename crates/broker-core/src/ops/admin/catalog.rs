@@ -9,7 +9,7 @@ use parking_lot::MutexGuard;
 use rocketmq_codec::Refusal;
 
 use super::copied_deletion::{Verdict, judge, see};
-use super::removal::{remove_groups, remove_topics};
+use super::removal::{remove_groups, remove_topics_before};
 use super::retention::purge_log_before;
 use crate::context::Core;
 use crate::event::BrokerEvent;
@@ -151,7 +151,9 @@ impl<'a> Catalog<'a> {
         });
         match (item, own) {
             (Item::Topic(name), Some(own)) if !own.is_deleted => match judge(core, name, &own, source, &newest) {
-                Verdict::Delete => remove_topics(core, std::slice::from_ref(name), removed, log),
+                Verdict::Delete { spared_from } => {
+                    remove_topics_before(core, std::slice::from_ref(name), spared_from, removed, log)
+                }
                 Verdict::DropBefore(position) if core.writer.check_confirmable().is_ok() => {
                     purge_log_before(core, name, position, log)?;
                     let text = format!(
@@ -257,9 +259,8 @@ impl<'a> Edit<'a> {
             let before = before.unwrap_or_default();
             if !before.is_deleted || (cleans_offsets && !before.cleans_offsets) {
                 let (deletions, deleted_ms) = (before.deletions.saturating_add(1), self.catalog.now_ms);
-                let Catalog { core, sources, .. } = &self.catalog;
                 let seen = match item {
-                    Item::Topic(name) => see(core, sources.iter().map(|source| &**source), name),
+                    Item::Topic(name) => see(self.catalog.core, &self.catalog.sources, name),
                     _ => SeenGroups::default(),
                 };
                 let version = Version {

@@ -60,7 +60,7 @@ pub(crate) fn resume(core: &Arc<Core>) -> Duration {
         let log = |deleted: Result<(), Refusal>| {
             deleted.unwrap_or_else(|cause| tracing::warn!(%cause, "the deletion of a topic is not finished yet"))
         };
-        delete_when_written(core, topics, core.writer.confirmation(), Box::new(log));
+        delete_when_written(core, topics.into(), core.writer.confirmation(), Box::new(log));
     }
     RESUME_INTERVAL
 }
@@ -75,7 +75,7 @@ pub fn unused_topics(core: &Arc<Core>, then: Written) {
     let mut unused: Vec<String> = core.store.queues().iter().map(|queue| queue.topic().to_owned()).collect();
     unused.dedup();
     unused.retain(|topic| !topics.is_system_topic(topic) && topics.begin_deletion_if_unused(topic));
-    delete_when_confirmed(core, unused, core.writer.confirmation(), |_| Ok(()), then);
+    delete_when_confirmed(core, unused.into(), core.writer.confirmation(), |_| Ok(()), then);
 }
 
 /// Deletes the queues that have no message left in the commit log (`#cleanExpiredConsumeQueue`). Those of a topic with offsets stay: a new

@@ -15,9 +15,35 @@ use crate::persist::Written;
 use crate::pipeline::confirm::Confirmation;
 use crate::services::runner::Attempt;
 
+/// Topics whose queues are to be deleted.
+#[derive(Clone)]
+pub(super) struct Doomed {
+    topics: Vec<String>,
+    /// See [`remove_topics_before`].
+    spared_from: Option<i64>,
+}
+
+impl From<Vec<String>> for Doomed {
+    fn from(topics: Vec<String>) -> Self {
+        Self { topics, spared_from: None }
+    }
+}
+
 /// `removed` is called when the topics have left the table, and what it changes is confirmed with that.
 pub(super) fn remove_topics(core: &Arc<Core>, topics: &[String], removed: impl FnOnce(), then: Written) {
-    delete_topics(core, distinct(topics.iter().flat_map(|topic| core.groups.release_topic(topic))), removed, then);
+    remove_topics_before(core, topics, None, removed, then);
+}
+
+/// As [`remove_topics`]. A topic that turns out to have messages from the log position `spared_from` on keeps those, and its queues.
+pub(super) fn remove_topics_before(
+    core: &Arc<Core>,
+    topics: &[String],
+    spared_from: Option<i64>,
+    removed: impl FnOnce(),
+    then: Written,
+) {
+    let topics = distinct(topics.iter().flat_map(|topic| core.groups.release_topic(topic)));
+    delete_topics(core, Doomed { topics, spared_from }, removed, then);
 }
 
 /// As [`remove_topics`], for groups.
@@ -36,7 +62,7 @@ pub(super) fn remove_groups(
         failed => then(failed),
     });
     if !retry_topics.is_empty() {
-        delete_topics(core, retry_topics, || (), then);
+        delete_topics(core, retry_topics.into(), || (), then);
     } else if clean_offsets {
         // After a crash, old offsets would skip the first messages of a new group of this name.
         in_background(core, save_offsets, then);
@@ -49,20 +75,20 @@ fn distinct(topics: impl Iterator<Item = String>) -> Vec<String> {
     topics.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn delete_topics(core: &Arc<Core>, topics: Vec<String>, removed: impl FnOnce(), then: Written) {
-    for topic in &topics {
+fn delete_topics(core: &Arc<Core>, doomed: Doomed, removed: impl FnOnce(), then: Written) {
+    for topic in &doomed.topics {
         core.meta.static_topics.delete(topic);
         core.meta.topics.begin_deletion(topic, core.writer.has_controller());
         core.groups.forget_topic(topic);
         core.meta.creators.put(Kind::Topic, topic, None);
     }
     removed();
-    delete_when_written(core, topics, core.writer.confirmation(), then);
+    delete_when_written(core, doomed, core.writer.confirmation(), then);
 }
 
 /// Deletes the queues once the topic table is on disk without the topics, or a restart would bring them back empty. `then` gets the result of
 /// the first attempt.
-pub(super) fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, removal: Confirmation, then: Written) {
+pub(super) fn delete_when_written(core: &Arc<Core>, doomed: Doomed, removal: Confirmation, then: Written) {
     let weak = Arc::downgrade(core);
     core.meta.topics.when_written(Box::new(move |written| {
         let Some(core) = weak.upgrade() else { return };
@@ -73,9 +99,10 @@ pub(super) fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, removal
                     |cause| tracing::error!(%cause, "the queues of a deleted topic remain; delete it again"),
                 )
             };
-            return delete_when_written(&core, topics, removal, Box::new(log));
+            return delete_when_written(&core, doomed, removal, Box::new(log));
         }
-        let (then, to_delete) = (core.meta.routes.publish_before(then), topics.clone());
+        let then = core.meta.routes.publish_before(then);
+        let topics = doomed.topics.clone();
         let prepare = move |core: &Core| {
             // After a crash, old offsets would skip the first messages of a new topic of this name.
             save_offsets(core)?;
@@ -89,7 +116,7 @@ pub(super) fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, removal
             }
             Ok(())
         };
-        delete_when_confirmed(&core, to_delete, removal, prepare, then);
+        delete_when_confirmed(&core, doomed, removal, prepare, then);
     }));
 }
 
@@ -97,15 +124,15 @@ pub(super) fn delete_when_written(core: &Arc<Core>, topics: Vec<String>, removal
 /// confirmation that they have left the table: a master that was replaced must keep the messages that the next one has.
 pub(super) fn delete_when_confirmed(
     core: &Arc<Core>,
-    topics: Vec<String>,
+    doomed: Doomed,
     removal: Confirmation,
     prepare: impl FnOnce(&Core) -> Attempt + Send + 'static,
     then: Written,
 ) {
-    let (weak, fenced, role) = (Arc::downgrade(core), topics.clone(), removal.clone());
+    let (weak, fenced, role) = (Arc::downgrade(core), doomed.topics.clone(), removal.clone());
     let delete = move |core: &Core| {
         prepare(core)?;
-        core.writer.in_same_role(&role, || delete_queues(core, &topics))?
+        core.writer.in_same_role(&role, || delete_queues(core, &doomed))?
     };
     let confirmed = move |outcome: Result<(), Refusal>| {
         let Some(core) = weak.upgrade() else { return };
@@ -119,11 +146,21 @@ pub(super) fn delete_when_confirmed(
     core.writer.when_confirmed(removal, Box::new(confirmed));
 }
 
-fn delete_queues(core: &Core, topics: &[String]) -> Attempt {
-    core.store.delete_topics(&topics.iter().map(String::as_str).collect::<Vec<_>>())?;
+fn delete_queues(core: &Core, Doomed { topics, spared_from }: &Doomed) -> Attempt {
+    let mut deleted = Vec::new();
+    for topic in topics {
+        match *spared_from {
+            Some(position) if core.store.has_messages_after(topic, position) => {
+                core.store.purge(topic, position)?;
+                core.meta.journal.note(|| Key::Purge { topic: topic.clone(), position });
+            }
+            _ => deleted.push(topic.as_str()),
+        }
+    }
+    core.store.delete_topics(&deleted)?;
     core.writer.lite.forget_deleted();
     topics.iter().for_each(|topic| sizes::refresh(core, topic));
-    for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| topics.contains(topic)) {
+    for (topic, position) in core.store.deletions().into_iter().filter(|(topic, _)| deleted.contains(&&**topic)) {
         core.meta.journal.note(|| Key::Deletion { topic, position });
     }
     topics.iter().for_each(|topic| core.meta.topics.set_unfinished(topic, false));

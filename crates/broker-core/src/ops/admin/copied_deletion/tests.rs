@@ -8,7 +8,7 @@ use rocketmq_env::{Clocks, FaultFs, SystemClock};
 use super::*;
 use crate::config::BrokerConfig;
 use crate::meta::routes::RouteUpdates;
-use crate::ops::admin::{delete, topics};
+use crate::ops::admin::{delete, removal, topics};
 use crate::persist::Written;
 use crate::pipeline::batch::{Batch, InnerMessage};
 use crate::role::Runtime;
@@ -95,6 +95,21 @@ fn a_topic_that_is_made_again_keeps_its_new_messages_and_none_of_the_old() {
     delete_behind_the_back_of(b.core(), a.core(), || create(a.core()));
     until("only the old message is gone", || offsets(b.core()) == (1, 2));
     assert!(b.core().meta.topics.contains(TOPIC));
+}
+
+#[test]
+fn a_message_that_is_stored_between_the_verdict_and_the_removal_stays() {
+    let [a, _b] = neighbors();
+    let core = a.core();
+    create(core);
+    send(core);
+    let spared_from = Some(core.store.max_physical_offset());
+    send(core);
+    change(|then| {
+        removal::remove_topics_before(core, &[TOPIC.to_owned()], spared_from, || (), then);
+        Ok(())
+    });
+    assert_eq!(offsets(core), (1, 2));
 }
 
 #[test]

@@ -104,6 +104,7 @@ fn create_and_commit(peer: &mut Peer, label: &str) {
         &[("subject", &format!("Topic:{label}"))],
         br#"{"limits":{"maxBytes":1000000000}}"#,
     ));
+    succeeded(&peer.call(CHANGE_CLUSTER_STATE, &[], br#"{"settings":{"values":{"defaultQueryMaxNum":"33"}}}"#));
 }
 
 pub(super) fn commit(peer: &mut Peer, label: &str) {
