@@ -53,12 +53,9 @@ pub(crate) fn restored_copy(master: Host) -> Attempt<Disk> {
     let facts: Value = serde_json::from_slice(&facts.0.body).unwrap();
     assert_eq!(facts["table"]["lastBackupTimestamp"], summary["timeMs"].to_string(), "the time of the last backup");
     trace!("restores the log from {start} to {end}, and {} objects", files.archive.len());
-    let (done, outcome) = std::sync::mpsc::channel();
-    kernel::spawn(master, "restore", move || {
+    kernel::run(master, "restore", move || {
         let clocks = Clocks::same(Arc::new(SystemClock::new()));
         rocketmq_broker::restore(Path::new(STORE), &files, &fs, &clocks, |_| ()).unwrap();
-        done.send(()).unwrap();
     });
-    outcome.recv().unwrap();
     Ok(disk)
 }

@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_codec::{
-    Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, frame_length, json, request_code,
+    Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, Signer, frame_length, json, request_code,
 };
 use rocketmq_remoting::OwnedCommand;
 use serde_json::Value;
 
 use crate::kernel::network::{Fd, address};
 use crate::kernel::{self, Host, random};
+use crate::layout::Group;
 use crate::plan::Plan;
 
-pub(crate) const BROKER_NAME: &str = "broker-a";
+pub(crate) const ADMIN: &str = "admin";
+pub(crate) const ADMIN_PASSWORD: &str = "the password of the administrator";
 pub(crate) const BROKER_PORT: u16 = 10_911;
 pub(crate) const NAME_SERVER_PORT: u16 = 9_876;
 /// How long a healthy cluster may take for anything.
@@ -68,6 +70,7 @@ pub(crate) struct Connection {
     pub(crate) to: SocketAddrV4,
     /// What the broker has asked meanwhile.
     pub(crate) requests: Vec<Frame>,
+    signer: Option<Signer>,
     timeout: Duration,
     socket: Fd,
     input: Vec<u8>,
@@ -79,6 +82,17 @@ impl Connection {
         Self::over(kernel::with(|kernel| kernel.open()), to)
     }
 
+    /// Its requests are the administrator's, if the plan has users.
+    pub(crate) fn open_as_admin(plan: Plan, to: SocketAddrV4) -> Self {
+        let mut connection = Self::open(to);
+        connection.signer = plan.layout.has_users.then(|| Signer::new(ADMIN, ADMIN_PASSWORD, None));
+        connection
+    }
+
+    pub(crate) fn sign_as(&mut self, user: &str, password: &str) {
+        self.signer = Some(Signer::new(user, password, None));
+    }
+
     /// The server takes it for a connection of that host.
     pub(crate) fn open_from(host: Host, to: SocketAddrV4) -> Self {
         Self::over(kernel::with(|kernel| kernel.open_as(host)), to)
@@ -86,7 +100,8 @@ impl Connection {
 
     fn over(socket: Fd, to: SocketAddrV4) -> Self {
         kernel::with(|kernel| kernel.connect(socket, to));
-        Self { to, requests: Vec::new(), timeout: Duration::from_secs(2), socket, input: Vec::new(), opaque: 0 }
+        let timeout = Duration::from_secs(2);
+        Self { to, requests: Vec::new(), signer: None, timeout, socket, input: Vec::new(), opaque: 0 }
     }
 
     pub(crate) fn oneway(&mut self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt {
@@ -113,6 +128,9 @@ impl Connection {
         self.opaque += 1;
         let (mut bytes, head) = (Vec::new(), Head { flag, ..Head::request(code, self.opaque) });
         let mut frame = FrameWriter::begin(&mut bytes, SerializeType::Json, head);
+        if let Some(signer) = &self.signer {
+            frame.sign_with(signer);
+        }
         fields.iter().for_each(|(name, value)| frame.ext_str(name, &value.to_string()));
         frame.begin_body().extend_from_slice(body);
         frame.finish().unwrap();
@@ -152,6 +170,7 @@ impl Drop for Connection {
 /// Stays with one broker until a request fails.
 pub(crate) struct Client {
     pub(crate) plan: Plan,
+    group: Group,
     /// Set if it must talk to this broker. Otherwise it takes a name server's word, or has an old route.
     only: Option<SocketAddrV4>,
     connection: Option<Connection>,
@@ -159,14 +178,18 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(plan: Plan, only: Option<SocketAddrV4>) -> Self {
-        Self { plan, only, connection: None }
+        Self { plan, group: Group::FIRST, only, connection: None }
+    }
+
+    pub(crate) fn of_group(plan: Plan, group: Group) -> Self {
+        Self { group, ..Self::new(plan, None) }
     }
 
     pub(crate) fn connection(&mut self) -> Attempt<&mut Connection> {
         if self.connection.is_none() {
             let broker = self.only.map_or_else(|| self.find_broker(), Ok)?;
             trace!("connects to {broker}");
-            let connection = self.connection.insert(Connection::open(broker));
+            let connection = self.connection.insert(Connection::open_as_admin(self.plan, broker));
             // An impatient client gets more requests to a master that is cut off.
             if self.only.is_none() && !random::one_in(3) {
                 connection.timeout = random::millis(80..400);
@@ -176,13 +199,13 @@ impl Client {
     }
 
     fn find_broker(&self) -> Attempt<SocketAddrV4> {
-        let host = random::pick(&self.plan.hosts());
         if !self.plan.is_cluster() || random::one_in(5) {
-            return Ok(address(host, BROKER_PORT));
+            return Ok(self.group.address_on(random::pick(&self.plan.hosts_of(self.group.set))));
         }
+        let host = random::pick(&self.plan.hosts_of(self.group.set.first()));
         let mut name_server = Connection::open(address(host, NAME_SERVER_PORT));
         let brokers = name_server.call(request_code::GET_BROKER_CLUSTER_INFO, &[], &[], &[])?.json();
-        let master = brokers["brokerAddrTable"][BROKER_NAME]["brokerAddrs"]["0"].as_str();
+        let master = brokers["brokerAddrTable"][self.group.name()]["brokerAddrs"]["0"].as_str();
         master.map(|master| master.parse().unwrap()).ok_or_else(|| format!("name server {host} knows no master"))
     }
 

@@ -1,4 +1,4 @@
-//! The nodes of a run, as their operator sees them.
+//! The nodes under one set of controllers, standbys included, as their operator sees them.
 
 use std::net::SocketAddrV4;
 use std::time::Duration;
@@ -8,9 +8,10 @@ use rocketmq_codec::request_code::{
 };
 use serde_json::{Value, json};
 
-use crate::client::{Attempt, BROKER_NAME, BROKER_PORT, Connection, Fields, Frame, NAME_SERVER_PORT, until};
+use crate::client::{Attempt, Connection, Fields, Frame, NAME_SERVER_PORT, until};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host};
+use crate::layout::{Group, Set};
 use crate::node::Node;
 use crate::plan::Plan;
 
@@ -18,16 +19,40 @@ const REMOVE_AFTER: Duration = Duration::from_secs(5);
 
 pub(crate) struct Cluster {
     pub(crate) plan: Plan,
+    pub(crate) first_set: Set,
     pub(crate) nodes: Vec<Node>,
 }
 
 impl Cluster {
+    /// It has the first set of the first site, which has not started yet.
     pub(crate) fn new(plan: Plan) -> Self {
-        Self { plan, nodes: plan.hosts().into_iter().map(|host| Node::new(plan, host)).collect() }
+        let first_set = Group::FIRST.set;
+        let mut cluster = Self { plan, first_set, nodes: Vec::new() };
+        cluster.fill(first_set);
+        cluster
+    }
+
+    /// Adds empty nodes until the set is complete.
+    pub(crate) fn fill(&mut self, set: Set) {
+        for host in self.plan.hosts_of(set) {
+            if !self.hosts().contains(&host) {
+                self.nodes.push(Node::new(self.plan, set, host));
+            }
+        }
+    }
+
+    pub(crate) fn hosts(&self) -> Vec<Host> {
+        self.nodes.iter().map(|node| node.host).collect()
     }
 
     pub(crate) fn node(&mut self, host: Host) -> &mut Node {
-        &mut self.nodes[usize::from(host) - 1]
+        self.nodes.iter_mut().find(|node| node.host == host).unwrap()
+    }
+
+    /// Of the sets that have joined.
+    pub(crate) fn groups(&self) -> Vec<Group> {
+        let first_nodes = self.nodes.iter().filter(|node| node.host == node.set.first_host());
+        first_nodes.flat_map(Node::groups).collect()
     }
 
     /// Starts the nodes that are down, and waits until all are in sync and none reports a stall. Returns the master.
@@ -35,13 +60,19 @@ impl Cluster {
         let began = kernel::now();
         let master = until(|| {
             self.nodes.iter_mut().for_each(Node::start);
-            for Node { host, stalled, .. } in &self.nodes {
-                let state = Connection::open(address(*host, BROKER_PORT)).call(GET_BROKER_READINESS, &[], &[], &[])?;
-                if state.text("ready") != "true" {
+            for node @ Node { host, stalled, .. } in &self.nodes {
+                for group in node.groups() {
+                    let mut broker = Connection::open_as_admin(self.plan, group.address_on(*host));
+                    let state = broker.call(GET_BROKER_READINESS, &[], &[], &[]);
+                    let outcome = state.and_then(|state| match state.text("ready") {
+                        "true" => Ok(()),
+                        _ => Err(state.text("reason").to_owned()),
+                    });
+                    let Err(reason) = outcome else { continue };
                     if self.plan.is_cluster() && kernel::now() > began + REMOVE_AFTER {
-                        self.remove_replaced()?;
+                        self.groups().into_iter().try_for_each(|group| self.remove_replaced(group))?;
                     }
-                    return Err(format!("node {host} is not ready: {}", state.text("reason")));
+                    return Err(format!("{} on node {host} is not ready: {reason}", group.name()));
                 }
                 if let Some(service) = stalled.lock().first() {
                     return Err(format!("the service {service} of node {host} is stalled"));
@@ -53,63 +84,79 @@ impl Cluster {
         master
     }
 
+    /// Of the first replica group of the first set.
     pub(crate) fn master(&self) -> Attempt<Host> {
-        if self.plan.is_cluster() { host_at(&self.group()?["masterAddress"]).ok_or("no master".into()) } else { Ok(1) }
+        if self.plan.is_cluster() { self.master_of(self.first_set.first_group()) } else { Ok(1) }
+    }
+
+    pub(crate) fn master_of(&self, group: Group) -> Attempt<Host> {
+        host_at(&self.replicas(group)?["masterAddress"]).ok_or("no master".into())
     }
 
     /// Of the master, and of the in-sync set.
     pub(crate) fn epochs(&self) -> Attempt<(i64, i64)> {
-        let group = self.group()?;
+        let group = self.first_replicas()?;
         group["masterEpoch"].as_i64().zip(group["syncStateSetEpoch"].as_i64()).ok_or("no epochs".into())
     }
 
     /// Whether both slaves could take the master role.
     pub(crate) fn has_fit_slaves(&self) -> bool {
-        let group = self.group().unwrap_or_default();
+        let group = self.first_replicas().unwrap_or_default();
         fit_replicas(&group).filter(|it| it["brokerId"] != group["masterBrokerId"]).count() == 2
     }
 
     /// Whether the master, too, has no reason to give it up.
     pub(crate) fn are_all_fit(&self) -> bool {
-        fit_replicas(&self.group().unwrap_or_default()).count() == self.nodes.len()
+        fit_replicas(&self.first_replicas().unwrap_or_default()).count() == self.nodes.len()
     }
 
-    pub(crate) fn hand_over(&self, to: Host) -> Attempt {
-        let group = self.group()?;
-        if host_at(&group["masterAddress"]) == Some(to) {
+    /// Moves the role of the first replica group that runs there.
+    pub(crate) fn hand_over(&mut self, to: Host) -> Attempt {
+        let group = self.node(to).set.first_group();
+        let replicas = self.replicas(group)?;
+        if host_at(&replicas["masterAddress"]) == Some(to) {
             return Ok(());
         }
-        let mut in_sync = group["inSyncReplicas"].as_array().into_iter().flatten();
+        let mut in_sync = replicas["inSyncReplicas"].as_array().into_iter().flatten();
         let replica = in_sync.rfind(|replica| host_at(&replica["brokerAddress"]) == Some(to));
         let id = &replica.ok_or_else(|| format!("node {to} is not in sync"))?["brokerId"];
-        let fields: &Fields<'_> = &[("brokerName", &BROKER_NAME), ("brokerId", id), ("designateElect", &true)];
+        let fields: &Fields<'_> = &[("brokerName", &group.name()), ("brokerId", id), ("designateElect", &true)];
         self.ask_leader(CONTROLLER_ELECT_MASTER, fields, &[]).map(drop)
     }
 
     /// Runs `replicas remove` for those whose disk was replaced, because an election may be waiting for one.
-    fn remove_replaced(&self) -> Attempt {
-        let group = self.group()?;
-        let lists = ["inSyncReplicas", "notInSyncReplicas"].map(|list| group[list].as_array());
+    fn remove_replaced(&self, group: Group) -> Attempt {
+        let state = self.replicas(group)?;
+        let lists = ["inSyncReplicas", "notInSyncReplicas"].map(|list| state[list].as_array());
         let replicas = || {
             lists.iter().copied().flatten().flatten().map(|it| (&it["brokerAddress"], it["brokerId"].as_i64().unwrap()))
         };
         for (_, id) in replicas().filter(|(address, id)| replicas().any(|later| later.0 == *address && later.1 > *id)) {
-            let fields: &Fields<'_> = &[("brokerName", &BROKER_NAME), ("brokerControllerIdsToClean", &id)];
+            let fields: &Fields<'_> = &[("brokerName", &group.name()), ("brokerControllerIdsToClean", &id)];
             trace!("removes replica {id}: {:?}", self.ask_leader(CLEAN_BROKER_DATA, fields, &[]).map(drop));
         }
         Ok(())
     }
 
-    fn group(&self) -> Attempt<Value> {
-        let groups =
-            self.ask_leader(CONTROLLER_GET_SYNC_STATE_DATA, &[], json!([BROKER_NAME]).to_string().as_bytes())?;
-        Ok(groups.json()["replicasInfoTable"][BROKER_NAME].take())
+    fn first_replicas(&self) -> Attempt<Value> {
+        self.replicas(self.first_set.first_group())
+    }
+
+    fn replicas(&self, group: Group) -> Attempt<Value> {
+        let name = group.name();
+        let groups = self.ask_leader(CONTROLLER_GET_SYNC_STATE_DATA, &[], json!([name]).to_string().as_bytes())?;
+        Ok(groups.json()["replicasInfoTable"][name].take())
     }
 
     fn ask_leader(&self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt<Frame> {
         let mut causes = Vec::new();
-        for node in self.nodes.iter().filter(|node| node.pid().is_some()) {
-            match Connection::open(address(node.host, NAME_SERVER_PORT)).call(code, fields, body, &[]) {
+        for node in self.nodes.iter().filter(|node| node.has_name_server() && node.pid().is_some()) {
+            match Connection::open_as_admin(self.plan, address(node.host, NAME_SERVER_PORT)).call(
+                code,
+                fields,
+                body,
+                &[],
+            ) {
                 Ok(response) => return Ok(response),
                 Err(cause) => causes.push(cause),
             }

@@ -128,7 +128,7 @@ pub(crate) fn disturb(cluster: &mut Cluster, only: Option<&str>) {
         }
         let master = faults.cluster.master().ok();
         for _ in 0..number(1..4) {
-            let host = master.filter(|_| one_in(2)).unwrap_or_else(|| pick(&plan.hosts()));
+            let host = master.filter(|_| one_in(2)).unwrap_or_else(|| pick(&faults.cluster.hosts()));
             let (name, _, strike) = pick(&kinds);
             // What it does next reaches no other node, so that the fault leaves the replicas different.
             if plan.is_cluster() && one_in(4) {
@@ -159,7 +159,7 @@ impl Faults<'_> {
         trace!("HEAL");
         kernel::with(|kernel| kernel.heal());
         self.cluster.nodes.iter().for_each(|node| node.disk.heal());
-        let (mut hosts, gap_ms) = (self.cluster.plan.hosts(), pick(&[1, 1, 4_000]));
+        let (mut hosts, gap_ms) = (self.cluster.hosts(), pick(&[1, 1, 4_000]));
         while !hosts.is_empty() {
             let node = self.cluster.node(hosts.remove(index(hosts.len())));
             if self.to_restart.remove(&node.host) {
@@ -192,7 +192,7 @@ impl Faults<'_> {
             kernel::leap(Duration::from_secs(61));
             kernel::sleep(millis(0..3_000));
         }
-        for host in self.cluster.plan.hosts().into_iter().filter(|_| !one_in(4)) {
+        for host in self.cluster.hosts().into_iter().filter(|_| !one_in(4)) {
             let outcome = Connection::open(address(host, BROKER_PORT)).call(DELETE_EXPIRED_COMMITLOG, &[], &[], &[]);
             trace!("FAULT retention: node {host} {}", outcome.err().unwrap_or_default());
         }
@@ -203,7 +203,9 @@ impl Faults<'_> {
     }
 
     fn another(&self, host: Host) -> Host {
-        (host + number(0..2) as Host) % self.cluster.plan.nodes + 1
+        let mut others = self.cluster.hosts();
+        others.retain(|other| *other != host);
+        pick(&others)
     }
 }
 
@@ -241,7 +243,9 @@ fn cut_power(faults: &mut Faults<'_>, host: Host) {
     node.kill();
     node.disk.heal();
     if keeps_log {
-        node.disk.list("commitlog").iter().for_each(|path| node.disk.sync(path));
+        for group in node.groups() {
+            node.disk.list(group.root().join("commitlog")).iter().for_each(|path| node.disk.sync(path));
+        }
     }
     if is_safe {
         trace!("node {host} loses what it has not synced{}", if keeps_log { ", except in its log" } else { "" });
@@ -252,7 +256,7 @@ fn cut_power(faults: &mut Faults<'_>, host: Host) {
 fn crash_all(faults: &mut Faults<'_>, host: Host) {
     if !one_in(4) {
         cut_power(faults, host);
-        faults.cluster.plan.hosts().into_iter().filter(|_| one_in(2)).for_each(|host| cut_power(faults, host));
+        faults.cluster.hosts().into_iter().filter(|_| one_in(2)).for_each(|host| cut_power(faults, host));
     }
     faults.cluster.nodes.iter().for_each(Node::kill);
 }
@@ -264,7 +268,6 @@ fn pause(faults: &mut Faults<'_>, host: Host) {
 /// As under a CPU limit: one node or all run briefly and are paused, again and again. In a cluster that is well, that
 /// moves no role.
 fn throttle(faults: &mut Faults<'_>, host: Host) {
-    let plan = faults.cluster.plan;
     let is_well = faults.wrong_clock.is_none() && one_in(2);
     if is_well {
         faults.heal();
@@ -275,7 +278,7 @@ fn throttle(faults: &mut Faults<'_>, host: Host) {
     let roles = |cluster: &Cluster| (until(|| cluster.epochs()), LEADER_CHANGES.load(Ordering::Relaxed));
     let before = (is_well && faults.cluster.are_all_fit()).then(|| roles(faults.cluster));
 
-    let (hosts, is_staggered) = (if one_in(3) { vec![host] } else { plan.hosts() }, one_in(2));
+    let (hosts, is_staggered) = (if one_in(3) { vec![host] } else { faults.cluster.hosts() }, one_in(2));
     // Nodes on one machine may stop together for longer than any timeout.
     let is_long = hosts.len() > 1 && !is_staggered && one_in(2);
     let (paused, rounds) = if is_long { (millis(1_600..3_000), 2) } else { (millis(300..950), number(3..7) as u32) };
@@ -443,7 +446,7 @@ fn replace_disk(faults: &mut Faults<'_>, host: Host) {
 }
 
 fn isolate(faults: &mut Faults<'_>, host: Host) {
-    for other in faults.cluster.plan.hosts().into_iter().filter(|other| *other != host) {
+    for other in faults.cluster.hosts().into_iter().filter(|other| *other != host) {
         kernel::with(|kernel| [(host, other), (other, host)].map(|(from, to)| kernel.cut(from, to)));
     }
 }

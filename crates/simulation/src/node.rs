@@ -1,23 +1,27 @@
-//! A machine that runs a name server and a broker, and in a cluster a controller, as `broker --peers` does.
+//! A machine with the flags of `broker`: a single server, a node of a set, or a standby.
 
 use std::collections::BTreeSet;
-use std::error::Error;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rocketmq_broker::{Broker, BrokerConfig, BrokerConfigFile, BrokerEvent, EventSink};
-use rocketmq_env::{Clocks, Fs, SystemClock};
+use rocketmq_broker::{BrokerConfig, BrokerConfigFile, BrokerEvent, EventSink, Placement};
+use rocketmq_env::Fs;
 use rocketmq_log::with_causes;
-use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServer, NameServerConfig};
-use rocketmq_remoting::{EventLoops, PoolLimits};
+use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServerConfig};
+use rocketmq_remoting::PoolLimits;
+use serde_json::json;
 
-use crate::client::{BROKER_NAME, BROKER_PORT, NAME_SERVER_PORT, until};
-use crate::disk::{Disk, STORE};
+use crate::client::{ADMIN, ADMIN_PASSWORD, NAME_SERVER_PORT, until};
+use crate::disk::Disk;
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, Pid, random};
+use crate::layout::{Group, Set};
 use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, MAX_CONNECTIONS, MAX_LOG_BYTES, Plan};
+use crate::process::Process;
+
+pub(crate) const CONTROLLER_DIRECTORY: &str = "/controller";
 
 /// Small files roll over, and short intervals pass, within a run.
 const SETTINGS: &str = "
@@ -58,6 +62,8 @@ pub(crate) static LEADER_CHANGES: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) struct Node {
     pub(crate) host: Host,
+    /// The set that it belongs to, or of which it is the standby.
+    pub(crate) set: Set,
     pub(crate) disk: Disk,
     /// The services that its broker reports as stalled.
     pub(crate) stalled: Arc<Mutex<BTreeSet<&'static str>>>,
@@ -67,9 +73,22 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(plan: Plan, host: Host) -> Self {
+    pub(crate) fn new(plan: Plan, set: Set, host: Host) -> Self {
         kernel::step_clock(host, random::number(0..MAX_CLOCK_ERROR.as_millis() as u64) as i64);
-        Self { host, disk: Disk::new(), stalled: Arc::default(), plan, process: None }
+        Self { host, set, disk: Disk::new(), stalled: Arc::default(), plan, process: None }
+    }
+
+    pub(crate) fn is_standby(&self) -> bool {
+        self.position().is_none()
+    }
+
+    pub(crate) fn has_name_server(&self) -> bool {
+        self.set == self.set.first() && !self.is_standby()
+    }
+
+    /// It has a broker for each.
+    pub(crate) fn groups(&self) -> Vec<Group> {
+        self.plan.layout.groups_of(self.set)
     }
 
     /// `None` unless it runs.
@@ -83,12 +102,12 @@ impl Node {
             return;
         }
         self.stalled = Arc::default();
-        let (name_server, broker) = (self.name_server_config(), self.broker_config());
+        let process = self.new_process();
         let (signal, signals) = mpsc::channel();
         let main = move || {
             trace!("starts");
             TAKEOVERS.fetch_add(1, Ordering::Relaxed);
-            match serve(name_server, broker, &signals) {
+            match process.run(&signals) {
                 Ok(()) => trace!("has stopped"),
                 Err(error) => trace!("exits: {}", with_causes(&*error)),
             }
@@ -110,24 +129,52 @@ impl Node {
     pub(crate) fn verify(&self) {
         self.disk.files.kill_process();
         self.disk.undo_flips_beyond_repair();
-        let report =
-            rocketmq_broker::verify(&self.broker_config().store, &self.disk.files.process(), |_, _| ()).unwrap();
-        trace!("node {} has {} records, and {} in its archive", self.host, report.records, report.archived_records);
-        assert!(report.faults.is_empty(), "store verify finds faults on node {}: {:?}", self.host, report.faults);
+        for group in self.groups() {
+            let store = self.broker_config(group).store;
+            let report = rocketmq_broker::verify(&store, &self.disk.files.process(), |_, _| ()).unwrap();
+            trace!("node {} has {} records, and {} in its archive", self.host, report.records, report.archived_records);
+            assert!(report.faults.is_empty(), "store verify finds faults on node {}: {:?}", self.host, report.faults);
+        }
     }
 
-    fn peers(&self) -> Vec<String> {
-        self.plan.hosts().into_iter().map(|host| address(host, NAME_SERVER_PORT).to_string()).collect()
+    /// The addresses in `--join`, or in the `--peers` of the first set.
+    pub(crate) fn name_servers(&self) -> Vec<String> {
+        let hosts = self.plan.hosts_of(self.set.first());
+        hosts.into_iter().map(|host| address(host, NAME_SERVER_PORT).to_string()).collect()
     }
 
-    fn name_server_config(&self) -> NameServerConfig {
-        let (peers, index) = (self.peers(), usize::from(self.host) - 1);
-        let controller = ControllerConfig { peers, index, directory: "/controller".into(), brokers: 1 };
+    /// In its `--peers`.
+    fn position(&self) -> Option<usize> {
+        self.plan.hosts_of(self.set).iter().position(|host| *host == self.host)
+    }
+
+    fn new_process(&self) -> Process {
+        let fs = self.disk.mount();
+        let brokers: Vec<_> = self.groups().into_iter().map(|group| self.broker_config(group)).collect();
+        let mut limits = PoolLimits::default();
+        // The links of a larger layout would fill so small a pool by themselves.
+        if self.plan.is_plain() {
+            limits.connections = MAX_CONNECTIONS;
+        }
+        let name_server = self.has_name_server().then(|| self.name_server_config(&fs, &brokers));
+        Process { fs, limits, name_server, brokers }
+    }
+
+    fn name_server_config(&self, fs: &Arc<dyn Fs>, brokers: &[BrokerConfig]) -> NameServerConfig {
+        let controller = ControllerConfig {
+            peers: self.name_servers(),
+            index: self.position().unwrap(),
+            directory: CONTROLLER_DIRECTORY.into(),
+            brokers: brokers.len(),
+        };
+        let mut security = brokers[0].security.clone().for_own_name_server();
+        security.has_own_name_server = !self.plan.is_cluster();
         NameServerConfig {
             listen: address(self.host, NAME_SERVER_PORT).into(),
-            fs: self.disk.mount(),
+            fs: Arc::clone(fs),
             controller: self.plan.is_cluster().then_some(controller),
             has_replica: true,
+            security,
             on_event: EventListener::new(|event: Event| {
                 let text = event.into_text();
                 LEADER_CHANGES.fetch_add(text.contains("have a new leader").into(), Ordering::Relaxed);
@@ -137,19 +184,38 @@ impl Node {
         }
     }
 
-    fn broker_config(&self) -> BrokerConfig {
+    /// As `ts/server/node-brokers.ts` places it.
+    fn placement(&self, group: Group) -> Placement {
+        let is_further_set = !self.has_name_server() && !self.is_standby();
+        let mut placement = Placement {
+            founders: if is_further_set { self.plan.nodes.into() } else { 0 },
+            has_name_server: self.has_name_server(),
+            ..Placement::default()
+        };
+        if self.plan.layout.groups > 1 {
+            placement.groups = self.groups().into_iter().map(Group::name).collect();
+            placement.is_preferred = self.position() == Some(group.index.into());
+        }
+        placement
+    }
+
+    fn broker_config(&self, group: Group) -> BrokerConfig {
         let Plan { log_file_bytes, save_ms, timer_precision_ms, .. } = self.plan;
-        let (ip, peers) = (*address(self.host, 0).ip(), self.peers().join(";"));
+        let name = group.name();
+        let listen = group.address_on(self.host);
+        let (ip, port) = (listen.ip(), listen.port());
+        let root = group.root().display().to_string();
+        let peers = self.name_servers().join(";");
         let flush = if self.plan.sync_flush { "SYNC_FLUSH" } else { "ASYNC_FLUSH" };
         let levels = DELAY_LEVELS_MS.map(|ms| format!("{}s", ms / 1_000)).join(" ");
         let mut text = format!(
             "{SETTINGS}
-            brokerName={BROKER_NAME}
+            brokerName={name}
             bindAddress={ip}
             brokerIP1={ip}
-            listenPort={BROKER_PORT}
+            listenPort={port}
             namesrvAddr={peers}
-            storePathRootDir={STORE}
+            storePathRootDir={root}
             flushDiskType={flush}
             messageDelayLevel={levels}
             mappedFileSizeCommitLog={log_file_bytes}
@@ -161,7 +227,14 @@ impl Node {
         if self.plan.is_cluster() {
             text += &format!("{CLUSTER_SETTINGS}controllerAddr={peers}");
         }
+        if self.is_standby() {
+            text += "\nasyncLearner=true";
+        }
+        if self.plan.layout.has_users {
+            text += &security_settings();
+        }
         let mut config = BrokerConfigFile::parse(&text).unwrap().config;
+        config.placement = self.placement(group);
         if self.plan.is_flooded {
             config.store.retention.max_log_bytes = Some(MAX_LOG_BYTES);
         } else if self.plan.expires {
@@ -170,7 +243,7 @@ impl Node {
         }
         let stalled = Arc::clone(&self.stalled);
         config.events = EventSink::new(move |event| {
-            trace!("{event}");
+            trace!("{name}: {event}");
             match event {
                 BrokerEvent::ServiceStalled { service, .. } => _ = stalled.lock().insert(service),
                 BrokerEvent::ServiceRecovered { service } => _ = stalled.lock().remove(service),
@@ -182,24 +255,16 @@ impl Node {
     }
 }
 
-fn serve(
-    name_server: NameServerConfig,
-    broker: BrokerConfig,
-    signals: &mpsc::Receiver<()>,
-) -> Result<(), Box<dyn Error>> {
-    let (fs, clock): (Arc<dyn Fs>, _) = (Arc::clone(&name_server.fs), Arc::new(SystemClock::new()));
-    let limits = PoolLimits { connections: MAX_CONNECTIONS, ..PoolLimits::default() };
-    let (name_server_loop, loops) =
-        (EventLoops::with_limits(1, "namesrv", limits)?, EventLoops::with_limits(2, "broker", limits)?);
-    let name_server = NameServer::start(name_server, &name_server_loop, clock.clone())?;
-    // A store can be slow to open, so one broker may found the cluster before the others have registered.
-    if random::one_in(2) {
-        kernel::sleep(random::millis(0..1_000));
-    }
-    let broker = Broker::start(broker, &loops, fs, Clocks::same(clock))?;
-    broker.store_claim().inspect(|claim| name_server.set_store(BROKER_NAME, claim));
-    signals.recv()?;
-    loops.first().block_on(broker.shutdown())?;
-    loops.first().block_on(name_server.shutdown());
-    Ok(())
+/// What `--auth` and the four variables of a secured cluster set.
+fn security_settings() -> String {
+    let admin = json!({ "accessKey": ADMIN, "secretKey": ADMIN_PASSWORD });
+    let nodes = json!({ "accessKey": "nodes", "secretKey": "the password of the nodes" });
+    format!(
+        "
+        authenticationEnabled=true
+        authorizationEnabled=true
+        initAuthenticationUser={admin}
+        innerClientAuthenticationCredentials={nodes}
+        namesrvCredentials={nodes}"
+    )
 }

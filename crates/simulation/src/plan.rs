@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::kernel::Host;
 use crate::kernel::random::{one_in, pick};
+use crate::layout::{Layout, NODES_PER_SET, Set};
 
 /// How far a node's wall clock may be ahead.
 pub(crate) const MAX_CLOCK_ERROR: Duration = Duration::from_millis(200);
@@ -14,6 +15,8 @@ pub(crate) const DELAY_LEVELS_MS: [i64; 3] = [1_000, 2_000, 4_000];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Plan {
+    pub(crate) layout: Layout,
+    /// Of each set.
     pub(crate) nodes: Host,
     pub(crate) sync_flush: bool,
     /// Log files are deleted, so messages move to the archive. No disk gets full then, because that may drop them.
@@ -28,8 +31,9 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn choose() -> Self {
-        let (nodes, sync_flush, expires) = (pick(&[1, 3]), one_in(3), one_in(2));
+        let (nodes, sync_flush, expires) = (pick(&[1, NODES_PER_SET]), one_in(3), one_in(2));
         Self {
+            layout: Layout::PLAIN,
             nodes,
             sync_flush,
             expires,
@@ -40,12 +44,21 @@ impl Plan {
         }
     }
 
+    /// Nothing expires in such a run, and its other choices are as in any.
+    pub(crate) fn choose_with_layout() -> Self {
+        Self { layout: Layout::choose(), nodes: NODES_PER_SET, expires: false, is_flooded: false, ..Self::choose() }
+    }
+
+    pub(crate) fn is_plain(self) -> bool {
+        self.layout == Layout::PLAIN
+    }
+
     pub(crate) fn is_cluster(self) -> bool {
         self.nodes > 1
     }
 
-    pub(crate) fn hosts(self) -> Vec<Host> {
-        (1..=self.nodes).collect()
+    pub(crate) fn hosts_of(self, set: Set) -> Vec<Host> {
+        (set.first_host()..set.first_host() + self.nodes).collect()
     }
 
     /// A broker recognizes a message only while it has its log file.

@@ -52,7 +52,7 @@ pub(crate) fn run(fault: Option<&str>) {
     check(&mut cluster);
     if plan.is_cluster() {
         let first = until(|| cluster.master());
-        for host in plan.hosts().into_iter().filter(|host| *host != first) {
+        for host in cluster.hosts().into_iter().filter(|host| *host != first) {
             until(|| cluster.hand_over(host));
             check(&mut cluster);
         }
@@ -66,7 +66,8 @@ pub(crate) fn run(fault: Option<&str>) {
     if let Some(disk) = restored {
         trace!("FAULT all disks are lost, and one node has the backup");
         cluster.nodes.iter_mut().for_each(|node| node.disk = Disk::new());
-        cluster.node(random::pick(&plan.hosts())).disk = disk;
+        let host = random::pick(&cluster.hosts());
+        cluster.node(host).disk = disk;
         check(&mut cluster);
     }
 }

@@ -68,6 +68,13 @@ pub(crate) fn spawn(host: Host, name: &str, main: impl FnOnce() + Send + 'static
     pid
 }
 
+/// Runs a command on a machine, and waits for its result.
+pub(crate) fn run<T: Send + 'static>(host: Host, name: &str, command: impl FnOnce() -> T + Send + 'static) -> T {
+    let (done, result) = std::sync::mpsc::channel();
+    spawn(host, name, move || done.send(command()).unwrap());
+    result.recv().unwrap()
+}
+
 /// As `kill -9`: its threads never run again, and its sockets are closed.
 pub(crate) fn kill(pid: Pid) {
     with(|kernel| {

@@ -9,6 +9,7 @@ use super::Workload;
 use crate::client::{Attempt, BROKER_PORT, Client, Connection, Fields, NAME_SERVER_PORT};
 use crate::kernel::network::address;
 use crate::kernel::{Host, random};
+use crate::layout::Group;
 use crate::plan::MAX_CONNECTIONS;
 
 const HOARDER: Host = 101;
@@ -46,7 +47,10 @@ impl Hoarding {
 
 impl Workload for Hoarding {
     fn step(&mut self, client: &mut Client) -> Attempt {
-        let to = address(random::pick(&client.plan.hosts()), random::pick(&[BROKER_PORT, NAME_SERVER_PORT]));
+        let to = address(
+            random::pick(&client.plan.hosts_of(Group::FIRST.set)),
+            random::pick(&[BROKER_PORT, NAME_SERVER_PORT]),
+        );
         match random::number(0..20) {
             0 => drop(self.0.remove(&to)),
             1..4 => self.0.entry(to).or_default().push(Connection::open_from(HOARDER, to)),

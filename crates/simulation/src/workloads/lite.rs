@@ -11,8 +11,9 @@ use serde_json::json;
 use super::ledger::Ledger;
 use super::message::name_of;
 use super::{Workload, create_topic, set_group};
-use crate::client::{Attempt, BROKER_NAME, Client, Fields};
+use crate::client::{Attempt, Client, Fields};
 use crate::kernel::random;
+use crate::layout::Group;
 
 const TOPIC: &str = "Streams";
 const GROUP: &str = "agents";
@@ -54,7 +55,8 @@ impl Lite {
             *next = (offset + 1).max(*next);
             self.done.insert(name);
             let time = response.text("popTime");
-            let handle = format!("0 {time} {INVISIBLE_MS} {ORDERLY_REVIVE_QUEUE} 0 {BROKER_NAME} 0 {offset}");
+            let broker = Group::FIRST.name();
+            let handle = format!("0 {time} {INVISIBLE_MS} {ORDERLY_REVIVE_QUEUE} 0 {broker} 0 {offset}");
             let fields: &Fields<'_> =
                 &[("queueId", &0), ("liteTopic", &lite_topic), ("offset", &offset), ("extraInfo", &handle)];
             client.call(ACK_MESSAGE, &[common, fields].concat(), &[])?;

@@ -11,8 +11,9 @@ use serde_json::json;
 use super::ledger::Ledger;
 use super::message::name_of;
 use super::{Workload, create_topic, set_group};
-use crate::client::{Attempt, BROKER_NAME, Client, Fields, Frame};
+use crate::client::{Attempt, Client, Fields, Frame};
 use crate::kernel::{self, random};
+use crate::layout::Group;
 use crate::plan::MAX_CLOCK_ERROR;
 
 const TOPIC: &str = "Jobs";
@@ -110,7 +111,8 @@ fn handle_of(response: &Frame, record: &MessageRecord<'_>) -> String {
     let start =
         response.text("startOffsetInfo").split(';').find_map(|it| it.strip_prefix(&format!("0 {queue} "))).unwrap();
     let [time, invisible, revive_queue] = ["popTime", "invisibleTime", "reviveQid"].map(|field| response.text(field));
-    format!("{start} {time} {invisible} {revive_queue} 0 {BROKER_NAME} {queue} {offset}")
+    let broker = Group::FIRST.name();
+    format!("{start} {time} {invisible} {revive_queue} 0 {broker} {queue} {offset}")
 }
 
 impl Workload for Pop {
