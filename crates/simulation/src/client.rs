@@ -39,6 +39,10 @@ pub(crate) fn until<T>(mut attempt: impl FnMut() -> Attempt<T>) -> T {
     }
 }
 
+fn admin_of(plan: Plan) -> Option<Signer> {
+    plan.layout.has_users.then(|| Signer::new(ADMIN, ADMIN_PASSWORD, None))
+}
+
 /// A response, or a request of the broker.
 pub(crate) struct Frame(pub(crate) OwnedCommand);
 
@@ -84,13 +88,13 @@ impl Connection {
 
     /// Its requests are the administrator's, if the plan has users.
     pub(crate) fn open_as_admin(plan: Plan, to: SocketAddrV4) -> Self {
-        let mut connection = Self::open(to);
-        connection.signer = plan.layout.has_users.then(|| Signer::new(ADMIN, ADMIN_PASSWORD, None));
-        connection
+        Self::open_signed(to, admin_of(plan))
     }
 
-    pub(crate) fn sign_as(&mut self, user: &str, password: &str) {
-        self.signer = Some(Signer::new(user, password, None));
+    fn open_signed(to: SocketAddrV4, signer: Option<Signer>) -> Self {
+        let mut connection = Self::open(to);
+        connection.signer = signer;
+        connection
     }
 
     /// The server takes it for a connection of that host.
@@ -171,6 +175,7 @@ impl Drop for Connection {
 pub(crate) struct Client {
     pub(crate) plan: Plan,
     group: Group,
+    signer: Option<Signer>,
     /// Set if it must talk to this broker. Otherwise it takes a name server's word, or has an old route.
     only: Option<SocketAddrV4>,
     connection: Option<Connection>,
@@ -178,7 +183,11 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(plan: Plan, only: Option<SocketAddrV4>) -> Self {
-        Self { plan, group: Group::FIRST, only, connection: None }
+        Self { plan, group: Group::FIRST, signer: admin_of(plan), only, connection: None }
+    }
+
+    pub(crate) fn of_user(plan: Plan, broker: SocketAddrV4, user: &str, password: &str) -> Self {
+        Self { signer: Some(Signer::new(user, password, None)), ..Self::new(plan, Some(broker)) }
     }
 
     pub(crate) fn of_group(plan: Plan, group: Group) -> Self {
@@ -188,8 +197,10 @@ impl Client {
     pub(crate) fn connection(&mut self) -> Attempt<&mut Connection> {
         if self.connection.is_none() {
             let broker = self.only.map_or_else(|| self.find_broker(), Ok)?;
-            trace!("connects to {broker}");
-            let connection = self.connection.insert(Connection::open_as_admin(self.plan, broker));
+            if self.only.is_none() {
+                trace!("connects to {broker}");
+            }
+            let connection = self.connection.insert(Connection::open_signed(broker, self.signer.clone()));
             // An impatient client gets more requests to a master that is cut off.
             if self.only.is_none() && !random::one_in(3) {
                 connection.timeout = random::millis(80..400);

@@ -8,7 +8,7 @@ use rocketmq_codec::request_code::{
 };
 use serde_json::{Value, json};
 
-use crate::client::{Attempt, Connection, Fields, Frame, NAME_SERVER_PORT, until};
+use crate::client::{Attempt, Client, Connection, Fields, Frame, NAME_SERVER_PORT, until};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host};
 use crate::layout::{Group, Set};
@@ -55,25 +55,28 @@ impl Cluster {
         first_nodes.flat_map(Node::groups).collect()
     }
 
+    /// Each replica of each group.
+    pub(crate) fn brokers(&self) -> Vec<(Group, SocketAddrV4)> {
+        let mut brokers = Vec::new();
+        for node in &self.nodes {
+            brokers.extend(node.groups().into_iter().map(|group| (group, group.address_on(node.host))));
+        }
+        brokers
+    }
+
     /// Starts the nodes that are down, and waits until all are in sync and none reports a stall. Returns the master.
     pub(crate) fn settle(&mut self) -> Host {
         let began = kernel::now();
         let master = until(|| {
             self.nodes.iter_mut().for_each(Node::start);
-            for node @ Node { host, stalled, .. } in &self.nodes {
-                for group in node.groups() {
-                    let mut broker = Connection::open_as_admin(self.plan, group.address_on(*host));
-                    let state = broker.call(GET_BROKER_READINESS, &[], &[], &[]);
-                    let outcome = state.and_then(|state| match state.text("ready") {
-                        "true" => Ok(()),
-                        _ => Err(state.text("reason").to_owned()),
-                    });
-                    let Err(reason) = outcome else { continue };
-                    if self.plan.is_cluster() && kernel::now() > began + REMOVE_AFTER {
-                        self.groups().into_iter().try_for_each(|group| self.remove_replaced(group))?;
-                    }
-                    return Err(format!("{} on node {host} is not ready: {reason}", group.name()));
+            for (group, broker) in self.brokers() {
+                let Err(reason) = self.check_ready(broker) else { continue };
+                if self.plan.is_cluster() && kernel::now() > began + REMOVE_AFTER {
+                    self.groups().into_iter().try_for_each(|group| self.remove_replaced(group))?;
                 }
+                return Err(format!("{} at {broker} is not ready: {reason}", group.name()));
+            }
+            for Node { host, stalled, .. } in &self.nodes {
                 if let Some(service) = stalled.lock().first() {
                     return Err(format!("the service {service} of node {host} is stalled"));
                 }
@@ -91,6 +94,10 @@ impl Cluster {
 
     pub(crate) fn master_of(&self, group: Group) -> Attempt<Host> {
         host_at(&self.replicas(group)?["masterAddress"]).ok_or("no master".into())
+    }
+
+    pub(crate) fn client_of_master(&self, group: Group) -> Attempt<Client> {
+        Ok(Client::new(self.plan, Some(group.address_on(self.master_of(group)?))))
     }
 
     /// Of the master, and of the in-sync set.
@@ -122,6 +129,11 @@ impl Cluster {
         let id = &replica.ok_or_else(|| format!("node {to} is not in sync"))?["brokerId"];
         let fields: &Fields<'_> = &[("brokerName", &group.name()), ("brokerId", id), ("designateElect", &true)];
         self.ask_leader(CONTROLLER_ELECT_MASTER, fields, &[]).map(drop)
+    }
+
+    fn check_ready(&self, broker: SocketAddrV4) -> Attempt {
+        let state = Connection::open_as_admin(self.plan, broker).call(GET_BROKER_READINESS, &[], &[], &[])?;
+        if state.text("ready") == "true" { Ok(()) } else { Err(state.text("reason").to_owned()) }
     }
 
     /// Runs `replicas remove` for those whose disk was replaced, because an election may be waiting for one.

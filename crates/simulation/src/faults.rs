@@ -55,7 +55,7 @@ const BEYOND_RETENTION_MS: i64 = 48 * HOUR_MS;
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 22] = [
+const KINDS: [Kind; 23] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -63,25 +63,28 @@ const KINDS: [Kind; 22] = [
     ("a power cut", |_| true, cut_power),
     ("a crash of all nodes", Plan::is_cluster, crash_all),
     ("a pause", |_| true, pause),
-    ("slow CPUs", Plan::is_cluster, throttle),
-    ("a slow disk", |_| true, slow_down_disk),
-    ("a log that stays slow", |plan| plan.is_cluster() && plan.sync_flush, slow_down_log),
-    ("a start on slow disks", Plan::is_cluster, start_on_slow_disks),
-    ("a disk that hangs", Plan::is_cluster, hang_disk),
-    ("a failing disk", |_| true, fail_disk),
-    ("a full disk", |plan| !plan.expires, fill_disk),
-    ("a damaged file", |_| true, damage_file),
+    ("slow CPUs", Plan::is_plain_cluster, throttle),
+    ("a slow disk", Plan::is_plain, slow_down_disk),
+    ("a log that stays slow", |plan| plan.is_plain_cluster() && plan.sync_flush, slow_down_log),
+    ("a start on slow disks", Plan::is_plain_cluster, start_on_slow_disks),
+    ("a disk that hangs", Plan::is_plain_cluster, hang_disk),
+    ("a failing disk", Plan::is_plain, fail_disk),
+    ("a full disk", |plan| plan.is_plain() && !plan.expires, fill_disk),
+    ("a damaged file", Plan::is_plain, damage_file),
     ("an empty disk", Plan::is_cluster, replace_disk),
     ("an isolation", Plan::is_cluster, isolate),
     ("a cut link", Plan::is_cluster, cut_link),
+    ("a single link", Plan::is_cluster, leave_one_link),
     ("a hand-over", Plan::is_cluster, hand_over),
-    ("a drain", Plan::is_cluster, drain),
+    ("a drain", Plan::is_plain_cluster, drain),
     (WRONG_CLOCK, Plan::is_cluster, step_clock),
-    ("flipped bits", Plan::is_cluster, flip_bits),
+    ("flipped bits", Plan::is_plain_cluster, flip_bits),
 ];
 
 pub(crate) struct Faults<'a> {
-    cluster: &'a mut Cluster,
+    pub(crate) cluster: &'a mut Cluster,
+    /// Those that may strike in this run.
+    kinds: Vec<Kind>,
     /// The one node that may lose confirmed data, until all are in sync again.
     victim: Option<Host>,
     /// The nodes whose disks have failed, which the manual says to restart.
@@ -103,19 +106,9 @@ pub(crate) fn suitable(plan: Plan, only: Option<&str>) -> Vec<Kind> {
 
 /// Disturbs the cluster several times, and leaves it healed.
 pub(crate) fn disturb(cluster: &mut Cluster, only: Option<&str>) {
-    let plan = cluster.plan;
-    let suitable = suitable(plan, only);
-    let kinds: Vec<_> = (0..number(2..7)).map(|_| pick(&suitable)).collect();
-    let mut faults = Faults {
-        cluster,
-        victim: None,
-        to_restart: BTreeSet::new(),
-        has_failed_sync: BTreeSet::new(),
-        has_hung_master: false,
-        wrong_clock: None,
-    };
+    let mut faults = Faults::choose(cluster, only);
     // The founder of a cluster takes messages before its clock is first compared.
-    if kinds.iter().any(|(name, ..)| *name == WRONG_CLOCK) && one_in(2) {
+    if faults.kinds.iter().any(|(name, ..)| *name == WRONG_CLOCK) && one_in(2) {
         kernel::sleep(millis(0..150));
         let master = until(|| faults.cluster.master());
         trace!("FAULT a wrong clock in a new cluster: node {master}");
@@ -123,39 +116,75 @@ pub(crate) fn disturb(cluster: &mut Cluster, only: Option<&str>) {
     }
     for _ in 0..number(2..5) {
         kernel::sleep(millis(100..2_000));
-        if plan.expires {
+        if faults.cluster.plan.expires {
             faults.expire();
         }
-        let master = faults.cluster.master().ok();
+        faults.strike();
+        faults.heal();
+        if !one_in(3) {
+            faults.recover();
+        }
+    }
+    faults.finish();
+}
+
+impl<'a> Faults<'a> {
+    /// Chooses a few kinds. With `only`, no other one.
+    pub(crate) fn choose(cluster: &'a mut Cluster, only: Option<&str>) -> Self {
+        let suitable = suitable(cluster.plan, only);
+        Self {
+            cluster,
+            kinds: (0..number(2..7)).map(|_| pick(&suitable)).collect(),
+            victim: None,
+            to_restart: BTreeSet::new(),
+            has_failed_sync: BTreeSet::new(),
+            has_hung_master: false,
+            wrong_clock: None,
+        }
+    }
+
+    /// Strikes a few times. What that does lasts until [`Self::heal`].
+    pub(crate) fn strike(&mut self) {
+        let master = self.cluster.master().ok();
         for _ in 0..number(1..4) {
-            let host = master.filter(|_| one_in(2)).unwrap_or_else(|| pick(&faults.cluster.hosts()));
-            let (name, _, strike) = pick(&kinds);
+            let host = match master {
+                Some(master) if one_in(2) => master,
+                _ => pick(&self.cluster.hosts()),
+            };
+            let (name, _, strike) = pick(&self.kinds);
             // What it does next reaches no other node, so that the fault leaves the replicas different.
-            if plan.is_cluster() && one_in(4) {
+            if self.cluster.plan.is_cluster() && one_in(4) {
                 trace!("FAULT a moment of isolation: node {host}");
-                isolate(&mut faults, host);
+                isolate(self, host);
                 kernel::sleep(millis(0..700));
             }
             trace!("FAULT {name}: node {host}");
-            strike(&mut faults, host);
+            strike(self, host);
             kernel::sleep(millis(0..pick(&[20, 500, 3_000])));
         }
-        faults.heal();
-        if !one_in(3) {
-            faults.cluster.settle();
-            faults.victim = None;
-            faults.has_failed_sync.clear();
-            faults.correct_clock();
+    }
+
+    /// Cuts the power of all nodes.
+    pub(crate) fn black_out(&mut self) {
+        self.cluster.hosts().into_iter().for_each(|host| cut_power(self, host));
+    }
+
+    /// Waits until all is well, after which another node may lose its data.
+    pub(crate) fn recover(&mut self) {
+        self.cluster.settle();
+        self.victim = None;
+        self.has_failed_sync.clear();
+        self.correct_clock();
+    }
+
+    /// Ends the one fault that outlasts [`Self::heal`].
+    pub(crate) fn finish(mut self) {
+        if self.wrong_clock.is_some() {
+            self.recover();
         }
     }
-    if faults.wrong_clock.is_some() {
-        faults.cluster.settle();
-        faults.correct_clock();
-    }
-}
 
-impl Faults<'_> {
-    fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         trace!("HEAL");
         kernel::with(|kernel| kernel.heal());
         self.cluster.nodes.iter().for_each(|node| node.disk.heal());
@@ -253,12 +282,20 @@ fn cut_power(faults: &mut Faults<'_>, host: Host) {
     }
 }
 
+/// Of the whole cluster, or of one set.
 fn crash_all(faults: &mut Faults<'_>, host: Host) {
+    let set = faults.cluster.node(host).set;
+    let mut hosts = if one_in(2) { faults.cluster.plan.hosts_of(set) } else { faults.cluster.hosts() };
+    hosts.retain(|other| *other != host);
     if !one_in(4) {
         cut_power(faults, host);
-        faults.cluster.hosts().into_iter().filter(|_| one_in(2)).for_each(|host| cut_power(faults, host));
+        for other in &hosts {
+            if one_in(2) {
+                cut_power(faults, *other);
+            }
+        }
     }
-    faults.cluster.nodes.iter().for_each(Node::kill);
+    hosts.into_iter().chain([host]).for_each(|host| faults.cluster.node(host).kill());
 }
 
 fn pause(faults: &mut Faults<'_>, host: Host) {
@@ -447,7 +484,7 @@ fn replace_disk(faults: &mut Faults<'_>, host: Host) {
 
 fn isolate(faults: &mut Faults<'_>, host: Host) {
     for other in faults.cluster.hosts().into_iter().filter(|other| *other != host) {
-        kernel::with(|kernel| [(host, other), (other, host)].map(|(from, to)| kernel.cut(from, to)));
+        kernel::with(|kernel| kernel.separate(host, other));
     }
 }
 
@@ -456,6 +493,15 @@ fn cut_link(faults: &mut Faults<'_>, host: Host) {
     let (from, to) = pick(&[(host, other), (other, host), (CLIENT_HOST, host)]);
     trace!("host {from} cannot reach host {to}");
     kernel::with(|kernel| kernel.cut(from, to));
+}
+
+/// What the node needs from the others has to come over the one that it still reaches.
+fn leave_one_link(faults: &mut Faults<'_>, host: Host) {
+    let neighbor = faults.another(host);
+    trace!("node {host} reaches only node {neighbor}");
+    for other in faults.cluster.hosts().into_iter().filter(|other| ![host, neighbor].contains(other)) {
+        kernel::with(|kernel| kernel.cut(host, other));
+    }
 }
 
 /// It lasts through the next faults, so the node may also start with it.

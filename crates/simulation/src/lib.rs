@@ -1,7 +1,8 @@
 //! The deterministic simulation. It replaces functions of the C library, so no other program may link it.
 //!
 //! `kernel` stands in for the operating system. `scenario` starts a `cluster`, lets `faults` disturb it, and has the `workloads` check
-//! what their clients were promised. `runner` gives each seed a process.
+//! what their clients were promised. Some seeds choose a larger `layout`, and run its `operations` instead.
+//! `runner` gives each seed a process.
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a panic is how a run fails")]
@@ -20,6 +21,7 @@ mod faults;
 mod kernel;
 mod layout;
 mod node;
+mod operations;
 mod plan;
 mod process;
 mod runner;

@@ -57,6 +57,10 @@ impl Plan {
         self.nodes > 1
     }
 
+    pub(crate) fn is_plain_cluster(self) -> bool {
+        self.is_plain() && self.is_cluster()
+    }
+
     pub(crate) fn hosts_of(self, set: Set) -> Vec<Host> {
         (set.first_host()..set.first_host() + self.nodes).collect()
     }

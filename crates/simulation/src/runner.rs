@@ -15,6 +15,7 @@ const USAGE: &str = "Usage: npm run simulate -- [options]
   --runs N      stop after so many seeds
   --minutes N   stop after this time (default: 30)
   --fault NAME  strike only with this fault, such as 'slow CPUs'
+  --layouts     only the seeds with users, replica groups, further sets and a second site
   --jobs N      seeds that run at once (default: one for each core)";
 const PROGRESS: Duration = Duration::from_secs(30);
 /// A run that spins without a system call ends after this much CPU time. The longest runs need a few minutes on a slow machine.
@@ -33,6 +34,8 @@ struct Tally {
 /// Runs the program.
 pub fn main() -> ExitCode {
     let mut words: Vec<_> = std::env::args().skip(1).collect();
+    let only_layouts = words.iter().any(|word| word == "--layouts");
+    words.retain(|word| word != "--layouts");
     let mut fault = None;
     if let Some(at) = words.iter().position(|word| word == "--fault") {
         fault = faults::names().into_iter().find(|name| words.get(at + 1).is_some_and(|word| word == name));
@@ -52,7 +55,7 @@ pub fn main() -> ExitCode {
         return ExitCode::from(if words == ["--help"] { 0 } else { 2 });
     };
     let option = |name, default| options.get(name).copied().unwrap_or(default);
-    if let Some(seed) = options.get("--seed") {
+    if let Some(&seed) = options.get("--seed") {
         // SAFETY: no other thread runs yet, and the calls only read their arguments.
         unsafe {
             std::env::set_var("TZ", "UTC0");
@@ -62,10 +65,11 @@ pub fn main() -> ExitCode {
                 &libc::rlimit { rlim_cur: MAX_CPU_SECONDS, rlim_max: MAX_CPU_SECONDS + 1 },
             );
         }
-        kernel::boot(*seed, move || scenario::run(fault));
+        kernel::boot(seed, move || scenario::run(seed, fault));
     }
     let first = option("--from", fastrand::u64(1..1_000_000_000));
-    let seeds = Mutex::new((first..=u32::MAX.into()).take(option("--runs", u64::MAX) as usize));
+    let wanted = (first..=u32::MAX.into()).filter(|seed| !only_layouts || scenario::has_layout(*seed));
+    let seeds = Mutex::new(wanted.take(option("--runs", u64::MAX) as usize));
     let (began, time) = (Instant::now(), Duration::from_secs(60 * option("--minutes", 30)));
     let (next, tally) = (|| seeds.lock().next().filter(|_| began.elapsed() < time), Mutex::new(Tally::default()));
     println!("seeds from {first} on");

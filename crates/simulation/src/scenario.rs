@@ -11,15 +11,28 @@ use crate::faults::{CLIENT_HOST, disturb, suitable};
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, random};
 use crate::node::Node;
+use crate::operations;
 use crate::plan::Plan;
 use crate::workloads::{FLOOD, WORKLOADS, Workload};
 
 static IS_OVER: AtomicBool = AtomicBool::new(false);
 
-/// With `fault`, no other kind strikes.
-pub(crate) fn run(fault: Option<&str>) {
-    let plan = std::iter::repeat_with(Plan::choose).find(|plan| !suitable(*plan, fault).is_empty()).unwrap();
+/// Few seeds have a larger layout, because such a run takes as long as several others.
+pub(crate) fn has_layout(seed: u64) -> bool {
+    seed.is_multiple_of(16)
+}
+
+/// With `fault`, no other kind strikes, and the layout is plain unless that fault suits the others.
+pub(crate) fn run(seed: u64, fault: Option<&str>) {
+    let mut plan = if has_layout(seed) { Plan::choose_with_layout() } else { Plan::choose() };
+    while suitable(plan, fault).is_empty() {
+        plan = Plan::choose();
+    }
     trace!("{plan:?}");
+    if plan.is_plain() { run_workloads(plan, fault) } else { operations::run(plan, fault) }
+}
+
+fn run_workloads(plan: Plan, fault: Option<&str>) {
     let mut cluster = Cluster::new(plan);
     let client_of = |master: Host| Client::new(plan, Some(address(master, BROKER_PORT)));
     let mut client = client_of(cluster.settle());

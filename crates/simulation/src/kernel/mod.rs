@@ -99,6 +99,10 @@ pub(crate) fn freeze(pid: Pid, time: Duration) {
     with(|kernel| kernel.scheduler.processes[pid].frozen_until = kernel.scheduler.now + time);
 }
 
+pub(crate) fn is_frozen(pid: Pid) -> bool {
+    with(|kernel| kernel.scheduler.processes[pid].frozen_until > kernel.scheduler.now)
+}
+
 /// Lets time pass with nothing running, as if all machines were suspended.
 pub(crate) fn leap(time: Duration) {
     with(|kernel| kernel.scheduler.now += time);

@@ -189,6 +189,16 @@ impl Kernel {
         self.network.cut.insert((from, to));
     }
 
+    /// Cuts both directions.
+    pub(crate) fn separate(&mut self, one: Host, other: Host) {
+        self.cut(one, other);
+        self.cut(other, one);
+    }
+
+    pub(crate) fn is_cut(&self, from: Host, to: Host) -> bool {
+        self.network.cut.contains(&(from, to))
+    }
+
     pub(crate) fn heal(&mut self) {
         self.network.cut.clear();
         self.retransmit();

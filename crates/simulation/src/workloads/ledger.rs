@@ -153,7 +153,7 @@ impl Ledger {
     }
 }
 
-pub(super) fn pull(
+pub(crate) fn pull(
     client: &mut Client,
     topic: &str,
     (queue, is_lite): (usize, bool),

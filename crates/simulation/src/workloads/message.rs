@@ -18,12 +18,12 @@ const TRANSIT_MS: i64 = 10_000;
 
 static SERIAL: AtomicU64 = AtomicU64::new(0);
 
-pub(super) fn name_of(record: &MessageRecord<'_>) -> String {
+pub(crate) fn name_of(record: &MessageRecord<'_>) -> String {
     String::from_utf8_lossy(record.body).trim_end().to_owned()
 }
 
-pub(super) struct Message {
-    pub(super) name: String,
+pub(crate) struct Message {
+    pub(crate) name: String,
     pub(super) queue: usize,
     pub(super) sys_flag: i32,
     code: i32,
@@ -35,7 +35,7 @@ pub(super) struct Message {
 }
 
 impl Message {
-    pub(super) fn new(topic: &str, name: &str, queue: usize) -> Self {
+    pub(crate) fn new(topic: &str, name: &str, queue: usize) -> Self {
         let body = (name.to_owned() + &" ".repeat(random::index(random::pick(&[1, 200, 800])))).into_bytes();
         let (topic, properties, born_ms) = (topic.to_owned(), String::new(), kernel::now_ms());
         Self {
@@ -73,7 +73,7 @@ impl Message {
     }
 
     /// Each further call is a retry, as our client makes them.
-    pub(super) fn send(&mut self, client: &mut Client) -> Attempt<Frame> {
+    pub(crate) fn send(&mut self, client: &mut Client) -> Attempt<Frame> {
         let response = self.request(|code, fields, body| client.call(code, fields, body))?;
         trace!("{} is stored at {}/{}", self.name, response.text("queueId"), response.text("queueOffset"));
         Ok(response)

@@ -3,11 +3,11 @@
 mod administration;
 mod flood;
 mod hoarding;
-mod ledger;
+pub(crate) mod ledger;
 mod lite;
-mod message;
+pub(crate) mod message;
 mod pop;
-mod quotas;
+pub(crate) mod quotas;
 mod schedules;
 mod sends;
 mod transactions;
@@ -44,7 +44,7 @@ pub(crate) const WORKLOADS: [(&str, SetUp); 9] = [
 pub(crate) const FLOOD: (&str, SetUp) = ("flood", flood::set_up);
 
 /// Its messages outlive the run, in the archive if need be. Each of `attributes` begins with a comma.
-fn create_topic(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
+pub(crate) fn create_topic(client: &mut Client, topic: &str, queues: usize, attributes: &str) -> Attempt {
     let window = if client.plan.deduplicates() { ",+deduplication.window.ms=3600000" } else { "" };
     create_topic_with(client, topic, queues, &format!("+retention.ms=86400000{window}{attributes}"))
 }

@@ -32,7 +32,7 @@ struct Quotas {
     serial: u64,
 }
 
-fn set(client: &mut Client, topic: &str, change: &Value) -> Attempt {
+pub(crate) fn set(client: &mut Client, topic: &str, change: &Value) -> Attempt {
     trace!("sets the quota of {topic} to {change}");
     client.call(SET_QUOTA, &[("subject", &format!("Topic:{topic}"))], change.to_string().as_bytes()).map(drop)
 }
