@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rocketmq_codec::request_code::{GET_BROKER_CONFIG, GET_QUOTAS};
+use rocketmq_codec::request_code::{CHANGE_CLUSTER_STATE, GET_BROKER_CONFIG, GET_QUOTAS};
 use serde_json::json;
 
 use crate::client::{Attempt, Client};
@@ -42,7 +42,7 @@ impl Key {
             Self::Setting => {
                 trace!("sets {SETTING} to {value}");
                 let body = json!({ "settings": { "values": { SETTING: value.to_string() } } });
-                client.call(0, &[], body.to_string().as_bytes()).map(drop)
+                client.call(CHANGE_CLUSTER_STATE, &[], body.to_string().as_bytes()).map(drop)
             }
         }
     }
@@ -67,7 +67,7 @@ impl Settings {
         client.connection()?;
         self.serial += 1;
         let value = FIRST_VALUE + self.serial;
-        let key = if false { Key::Setting } else { Key::Quota(format!("Mark{}", random::number(0..4))) };
+        let key = if random::one_in(3) { Key::Setting } else { Key::Quota(format!("Mark{}", random::number(0..4))) };
         let outcome = key.write(client, value);
         let confirmed_at = outcome.is_ok().then(kernel::now);
         self.changes.entry(key).or_default().push(Change { value, confirmed_at });
