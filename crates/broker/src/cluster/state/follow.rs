@@ -47,6 +47,10 @@ impl Drop for Link<'_> {
 impl ClusterState {
     /// Follows until it is dropped. A failure is no stall: the node goes on with the state that it has.
     pub(crate) async fn run(self: Arc<Self>, client: Arc<Client>) {
+        tokio::join!(self.follow(&client), self.list_relays(&client));
+    }
+
+    async fn follow(self: &Arc<Self>, client: &Client) {
         loop {
             let interval = if self.is_awaited() { SHORT_INTERVAL } else { INTERVAL };
             tokio::select! {
@@ -54,7 +58,7 @@ impl ClusterState {
                 () = sleep(self.core.connection_clock(), interval) => {}
             }
             let number = self.rounds_started.fetch_add(1, Ordering::AcqRel) + 1;
-            let outcome = self.round(&client).await;
+            let outcome = self.round(client).await;
             self.mirror();
             match outcome {
                 Ok(()) => self.last_successful_round.store(number, Ordering::Release),
@@ -94,7 +98,7 @@ impl ClusterState {
         self.report_groups().await
     }
 
-    /// Asks the masters and all replicas that any name server knows, and takes the first that reaches the keeper.
+    /// Asks the masters and all replicas that a name server knows or knew, and takes the first that reaches the keeper.
     async fn search(&self, client: &Client) -> Option<(String, OwnedCommand)> {
         let config = Arc::clone(&self.core.config());
         let mut groups = vec![self.own_group()];
@@ -107,6 +111,7 @@ impl ClusterState {
             groups.push(named.as_ref().map_or_else(|| self.keeper(), |named| named.group.clone()));
             addresses.extend(named.and_then(|named| named.address));
         }
+        addresses.extend(self.relays.lock().keys().cloned());
         let mut lists: FuturesUnordered<_> =
             config.namesrv_addrs.iter().map(|address| replicas_at(client, address, &groups)).collect();
         let mut asked = BTreeSet::from([self.own_address()]);

@@ -11,6 +11,7 @@ mod join;
 mod members;
 mod protocol;
 mod relayed;
+mod relays;
 mod serve;
 
 use std::sync::atomic::AtomicU64;
@@ -61,6 +62,7 @@ pub(crate) struct ClusterState {
     named: Mutex<Option<NamedKeeper>>,
     /// The broker through which the keeper was reached last.
     source: Mutex<Option<String>>,
+    relays: Mutex<relays::Relays>,
     /// Set while this slave's log is known to be a copy of its master's.
     link: Mutex<Option<follow::Master>>,
     /// Whether the node has had the keeper's state since its start.
@@ -98,6 +100,7 @@ impl ClusterState {
             client: Arc::downgrade(client),
             named: Mutex::default(),
             source: Mutex::default(),
+            relays: Mutex::default(),
             link: Mutex::default(),
             has_fetched: watch::Sender::new(false),
             joining: RwLock::default(),
