@@ -49,14 +49,16 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     }
     quotas::admit(&mut call, user.as_deref().ok().map(|user| &**user))?;
     let Some(row) = row else { return handle(call, None) };
-    if let Some(forwarding) = forwarding {
-        // The master checks the permissions: they may depend on a record that this replica lacks.
-        return forward(call, forwarding);
-    }
-    if config.authorizes(request.code) && !user.as_ref().is_ok_and(|user| user.is_super()) {
+    // The master checks the permissions of what is forwarded: they may depend on a record that this replica lacks.
+    // Those of a send do not, and the master of a further set may get a revocation later than this node.
+    let checks_permissions = forwarding.is_none() || row.class == Class::Send;
+    if checks_permissions && config.authorizes(request.code) && !user.as_ref().is_ok_and(|user| user.is_super()) {
         row.visit_resources(core, request, |resource, actions| {
             user.clone().and_then(|user| authorize(user, resource, actions, peer.ip())).map_err(refuse)
         })?;
+    }
+    if let Some(forwarding) = forwarding {
+        return forward(call, forwarding);
     }
     let call = Call { user: user.ok(), ..call };
     if row.class != Class::Change {
