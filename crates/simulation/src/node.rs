@@ -199,7 +199,7 @@ impl Node {
         placement
     }
 
-    fn broker_config(&self, group: Group) -> BrokerConfig {
+    pub(crate) fn broker_config(&self, group: Group) -> BrokerConfig {
         let Plan { log_file_bytes, save_ms, timer_precision_ms, .. } = self.plan;
         let name = group.name();
         let listen = group.address_on(self.host);

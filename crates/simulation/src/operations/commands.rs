@@ -4,23 +4,22 @@ use std::sync::Arc;
 
 use rocketmq_broker::BrokerConfig;
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
-use rocketmq_env::{Clocks, Fs, SystemClock};
+use rocketmq_env::{Clocks, SystemClock};
 
 use crate::client::{Attempt, Client};
 use crate::cluster::Cluster;
 use crate::kernel;
-use crate::layout::Group;
 use crate::node::{CONTROLLER_DIRECTORY, Node};
 
 /// Makes a standby a node of its set at the other site.
 pub(super) fn take_over(standby: &mut Node) {
     let fs = standby.disk.mount();
-    let groups = standby.groups();
+    let configs = configs_of(standby);
     let name_servers = standby.name_servers();
     kernel::run(standby.host, "take-over", move || {
-        for group in groups.into_iter().rev() {
-            let controllers = if group.index == 0 { name_servers.clone() } else { Vec::new() };
-            rocketmq_broker::take_over(config_on_disk(group, &*fs).store, controllers, &fs, &clocks()).unwrap();
+        for (index, config) in configs.into_iter().enumerate().rev() {
+            let controllers = if index == 0 { name_servers.clone() } else { Vec::new() };
+            rocketmq_broker::take_over(config.store, controllers, &fs, &clocks()).unwrap();
         }
     });
     standby.set = standby.set.at_other_site();
@@ -29,12 +28,12 @@ pub(super) fn take_over(standby: &mut Node) {
 /// Makes a node of the lost site a standby of the cluster that has taken over.
 pub(super) fn rejoin(node: &mut Node, take_overs: Vec<Vec<u8>>) {
     let fs = node.disk.mount();
-    let groups = node.groups();
+    let configs = configs_of(node);
     kernel::run(node.host, "rejoin", move || {
-        for group in groups {
-            let position = rocketmq_broker::unreplicated_from(&group.root(), &take_overs, &fs).unwrap();
-            trace!("cuts the log of {} at {position:?}", group.name());
-            rocketmq_broker::rejoin(config_on_disk(group, &*fs).store, position, &fs, &clocks()).unwrap();
+        for config in configs {
+            let position = rocketmq_broker::unreplicated_from(&config.store.root, &take_overs, &fs).unwrap();
+            trace!("cuts the log of {} at {position:?}", config.broker_name);
+            rocketmq_broker::rejoin(config.store, position, &fs, &clocks()).unwrap();
         }
     });
     node.disk.list(CONTROLLER_DIRECTORY).iter().for_each(|path| node.disk.remove(path));
@@ -54,11 +53,10 @@ pub(super) fn read_take_overs(cluster: &Cluster) -> Attempt<Vec<Vec<u8>>> {
     Ok(take_overs)
 }
 
-/// The commands do not know the node's settings.
-fn config_on_disk(group: Group, fs: &dyn Fs) -> BrokerConfig {
-    let mut config = BrokerConfig::new(group.root());
-    config.store.take_file_sizes_from_disk(fs).unwrap();
-    config
+/// The real commands find the sizes of the files on the disk. Where they find none, their default index would fill
+/// 400 MB of this one.
+fn configs_of(node: &Node) -> Vec<BrokerConfig> {
+    node.groups().into_iter().map(|group| node.broker_config(group)).collect()
 }
 
 fn clocks() -> Clocks {

@@ -6,10 +6,11 @@ use rocketmq_codec::request_code::{DELETE_TOPIC_IN_BROKER, GET_ALL_TOPIC_CONFIG}
 
 use crate::client::{Attempt, Client};
 use crate::cluster::Cluster;
-use crate::kernel;
+use crate::kernel::{self, random};
 use crate::layout::Group;
 use crate::plan::Plan;
 use crate::workloads::create_topic;
+use crate::workloads::message::Message;
 
 #[derive(Clone)]
 struct Deletion {
@@ -38,7 +39,12 @@ impl Topics {
         client.connection()?;
         for each in plan.layout.groups_of(group.set) {
             trace!("creates the topic {topic} on {}", each.name());
-            create_topic(&mut Client::of_group(plan, each), &topic, 1, "")?;
+            let mut creator = Client::of_group(plan, each);
+            create_topic(&mut creator, &topic, 1, "")?;
+            // A group keeps the messages that were sent after a deletion, and must not take this one for such.
+            if random::one_in(2) {
+                Message::new(&topic, &topic, 0).send(&mut creator)?;
+            }
         }
         delete(&mut client, &topic)?;
         trace!("{} has confirmed the deletion of {topic}", group.name());
