@@ -24,12 +24,25 @@ fn the_first_seeds_keep_every_promise() {
     run_seeds(1..=4, &[]);
 }
 
+#[test]
+fn replica_groups_keep_users_and_messages_through_a_take_over_and_a_move_back() {
+    let trace = simulate(&["--seed", "128"]);
+    assert!(trace.contains("groups: 2, sets: 1, has_second_site: true"), "this seed has another layout now");
+}
+
 mod slow {
     use super::*;
 
     #[test]
     fn the_other_seeds_keep_every_promise() {
         run_seeds(5..=60, &[]);
+    }
+
+    /// The other seeds have a further set only with one replica group.
+    #[test]
+    fn a_further_set_with_replica_groups_follows_the_first() {
+        let trace = simulate(&["--seed", "160"]);
+        assert!(trace.contains("groups: 2, sets: 2"), "this seed has another layout now");
     }
 
     #[test]
