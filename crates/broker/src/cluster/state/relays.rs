@@ -13,6 +13,7 @@ use super::ClusterState;
 use crate::cluster::peers::replicas_at;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(16);
 /// A name server that has just started, or is cut off itself, lists too few nodes.
 const KEPT: Duration = Duration::from_secs(600);
 
@@ -23,18 +24,33 @@ impl ClusterState {
     /// Lists the nodes of all sets until it is dropped.
     pub(super) async fn list_relays(&self, client: &Client) {
         let clock = self.core.connection_clock();
+        let mut listed_groups = Vec::new();
+        let mut pause = INTERVAL;
+        let mut due = Duration::ZERO;
         while self.core.config().replication.controller_mode {
             let mut groups = cluster::with_record(&self.core, |record| record.sets.keys().cloned().collect::<Vec<_>>());
             groups.push(self.keeper());
-            let name_servers = self.core.config().namesrv_addrs.clone();
-            let lists = join_all(name_servers.iter().map(|address| replicas_at(client, address, &groups))).await;
-            for list in lists.into_iter().flatten() {
-                let now = clock.uptime();
-                let mut relays = self.relays.lock();
-                relays.extend(list.into_iter().map(|address| (address, now)));
-                relays.retain(|_, listed_at| now < *listed_at + KEPT);
+            if groups != listed_groups || clock.uptime() >= due {
+                // Nodes come in bursts: when a cluster starts, and when a set joins.
+                let has_grown = self.add_relays(client, &groups).await || groups != listed_groups;
+                pause = if has_grown { INTERVAL } else { MAX_PAUSE.min(pause * 2) };
+                due = clock.uptime() + pause;
+                listed_groups = groups;
             }
             sleep(clock, INTERVAL).await;
         }
+    }
+
+    /// Returns whether a name server has listed a new one.
+    async fn add_relays(&self, client: &Client, groups: &[String]) -> bool {
+        let name_servers = self.core.config().namesrv_addrs.clone();
+        let lists = join_all(name_servers.iter().map(|address| replicas_at(client, address, groups))).await;
+        let now = self.core.connection_clock().uptime();
+        let mut relays = self.relays.lock();
+        let known = relays.len();
+        relays.extend(lists.into_iter().flatten().flatten().map(|address| (address, now)));
+        let has_grown = relays.len() > known;
+        relays.retain(|_, listed_at| now < *listed_at + KEPT);
+        has_grown
     }
 }
