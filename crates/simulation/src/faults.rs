@@ -48,6 +48,8 @@ const REPLACEABLE: [&str; 9] = [
 ];
 
 const WRONG_CLOCK: &str = "a wrong clock";
+/// The controllers take a clock that is wrong by so little for a right one.
+const TOLERATED_MS: i64 = 4_500;
 const HOUR_MS: i64 = 3_600_000;
 /// The topics keep their messages for a day.
 const BEYOND_RETENTION_MS: i64 = 48 * HOUR_MS;
@@ -506,9 +508,13 @@ fn leave_one_link(faults: &mut Faults<'_>, host: Host) {
 
 /// It lasts through the next faults, so the node may also start with it.
 fn step_clock(faults: &mut Faults<'_>, host: Host) {
-    if faults.wrong_clock.is_none() {
-        faults.set_clock_wrong(host, pick(&[20_000, 2 * HOUR_MS, BEYOND_RETENTION_MS]) * pick(&[1, 1, -1]));
+    if faults.wrong_clock.is_some() {
+        return;
     }
+    // The workloads' timers would fire early by an error that the cluster tolerates.
+    let is_tolerated = !faults.cluster.plan.is_plain() && one_in(2);
+    let error_ms = if is_tolerated { TOLERATED_MS } else { pick(&[20_000, 2 * HOUR_MS, BEYOND_RETENTION_MS]) };
+    faults.set_clock_wrong(host, error_ms * pick(&[1, 1, -1]));
 }
 
 /// In a cluster that is well, the role leaves the node before it stops.
