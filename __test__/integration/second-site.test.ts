@@ -56,11 +56,14 @@ describe('a second site', () => {
     await send(second, later)
     assert.deepEqual(await bodiesIn(second.admin, topic), [...copied, ...later])
 
-    // They are told once, and remember it.
+    // They are told once, by any node of the second site but the former standby, and remember it.
+    await second.admin.replicas.drain(standby.address)
+    await standby.stop()
+    const told = (): Set<string> =>
+      new Set(second.nodes.flatMap(node => node.process?.stderr.match(/\S+ no longer serves/g) ?? []))
     for (const round of ['told', 'remembered']) {
       await Promise.all(first.nodes.map(node => fails(node.spawn(first.asCluster), /has taken this cluster over/)))
-      if (round === 'told')
-        await until('all are told', () => standby.process!.stderr.match(/no longer serves/g)?.length === 3)
+      if (round === 'told') await until('all are told', () => told().size === 3)
     }
 
     const returning = first.nodes[0]!
@@ -71,7 +74,7 @@ describe('a second site', () => {
     const files = readdirSync(returning.dataDir, { recursive: true, encoding: 'utf8' })
     for (const file of files.filter(name => name.endsWith(`${topic}.jsonl`)))
       await succeeds(['messages', 'import', '-t', topic, '-n', second.nameServerAddress, join(returning.dataDir, file)])
-    await returning.start(second.asStandby)
+    await Promise.all([standby.start(second.asCluster), returning.start(second.asStandby)])
     await second.ready([returning])
 
     // And back again.
