@@ -48,6 +48,11 @@ it('a further set has the state from its start, and gets what it has missed befo
   const permissions = ['broker-a', 'set2'].map(async name => (await admin.brokers.config(name))['brokerPermission'])
   assert.deepEqual(await Promise.all(permissions), ['6', '4'])
 
+  const policies = [{ resource: 'Cluster:*', actions: ['Update'] }]
+  await admin.apply({ users: { app: { policies } } })
+  await app.cluster.updateSettings({ transactionCheckMax: '9' })
+  assert.equal((await admin.brokers.config('set2'))['transactionCheckMax'], '9')
+
   await second.stop('SIGKILL')
   const { outdatedBrokers } = await admin.access.deleteUser('shop')
   const addresses = second.nodes.map(({ address }) => address)
@@ -111,6 +116,31 @@ it('a setting of the cluster reaches replaced nodes, further groups and standbys
   assert.equal(await retentionAt(admin, own!.address), '96 broker')
   await admin.cluster.updateSettings({ fileReservedTime: '720' })
   assert.equal(await retentionAt(admin, own!.address), '720 cluster')
+  await admin.brokers.updateConfig('broker-b', { fileReservedTime: '1' })
+  assert.deepEqual(
+    (await admin.apply(declaration)).map(({ settings }) => settings),
+    [[{ name: 'value', from: '1', to: '720' }]]
+  )
+  for (const fileReservedTime of ['2160', '720']) await admin.cluster.updateSettings({ fileReservedTime })
+  assert.equal(await retentionAt(admin, archive!.address), '2160 broker')
   await admin.cluster.updateSettings({ fileReservedTime: null })
   assert.equal(await retentionAt(admin, own!.address), '72 default')
+})
+
+it('a restored cluster has its settings, and a new node without users stays out', async () => {
+  await using first = await (await Site.plan(SECURED)).start()
+  await first.admin.apply({ topics: { Orders: {} }, settings: { fileReservedTime: 720 } })
+  await first.admin.messages.publish({ topic: 'Orders', body: 'private' })
+  await succeeds(['backup', first.path('backup'), '-n', first.nameServerAddress], env)
+
+  await using open = await Site.plan({ env })
+  const standby = open.nodes[0]!.spawn(first.asStandby)
+  await until('it is refused', () => standby.stderr.includes('start it with --auth'))
+  assert.equal((await first.admin.brokers.runtime(open.nodes[0]!.address))['commitLogMaxOffset'], '0')
+  await Promise.all([open.stop('SIGKILL'), first.stop('SIGKILL')])
+
+  await using restored = await Site.plan(SECURED)
+  await succeeds(['restore', first.path('backup'), '--data', restored.nodes[0]!.dataDir], env)
+  await restored.start()
+  for (const { address } of restored.nodes) assert.equal(await retentionAt(restored.admin, address), '720 cluster')
 })

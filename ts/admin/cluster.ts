@@ -1,11 +1,13 @@
 import { InvalidArgumentError, NotSupportedError, quoted } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
+import type { BrokerData } from '../route/topic-route-data.js'
 import type { BrokerAdmin } from './brokers.js'
 import { checkSettings } from './properties.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from './requests.js'
 import { orIfUnsupported } from './requests.js'
-import { type StateChange, changeState, surveyState } from './state-changes.js'
-import type { Difference } from './state-copies.js'
+import { isNativeBroker } from './runtime-info.js'
+import { type StateChange, changeState, stateChange, surveyState } from './state-changes.js'
+import type { Difference, OutdatedBroker } from './state-copies.js'
 
 /** Selects a cluster. */
 export interface ClusterChoice extends AdminCallOptions {
@@ -31,8 +33,8 @@ export class ClusterAdmin {
 
   /**
    * Changes settings of all brokers, also of standbys and of nodes that start later. `null` lets each broker go back to its own value.
-   * Only settings that can change while a broker runs can be set, so ports and paths stay local. Apache's brokers and earlier releases
-   * get the change one by one, as far as they are registered.
+   * Only settings that can change while a broker runs can be set, so ports and paths stay local. Apache's brokers, and a cluster that is not
+   * wholly upgraded to this release, get the change one by one, as far as they are registered.
    *
    * @param options `broker` limits it to the replicas with that name
    * @throws InvalidArgumentError or BrokerError for a name or value that a broker does not accept
@@ -43,26 +45,46 @@ export class ClusterAdmin {
     options: ClusterChoice & { readonly broker?: string | undefined } = {}
   ): Promise<StateChange> {
     const { broker, cluster, signal } = options
+    if (typeof values !== 'object' || values === null)
+      throw new InvalidArgumentError(`the settings must be names with their values, not ${quoted(values)}`)
     checkSettings(Object.fromEntries(Object.entries(values).map(([key, value]) => [key, value === null ? '' : value])))
-    const isChosen = ({ brokerName }: BrokerAt): boolean => broker === undefined || brokerName === broker
-    const setOnOne = async (replica: BrokerAt): Promise<void> => {
-      if (!isChosen(replica)) return
+    if (broker !== undefined && (await this.#requests.broker(broker, options)).address === broker)
+      throw new InvalidArgumentError(`the replicas of a broker need its name, not the address ${broker}`)
+    const left: OutdatedBroker[] = []
+    const setOnOne = async ({ brokerName, address }: BrokerAt): Promise<void> => {
+      if (broker !== undefined && brokerName !== broker) return
       if (Object.values(values).includes(null))
-        throw new NotSupportedError(
-          `broker ${replica.brokerName} has no settings of the cluster to remove; set a value`
-        )
-      await this.#brokers.updateConfig(replica.address, values as Record<string, string>, options)
+        throw new NotSupportedError(`broker ${brokerName} has no settings of the cluster to remove; set a value`)
+      // It may differ on purpose, such as by a longer retention.
+      if ((await this.#brokers.config(address, options))['asyncLearner'] === 'true')
+        left.push({ brokerName, address, error: 'it is a standby, and the cluster has no settings of its own yet' })
+      else await this.#brokers.updateConfig(address, values as Record<string, string>, options)
     }
     const request = { body: { settings: { values, broker } } }
-    const toMaster = (master: BrokerAt): Promise<unknown> =>
+    const toKeeper = (master: BrokerAt): Promise<unknown> =>
       orIfUnsupported<unknown>(
         this.#requests.invoke(master.address, RequestCode.CHANGE_CLUSTER_STATE, request, options),
         () => setOnOne(master)
       )
     const where = { cluster, signal, brokers: broker === undefined ? undefined : [broker] }
-    if (broker !== undefined && (await this.#requests.broker(broker, options)).address === broker)
-      throw new InvalidArgumentError(`the replicas of a broker need its name, not the address ${broker}`)
-    return changeState(this.#requests, { toMaster, toReplica: setOnOne }, where)
+    const change = (await this.#isBeingUpgraded(options))
+      ? { isKept: false, toMaster: setOnOne, toReplica: setOnOne }
+      : { toMaster: toKeeper, toReplica: setOnOne }
+    const { outdatedBrokers } = await changeState(this.#requests, change, where)
+    return stateChange([...outdatedBrokers, ...left])
+  }
+
+  /** Whether a broker has replicas of this release and of an earlier one. As the master, that one would drop the cluster's settings. */
+  async #isBeingUpgraded(options: AdminCallOptions): Promise<boolean> {
+    const isMixed = async ({ brokerAddrs }: BrokerData): Promise<boolean> => {
+      if (brokerAddrs.size < 2) return false
+      const results = await Promise.allSettled(
+        [...brokerAddrs.values()].map(it => this.#requests.runtimeOf(it, options))
+      )
+      const runtimes = results.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
+      return new Set(runtimes.filter(isNativeBroker).map(runtime => 'stateKeeper' in runtime)).size > 1
+    }
+    return (await Promise.all((await this.#requests.allBrokers(options)).map(isMixed))).includes(true)
   }
 
   /**

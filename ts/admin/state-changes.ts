@@ -11,14 +11,20 @@ import { type Keeper, type OutdatedBroker, compareWith, keeperOf } from './state
 
 /** The result of a change. It includes `void`, so that a program may go on returning it as a `Promise<void>`. */
 export type StateChange = void & {
-  /** The brokers that lack the change, or did not respond. They copy it as soon as a link to them works. */
+  /** The brokers that lack the change, or did not respond. Those that follow the cluster copy it as soon as a link to them works. */
   readonly outdatedBrokers: readonly OutdatedBroker[]
+}
+
+export function stateChange(outdatedBrokers: readonly OutdatedBroker[]): StateChange {
+  return { outdatedBrokers } as StateChange
 }
 
 /** The requests of a change. */
 export interface Change {
   /** Whether earlier releases pass it on to their slaves and replica groups, as they do with users. */
   readonly isOfUsers?: boolean
+  /** With `false`, no keeper stores it, and every replica gets it by itself. */
+  readonly isKept?: boolean
   /** Has to be safe to repeat. */
   toMaster(master: BrokerAt, isRepeat: boolean): Promise<unknown>
   /** For a replica that does not copy the change. It may be a master. */
@@ -48,7 +54,7 @@ interface Found {
 export async function changeState(requests: AdminRequests, change: Change, where: BrokerChoice): Promise<StateChange> {
   const chosen = await choose(requests, where)
   const keeps = (keeper: Keeper | undefined): keeper is Keeper =>
-    keeper !== undefined && (change.isOfUsers === true || !keeper.isOfEarlierRelease)
+    keeper !== undefined && change.isKept !== false && (change.isOfUsers === true || !keeper.isOfEarlierRelease)
   // A set that is down or cut off must neither delay nor fail a revocation.
   const found = chosen.names.length > 1 ? await findKeepers(requests, chosen.masters, chosen.names, where) : []
   const keepers = found.map(({ keeper }) => keeper).filter(keeps)
@@ -73,14 +79,16 @@ export async function changeState(requests: AdminRequests, change: Change, where
   for (const { master, keeper, error } of await findKeepers(requests, confirmed, confirmedNames, where)) {
     const slaves = chosen.registered.filter(it => it.brokerName === master.brokerName && it.address !== master.address)
     if (!keeps(keeper)) {
-      const isCopied = change.isOfUsers === true && slaves.length > 0 && (await isNative(requests, master, where))
+      // An error says nothing about the release: the caller may only lack the permission to ask.
+      const mayBeCopied = change.isOfUsers === true || (error !== undefined && change.isKept !== false)
+      const isCopied = mayBeCopied && slaves.length > 0 && (await isNative(requests, master, where))
       if (!isCopied) uncopied.push(...slaves)
       else if (error !== undefined) outdated.push(...slaves.map(slave => unknown(slave, error)))
     } else if (!compared.has(keeper.name)) {
       compared.add(keeper.name)
       const comparison = await compareWith(requests, keeper, chosen.registered, where)
       const others = [...comparison.foreign, ...(change.isOfUsers ? [] : comparison.earlier)]
-      outdated.push(...comparison.outdated)
+      outdated.push(...comparison.outdated, ...(where.brokers === undefined ? unreached(keeper, chosen) : []))
       uncopied.push(...chosen.registered.filter(it => others.some(({ address }) => address === it.address)))
       // A master that could not pass the change on gets it from the keeper.
       for (const name of keeper.brokerNames) failures.delete(name)
@@ -92,7 +100,7 @@ export async function changeState(requests: AdminRequests, change: Change, where
     )
   )
   const [error] = failures.values()
-  if (error === undefined) return { outdatedBrokers: outdated as readonly OutdatedBroker[] } as StateChange
+  if (error === undefined) return stateChange(outdated)
   const addressOf = (name: string): string => chosen.masters.find(it => it.brokerName === name)?.address ?? name
   const addresses = new Set([...Array.from(failures.keys(), addressOf), ...outdated.map(({ address }) => address)])
   error.message += `; the change was applied on all brokers except ${[...addresses].join(', ')}`
@@ -162,6 +170,13 @@ function findKeepers(
       )
     }
   })
+}
+
+/** The replicas of brokers that keep their own state and are down, such as a set of an earlier release. Only the controllers know them. */
+function unreached(keeper: Keeper, { names }: Chosen): OutdatedBroker[] {
+  const error = new Error("it is down and does not follow the cluster's state yet, so repeat the change when it runs")
+  const missed = keeper.replicas.filter(({ brokerName }) => ![...keeper.brokerNames, ...names].includes(brokerName))
+  return missed.filter(({ isAlive }) => !isAlive).map(replica => unknown(replica, error))
 }
 
 /** A broker that does not respond counts as this package's. */

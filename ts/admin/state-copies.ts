@@ -36,7 +36,7 @@ export interface Keeper {
   readonly brokerNames: readonly string[]
   /** The name of its set, for each broker of a further set. */
   readonly sets: Readonly<Record<string, string>>
-  /** Their replicas as the controllers know them, which includes those that are down. */
+  /** All replicas that its controllers know, which includes those that are down and those of other brokers. */
   readonly replicas: readonly (BrokerAt & { readonly isAlive: boolean })[]
   readonly differences: readonly Difference[]
   /** What a broker compares its copy with. */
@@ -91,8 +91,10 @@ export async function compareWith(
   registered: readonly BrokerAt[],
   options: AdminCallOptions & { readonly awaitsDead?: boolean }
 ): Promise<Comparison> {
-  const listed = registered.filter(({ brokerName }) => keeper.brokerNames.includes(brokerName))
-  const replicas = new Map([...listed, ...keeper.replicas].map(({ brokerName, address }) => [address, brokerName]))
+  const followers = [...registered, ...keeper.replicas].filter(({ brokerName }) =>
+    keeper.brokerNames.includes(brokerName)
+  )
+  const replicas = new Map(followers.map(({ brokerName, address }) => [address, brokerName]))
   // A replaced machine leaves a dead replica at the address of a live one.
   const isDead = (address: string): boolean => {
     const known = keeper.replicas.filter(each => each.address === address)

@@ -16,7 +16,7 @@ export async function examineClusterState(admin: Admin): Promise<Finding[]> {
 function findingOfOutdated({ brokerName, address }: OutdatedBroker): Finding {
   return warning(
     `broker ${brokerName} at ${address} lacks a change of users, quotas or settings, and may accept what was revoked`,
-    'restore a link from its node to any other, or stop it; all nodes need the same credentials for each other'
+    'restore a link from its node to any other, or stop it; all nodes need --auth if one has it, and the same credentials for each other'
   )
 }
 

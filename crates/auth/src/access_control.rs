@@ -150,16 +150,12 @@ impl AccessControl {
     pub fn export(&self, requester: &User) -> Result<Vec<u8>, SecurityError> {
         let file = self.file.lock();
         let pair = self.nodes.pair_for(requester)?;
-        let mut users = self.own_users();
+        // An earlier release knows no versions of sets.
+        let mut users = Users { differences: Default::default(), ..Users::clone(&self.users()) };
         if users.get(&pair.name).is_some_and(|user| user.is_node) {
             users.insert(User::new(&pair.name, &pair.password, true).map_err(SecurityError::Settings)?);
         }
         self.nodes.seal(encode(&users, &file.imported), requester)
-    }
-
-    /// The users that apply here, without the versions of other sets.
-    fn own_users(&self) -> Users {
-        Users { differences: Default::default(), ..Users::clone(&self.users()) }
     }
 
     /// Replaces all users and policies by the master's [`export`](Self::export), and returns whether they differed. Blocks.
@@ -221,7 +217,7 @@ impl AccessControl {
     /// `users.json` for a backup, encrypted with the password of `requester`; [`unseal`](crate::unseal) reads it. Blocks.
     pub fn export_file(&self, requester: &User) -> Result<Vec<u8>, SecurityError> {
         let file = self.file.lock();
-        seal(requester.password.expose(), encode(&self.own_users(), &file.imported))
+        seal(requester.password.expose(), encode(&self.shared.load(), &file.imported))
     }
 
     /// How many changes and copies there were since the start, including those that changed nothing.

@@ -1,5 +1,6 @@
 /** The section `settings`. */
 import { suggestion } from '../../options.js'
+import type { SettingSource } from '../brokers.js'
 import { type Path, mistake } from './paths.js'
 import type { Entry, Step, Survey } from './section.js'
 import type { SettingDeclarations } from './types.js'
@@ -24,9 +25,10 @@ export function settingEntry(path: Path, name: string, given: unknown): Entry {
     const present = ofCluster?.[name] ?? undefined
     // Apache's brokers have only their own settings.
     const isSet = ofCluster === undefined ? to === undefined || effective.every(it => it === to) : present === to
-    if (isSet) return []
+    const overridden = to === undefined ? -1 : (await sourcesOf(survey)).findIndex(it => it && it[name] !== 'cluster')
+    if (isSet && overridden < 0) return []
     const action = to === undefined ? 'delete' : present === undefined ? 'create' : 'update'
-    const settings = [{ name: 'value', from: present ?? effective[0], to }]
+    const settings = [{ name: 'value', from: effective[Math.max(overridden, 0)], to }]
     const loss = lossOf(name, effective, to)
     const run = (): Promise<unknown> => survey.admin.cluster.updateSettings({ [name]: to ?? null }, survey.where)
     return [{ change: { action, kind: 'setting', name, settings, ...(loss !== undefined && { loss }) }, run }]
@@ -44,6 +46,14 @@ function lossOf(name: string, effective: readonly (string | undefined)[], to: st
 
 function settingsOf(survey: Survey): Promise<Readonly<Record<string, string | null>> | undefined> {
   return survey.list('settings', () => survey.admin.cluster.settings(survey.where))
+}
+
+/** A value that was set on a broker afterwards, or in its `broker.conf`, overrides the cluster's. */
+function sourcesOf(survey: Survey): Promise<(Readonly<Record<string, SettingSource>> | undefined)[]> {
+  const { brokers } = survey.admin
+  return survey.list('sources', async () =>
+    Promise.all((await survey.brokers()).map(({ address }) => brokers.configSources(address, survey.where)))
+  )
 }
 
 function configsOf(survey: Survey): Promise<Readonly<Record<string, string>>[]> {

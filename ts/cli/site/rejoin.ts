@@ -48,7 +48,7 @@ async function unreplicatedFrom(root: string, takeOvers: Buffer[]): Promise<numb
   return own.logEnd
 }
 
-/** Only the nodes that were standbys have one. */
+/** Each broker has that of its own log. Of an earlier release, only the former standbys do. */
 async function readTakeOvers({ brokers, requests }: Admin): Promise<Buffer[]> {
   const addresses = (await brokers.list()).flatMap(({ brokerAddrs }) => Array.from(brokerAddrs.values()))
   const request = { fields: { part: 'takeOver' } }

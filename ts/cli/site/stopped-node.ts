@@ -23,9 +23,9 @@ export function rootsOf(directory: string): string[] {
 
 /** The command that starts it, without the flags that place it in a cluster. */
 export function startCommand(directory: string, knownName?: string): string {
-  const { replicaGroups = [], requires } = readRecord(directory) ?? {}
+  const { replicaGroups = [], requires, ranWith } = readRecord(directory) ?? {}
   const brokerName = knownName ?? replicaGroups[0] ?? FIRST_GROUP
   const groups = Math.max(replicaGroups.length, (storedGroups(directory).at(-1) ?? 0) + 1)
   const name = brokerName === FIRST_GROUP ? '' : ` --broker-name ${quotedPath(brokerName)}`
-  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}${flagsFor(requires)}`
+  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}${flagsFor(requires ?? ranWith)}`
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use parking_lot::{Mutex, MutexGuard};
 use rocketmq_codec::json;
@@ -115,11 +116,18 @@ pub(crate) struct ClusterTable {
     copy: Mutex<ClusterCopy>,
     file: TableFile,
     settings: Arc<LiveConfig>,
+    /// How many changes of the cluster's settings have changed routes that the name servers do not have yet.
+    pub(crate) unrouted: Arc<AtomicUsize>,
 }
 
 impl ClusterTable {
     pub(super) fn load(file: TableFile, settings: Arc<LiveConfig>) -> Result<Self, BrokerError> {
-        Ok(Self { copy: Mutex::new(file.file().load()?.unwrap_or_default()), file: file.loaded(), settings })
+        Ok(Self {
+            copy: Mutex::new(file.file().load()?.unwrap_or_default()),
+            file: file.loaded(),
+            settings,
+            unrouted: Arc::default(),
+        })
     }
 
     /// Quotas and the cluster's settings change only under this lock. Call [`changed`](Self::changed) after a change of the copy.

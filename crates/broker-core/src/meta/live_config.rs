@@ -28,6 +28,9 @@ struct Update {
     value: String,
     /// The value in `broker.conf` at that time. If the file's value changes, it takes precedence.
     instead_of: String,
+    /// Whether it was set for the cluster, and not on this broker.
+    #[serde(default)]
+    is_of_cluster: bool,
 }
 
 /// The settings of a broker, and which of them were changed since `broker.conf` was written.
@@ -80,7 +83,7 @@ impl LiveConfig {
             self.parse(changeable(&property.key)?, value, property.line)?;
             values.push((property.key, Some(value.to_owned())));
         }
-        self.set(values)
+        self.set(values, false)
     }
 
     /// Checks a change without making it. Returns the value as this broker would show it, and the one that it was started with.
@@ -98,14 +101,20 @@ impl LiveConfig {
     }
 
     /// As [`update`](Self::update), by key. `None` goes back to the value that the broker was started with.
-    pub(crate) fn set(&self, values: Vec<(String, Option<String>)>) -> Result<[Arc<BrokerConfig>; 2], UpdateError> {
+    pub(crate) fn set(
+        &self,
+        values: Vec<(String, Option<String>)>,
+        is_of_cluster: bool,
+    ) -> Result<[Arc<BrokerConfig>; 2], UpdateError> {
         let mut updates = self.updates.lock();
         let started = self.started.load_full();
         let mut next = updates.clone();
         for (key, value) in values {
             let (shown, instead_of) = self.check(&key, value.as_deref())?;
             match value {
-                Some(value) if shown.as_ref() != Some(&instead_of) => next.insert(key, Update { value, instead_of }),
+                Some(value) if shown.as_ref() != Some(&instead_of) => {
+                    next.insert(key, Update { value, instead_of, is_of_cluster })
+                }
                 _ => next.remove(&key),
             };
         }
@@ -125,9 +134,9 @@ impl LiveConfig {
         SETTINGS.iter().find(|setting| setting.key == key).map(|setting| (setting.show)(&self.get()))
     }
 
-    /// The keys of the settings that were changed since `broker.conf` was written.
-    pub(crate) fn updated_keys(&self) -> Vec<String> {
-        self.updates.lock().keys().cloned().collect()
+    /// The keys of the settings that were changed on this broker since `broker.conf` was written.
+    pub(crate) fn own_keys(&self) -> Vec<String> {
+        self.updates.lock().iter().filter(|(_, update)| !update.is_of_cluster).map(|(key, _)| key.clone()).collect()
     }
 
     /// See [`Meta::follow_controllers`](super::Meta::follow_controllers).

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::snapshot::{Tables, progress};
 use super::states::{owner_of, states};
 use crate::context::Core;
+use crate::meta::cluster::ClusterRecord;
 use crate::meta::progress::{Digests, Progress};
 use crate::persist::Table;
 use crate::pipeline::store_error;
@@ -51,6 +52,9 @@ struct Protection {
 pub(super) struct State {
     pub(super) tables: Tables,
     pub(super) progress: Progress,
+    /// Earlier releases have none.
+    #[serde(default)]
+    pub(super) cluster: ClusterRecord,
     /// The part and the length of each snapshot.
     pub(super) snapshots: Vec<(String, usize)>,
 }
@@ -88,7 +92,10 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
         log_start: progress.log_start,
         log_end: progress.log_end,
     };
-    let lines = [serde_json::to_vec(&summary)?, serde_json::to_vec(&State { tables, progress, snapshots })?, tail];
+    // A restored server is a new cluster, and has no former site to stop.
+    let cluster = ClusterRecord { take_overs: Vec::new(), ..core.meta.cluster.lock().record.clone() };
+    let lines =
+        [serde_json::to_vec(&summary)?, serde_json::to_vec(&State { tables, progress, cluster, snapshots })?, tail];
     Ok(lines.join(&b'\n'))
 }
 

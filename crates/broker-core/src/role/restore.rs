@@ -45,6 +45,9 @@ pub fn restore(
     let config = BrokerConfig::new(root).with_settings(&summary.settings)?;
     Runtime::offline(config, fs, clocks, |runtime| {
         let store = &runtime.core.store;
+        // Its settings are in force already, as those of the backup. Nodes that join later get them from the record.
+        runtime.core.meta.cluster.lock().record = state.cluster;
+        runtime.core.meta.cluster.changed();
         // The tables are newer than the whole log. Without the log's id, no former replica takes this store for its master's.
         runtime.adopt_tables(Tables { position: Some(summary.log_end), log_id: None, ..state.tables })?;
         for (path, start, end) in &files.log {

@@ -25,6 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 struct Status {
     state: String,
     has_quorum: bool,
+    #[serde(default)]
+    broker_names: Vec<String>,
 }
 
 /// The view of each broker in this process, that of `core` first.
@@ -107,8 +109,18 @@ async fn group_at(client: &Client, address: &str, broker_name: &str) -> Option<R
     groups_at(client, address, &[broker_name.to_owned()], TIMEOUT).await?.remove(broker_name)
 }
 
+/// All replica groups that a controller knows, if it leads.
+pub(super) async fn all_groups_at(
+    client: &Client,
+    address: &str,
+    timeout: Duration,
+) -> Option<BTreeMap<String, ReplicasInfo>> {
+    let status: Status = body_of(&client.invoke(address, CONTROLLER_GET_STATUS, &(), &[], timeout).await.ok()?)?;
+    groups_at(client, address, &status.broker_names, timeout).await
+}
+
 /// The replica groups with these names. Only the leader describes them.
-pub(super) async fn groups_at(
+async fn groups_at(
     client: &Client,
     address: &str,
     names: &[String],

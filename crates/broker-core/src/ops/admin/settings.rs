@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use rocketmq_codec::{Refusal, response_code};
 use serde::Serialize;
@@ -14,6 +15,9 @@ use crate::meta::cluster::{ClusterRecord, ClusterSetting};
 use crate::meta::live_config::UpdateError;
 use crate::persist::Written;
 use crate::pipeline::parsed_properties::BrokerProperties;
+
+/// A lower value of these deletes messages. Without a value there is no limit.
+const RETENTION: [&str; 2] = ["fileReservedTime", "commitLogMaxBytes"];
 
 /// Where the value of a setting comes from, unless it is the default.
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -31,7 +35,7 @@ pub enum Source {
 pub fn sources(core: &Core) -> BTreeMap<String, Source> {
     let (config, live) = (core.config(), &core.meta.live_config);
     let mut sources: BTreeMap<_, _> = config.given.keys().map(|key| (key.clone(), Source::Start)).collect();
-    sources.extend(live.updated_keys().into_iter().map(|key| (key, Source::Broker)));
+    sources.extend(live.own_keys().into_iter().map(|key| (key, Source::Broker)));
     for (key, setting) in core.meta.cluster.lock().record.settings_of(&config.broker_name) {
         if live.value(key).as_ref() == Some(&setting.value) {
             sources.insert(key.to_owned(), Source::Cluster);
@@ -71,27 +75,23 @@ pub(super) fn refusal(error: UpdateError) -> Refusal {
 pub(super) fn follow(core: &Core, before: &ClusterRecord, after: &ClusterRecord) {
     let (config, live) = (Arc::clone(&core.config()), &core.meta.live_config);
     let (before, after) = (before.settings_of(&config.broker_name), after.settings_of(&config.broker_name));
-    let is_in_force = |setting: &ClusterSetting| live.value(&setting.key).as_ref() == Some(&setting.value);
+    let own_keys = live.own_keys();
     let mut values = Vec::new();
-    for (key, setting) in &before {
-        if !after.contains_key(key) && is_in_force(setting) {
-            values.push((setting.key.clone(), None));
+    for setting in before.values().filter(|it| !after.contains_key(&*it.key) && !own_keys.contains(&it.key)) {
+        values.push((setting.key.clone(), None));
+    }
+    for setting in after.values().filter(|it| before.get(&*it.key) != Some(it)) {
+        let key = setting.key.clone();
+        if !config.replication.is_learner || !RETENTION.contains(&&*key) {
+            values.push((key, Some(setting.value.clone())));
+        } else if !own_keys.contains(&key) || !keeps_as_much(&live.value(&key).unwrap_or_default(), setting) {
+            values.push((key, retention_of_standby(core, setting)));
         }
     }
-    for (key, setting) in &after {
-        let earlier = before.get(key).copied();
-        // A standby with a longer retention would otherwise delete what it was meant to keep.
-        let differs_on_purpose = config.replication.is_learner
-            && config.given.contains_key(*key)
-            && live.value(key).as_ref() != Some(&setting.instead_of)
-            && !earlier.is_some_and(is_in_force);
-        if earlier != Some(setting) && !differs_on_purpose {
-            values.push((setting.key.clone(), Some(setting.value.clone())));
-        }
-    }
+    let topics_before = core.meta.topics.generation();
     // One at a time, so that a setting of a later release keeps no other from applying.
     for value in values {
-        match live.set(vec![value]) {
+        match live.set(vec![value], true) {
             Ok(configs) => reconfigure(core, configs),
             Err(error) => {
                 let text = format!("a setting of the cluster does not apply on this broker; upgrade it: {error}");
@@ -99,6 +99,25 @@ pub(super) fn follow(core: &Core, before: &ClusterRecord, after: &ClusterRecord)
             }
         }
     }
+    if core.meta.topics.generation() != topics_before {
+        let unrouted = Arc::clone(&core.meta.cluster.unrouted);
+        unrouted.fetch_add(1, Ordering::AcqRel);
+        core.meta.routes.publish(Some(Box::new(move || _ = unrouted.fetch_sub(1, Ordering::AcqRel))));
+    }
+}
+
+/// A standby that was started with a longer retention than the keeper has it on purpose, and must not delete what it was meant to keep.
+/// `None` stands for that value.
+fn retention_of_standby(core: &Core, setting: &ClusterSetting) -> Option<String> {
+    match core.meta.live_config.check(&setting.key, None) {
+        Ok((_, own)) if own != setting.instead_of && keeps_as_much(&own, setting) => None,
+        _ => Some(setting.value.clone()),
+    }
+}
+
+fn keeps_as_much(own: &str, setting: &ClusterSetting) -> bool {
+    let limit = |text: &str| text.parse().unwrap_or(u64::MAX);
+    limit(own) >= limit(&setting.value)
 }
 
 fn reconfigure(core: &Core, [before, config]: [Arc<BrokerConfig>; 2]) {

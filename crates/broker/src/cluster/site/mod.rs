@@ -60,14 +60,14 @@ fn remove(fs: &dyn Fs, root: &Path, prefixes: &[&str]) -> Attempt {
 pub fn take_over(store: StoreConfig, controllers: Vec<String>, fs: &Arc<dyn Fs>, clocks: &Clocks) -> Attempt<i64> {
     let root = store.root.clone();
     let (file, identity) = (file(fs, &root), identity(fs, &root)?);
-    if identity.is_none() && load(&file)?.is_none() {
-        return Err(format!("the standby in {} has never reached its cluster", root.display()).into());
-    }
     let store = MessageStore::open_read_only(store, Arc::clone(fs), Arc::clone(&clocks.messages))?;
     let (log_end, last_ms) = (store.max_physical_offset(), store.last_store_timestamp());
     let is_complete = check_complete(&store);
     store.close()?;
     is_complete?;
+    if identity.is_none() && load(&file)?.is_none() {
+        return Err(format!("the standby in {} has never reached its cluster", root.display()).into());
+    }
     if let Some((cluster_id, broker_name)) = identity {
         let epochs = EpochFile::load(Arc::clone(fs), &root)?.up_to(log_end);
         let epochs = epochs.iter().map(|epoch| (epoch.number, epoch.start)).collect();

@@ -54,6 +54,9 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
         Some(address) => Some(MasterApi::connect(node, address, id).await.inspect_err(|_| node.master.lost())?),
         None => None,
     };
+    if api.as_ref().is_some_and(|api| api.authenticates) {
+        node.state.check_may_get_users(&node.core)?;
+    }
     node.master.reached(address.filter(|_| api.as_ref().is_some_and(|api| api.accepts_forwarded)));
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(node, api.as_ref()).await?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rocketmq_auth::{AuditKind, AuditLine, SecurityError, digest_of};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
+use rocketmq_broker_core::role::CoreParts;
 use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_remoting::{Client, OwnedCommand};
 
@@ -59,6 +60,9 @@ impl ClusterState {
         // The keeper has lost its record of this set, and so of what the set keeps. The set's master tells it again.
         if self.is_in_further_set() && !is_member(digests) {
             return Err("the keeper does not know this set".into());
+        }
+        if digests.ext_field(USERS_DIGEST).is_some() {
+            self.check_may_get_users(&self.parts)?;
         }
         if !self.has_users(digests.ext_field(USERS_DIGEST)).await? {
             self.copy_pages(source, None).await?;
@@ -166,6 +170,16 @@ impl ClusterState {
         }
         // A change of the first group during the copy is left to the next call.
         *mirrored = others.iter().map(|core| cluster::version(core)).chain([version]).collect();
+    }
+
+    /// Keeps a replica without authentication out of a cluster with users, whose messages it would give to anybody. One that has been
+    /// in the cluster goes on, so that authentication can be turned on node by node.
+    pub(in crate::cluster) fn check_may_get_users(&self, replica: &CoreParts) -> Attempt {
+        let is_new = replica.epochs.as_ref().is_some_and(|file| file.up_to(i64::MAX).is_empty());
+        if is_new && !self.access.config().authentication_enabled {
+            return Err("the cluster has users, but this node would let anybody in; start it with --auth".into());
+        }
+        Ok(())
     }
 
     pub(super) fn authenticates(&self) -> bool {

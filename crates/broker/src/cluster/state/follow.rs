@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use rocketmq_broker_core::meta::cluster::Origin;
+use rocketmq_broker_core::ops::admin::cluster::is_routed;
 use rocketmq_broker_core::role::slave::Named;
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
@@ -26,6 +27,8 @@ const SHORT_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a comparison waits for the keeper's state, and how often it looks.
 const CATCH_UP_PATIENCE: Duration = Duration::from_secs(2);
 const CATCH_UP_POLL: Duration = Duration::from_millis(10);
+/// Together with the wait for the state it is shorter than a client's timeout.
+const ROUTE_PATIENCE: Duration = Duration::from_millis(500);
 
 /// What a slave's open link leads to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -195,6 +198,17 @@ impl ClusterState {
             if self.rounds_started.load(Ordering::Acquire) == earlier_rounds {
                 self.wake.notify_one();
             }
+            sleep(clock, CATCH_UP_POLL).await;
+        }
+    }
+
+    /// Gives this node's brokers the state, and waits for a moment until clients can get the routes that follow from it.
+    pub(super) async fn spread(&self) {
+        self.mirror();
+        let clock = self.core.connection_clock();
+        let deadline = clock.uptime() + ROUTE_PATIENCE;
+        while !self.core.neighbors().iter().chain([&self.core]).all(|core| is_routed(core)) && clock.uptime() < deadline
+        {
             sleep(clock, CATCH_UP_POLL).await;
         }
     }

@@ -11,10 +11,10 @@ use rocketmq_remoting::Client;
 use serde::Serialize;
 
 use super::ClusterState;
-use crate::cluster::survey::groups_at;
+use crate::cluster::survey::all_groups_at;
 
-/// Shorter than a node waits that has passed the request on.
-const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(400);
+/// For each of two requests, which together are shorter than a node waits that has passed the request on.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A replica as the controller knows it, which unlike a name server also knows those that are down.
 #[derive(Debug, Clone, Serialize)]
@@ -38,6 +38,7 @@ pub(super) struct Members {
     groups: Vec<String>,
     /// The name of its set, for each group of a further set.
     sets: BTreeMap<String, String>,
+    /// Also those of groups that do not follow, as a set of an earlier release.
     replicas: Vec<Member>,
     differences: Vec<Difference>,
 }
@@ -60,7 +61,7 @@ impl ClusterState {
         }
         let controllers = self.core.config().replication.controllers.clone();
         let mut responses: FuturesUnordered<_> =
-            controllers.iter().map(|address| groups_at(client, address, &groups, CONTROLLER_TIMEOUT)).collect();
+            controllers.iter().map(|address| all_groups_at(client, address, CONTROLLER_TIMEOUT)).collect();
         while let Some(response) = responses.next().await {
             if let Some(known) = response {
                 *self.members.lock() = known.into_values().flat_map(members_of).collect();

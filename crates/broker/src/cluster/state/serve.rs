@@ -119,9 +119,10 @@ impl ClusterState {
                     && self.has_users(request.ext_field(USERS_DIGEST)).await.unwrap_or(false))
         };
         let mut response = Response::default();
-        response.add("isCurrent", self.wait_for_round(epoch, has_state).await);
+        let ignores_users = request.ext_field(USERS_DIGEST).is_some() && !self.access.config().authentication_enabled;
+        response.add("isCurrent", self.wait_for_round(epoch, has_state).await && !ignores_users);
         response.add(KEEPER, self.keeper());
-        self.mirror();
+        self.spread().await;
         response
     }
 }

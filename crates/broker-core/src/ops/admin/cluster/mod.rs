@@ -117,6 +117,11 @@ fn after_success(then: Written, wait: impl FnOnce(Written) + Send + 'static) -> 
     })
 }
 
+/// Whether the name servers have the routes that follow from the cluster's settings, such as those of a read-only broker.
+pub fn is_routed(core: &Core) -> bool {
+    core.meta.cluster.unrouted.load(Ordering::Acquire) == 0
+}
+
 /// Sets whether this broker waits for the cluster's state before it serves clients.
 pub fn set_awaited(core: &Core, is_awaited: bool) {
     core.awaits_cluster_state.store(is_awaited, Ordering::Release);
