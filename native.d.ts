@@ -203,6 +203,8 @@ export interface NativeBrokerConf {
   maxMessageBytes: number
   /** Whether it may have slaves or a master. */
   isReplicated: boolean
+  /** Whether it can get its log from a master. */
+  isReplica: boolean
   /** `brokerName`. */
   brokerName: string
   /** `storePathCommitLog`. */

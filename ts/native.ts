@@ -40,6 +40,7 @@ export type {
   NativeBrokerConf,
   NativeCredentials,
   NativeFrame,
+  NativeLock,
   NativeMessageStore,
   NativeNameServer,
   NativePlacement,

@@ -74,6 +74,8 @@ describe('the record of a data directory', () => {
     const file = join(at.data, 'directory.json')
     writeFileSync(file, readFileSync(file).subarray(0, 40))
     await assert.rejects(tryStart({ dataDir: at.data }), /directory\.json is damaged\. Delete it/)
+    writeFileSync(file, JSON.stringify({ format: 1, storeId: 'id', log: '' }))
+    await assert.rejects(tryStart({ dataDir: at.data }), /directory\.json is damaged/)
     rmSync(file)
     assert.deepEqual(await bodiesAfterStart({ dataDir: at.data }), ['paid'])
     assert.ok(existsSync(file))
@@ -120,7 +122,10 @@ describe('a log on its own disk', () => {
     cpSync(at.data, at.other, { recursive: true })
     const onlyLog = brokerConf({ storePathCommitLog: at.disk })
     for (const configText of ['', onlyLog, confOf(at)])
-      await assert.rejects(tryStart({ configText, dataDir: at.other }), /their log .* is missing/)
+      await assert.rejects(
+        tryStart({ configText, dataDir: at.other }),
+        /is missing or empty\. It counts as a copy, .* log .*disk/
+      )
     for (const configText of [onlyLog, confOf(at)]) {
       rmSync(at.other, { recursive: true })
       await using server = await start({ configText, dataDir: at.other })
@@ -146,7 +151,83 @@ describe('a log on its own disk', () => {
     await assert.rejects(tryStart({ configText: confOf(at) }), /the restored log is in .* move its files there/)
     const restored = join(at.data, 'commitlog')
     for (const name of readdirSync(restored)) renameSync(join(restored, name), join(at.disk, name))
+    assert.deepEqual(await bodiesAfterStart({ configText: confOf(at), dataDir: at.data }), ['paid'])
+  })
+
+  it('is not replaced by a new one while its disk is away, with or without a mount point', async () => {
+    using at = paths()
+    const options = { configText: confOf(at), dataDir: at.data }
+    await fill(options)
+    writeFileSync(at.conf, confOf(at))
+    renameSync(at.disk, at.other)
+    for (const hasMountPoint of [false, true]) {
+      if (hasMountPoint) mkdirSync(at.disk)
+      await assert.rejects(MessageStore.open({ directory: at.data }), { name: 'StoreError', message: /Mount its disk/ })
+      await assert.rejects(tryStart(options), /their log .*disk is missing or empty/)
+      for (const args of [
+        ['store', 'rebuild', at.data],
+        ['check-migration', '-c', at.conf]
+      ])
+        assert.equal(await new Cli(args).exited(), 1)
+    }
+    rmSync(at.disk, { recursive: true })
+    renameSync(at.other, at.disk)
+    assert.deepEqual(await bodiesAfterStart(options), ['paid'])
+  })
+
+  it('can be given up by moving the queues away', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    rmSync(at.disk, { recursive: true })
+    renameSync(join(at.data, 'consumequeue'), at.other)
+    await fill({ configText: confOf(at) })
     assert.deepEqual(await bodiesAfterStart({ configText: confOf(at) }), ['paid'])
+  })
+
+  it('belongs to the first of two moved copies that starts', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    cpSync(at.data, at.other, { recursive: true })
+    const moved = join(at.home, 'moved')
+    renameSync(at.data, moved)
+    await fill({ dataDir: at.other })
+    const refusal = /belongs to the data directory .*other/
+    await assert.rejects(tryStart({ dataDir: moved }), refusal)
+    await assert.rejects(MessageStore.open({ directory: moved }), refusal)
+    assert.deepEqual(await bodiesAfterStart({ dataDir: at.other }), ['paid', 'paid'])
+  })
+
+  it('is locked while a broker runs on it', async () => {
+    using at = paths()
+    await using server = await start({ configText: confOf(at) })
+    assert.deepEqual(
+      server.warnings.filter(warning => warning.includes(at.disk)),
+      []
+    )
+    rmSync(join(at.disk, '.owner', 'directory'))
+    const config = { ...SMALL_FILES, storePathCommitLog: at.disk }
+    await assert.rejects(tryStart({ dataDir: at.other, config }), /disk is in use/)
+  })
+
+  it('wins over the files that were left in the directory, also while its disk is away', async () => {
+    using at = paths()
+    await fill({ dataDir: at.data })
+    const own = join(at.data, 'commitlog')
+    cpSync(own, at.disk, { recursive: true })
+    await fill({ configText: confOf(at) })
+    assert.deepEqual(await bodiesAfterStart({ dataDir: at.data }), ['paid', 'paid'])
+    renameSync(at.disk, at.other)
+    await assert.rejects(tryStart({ dataDir: at.data }), /disk is missing or empty/)
+    const config = { ...SMALL_FILES, storePathCommitLog: own }
+    await assert.rejects(tryStart({ dataDir: at.data, config }), /is outdated/)
+  })
+
+  it('is counted in the statistics of the store', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    await using store = await MessageStore.open({ directory: at.data, readOnly: true })
+    const files = readdirSync(at.disk).filter(name => name !== '.owner')
+    assert.equal((await store.stats()).commitLog.files, files.length)
   })
 })
 

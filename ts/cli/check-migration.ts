@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { Admin } from '../admin/admin.js'
+import type { StorePaths } from '../data-directory/locate.js'
 import { counted } from '../format.js'
 import { type AdminCommandOptions, adminCommand, withAdmin } from './admin/command.js'
 import { directoryPath } from './arguments.js'
@@ -71,10 +72,24 @@ async function ofFiles({ config, data }: Options): Promise<Item[]> {
   const subject = (config ?? data)!
   const configText = config === undefined ? '' : await readUncheckedConf(config)
   const store = locateStore({ configText, dataDir: data }, DEFAULT_DATA_DIR)
-  const items = await examine(subject, configText + brokerConf(store.settings))
+  const settings = configText + brokerConf(store.settings)
+  const items = await examine(subject, settings)
+  if (!items.some(({ verdict }) => verdict === 'refused')) items.push(...(await ofLogFiles(subject, store, settings)))
   const ofLog = store.warnings.map((what): Item => ({ subject, verdict: 'differs', what }))
   const firstRefused = items.findIndex(({ verdict }) => verdict === 'refused')
   return items.toSpliced(firstRefused < 0 ? items.length : firstRefused, 0, ...ofLog)
+}
+
+async function ofLogFiles(subject: string, store: StorePaths, settings: string): Promise<Item[]> {
+  const { checkLog } = await import('../data-directory/log.js')
+  const { toError } = await import('../errors.js')
+  const { readBrokerConf } = await import('../native.js')
+  try {
+    checkLog(store, readBrokerConf(settings))
+    return []
+  } catch (error) {
+    return [{ subject, verdict: 'refused', what: toError(error).message }]
+  }
 }
 
 async function ofCluster({ brokers, requests }: Admin): Promise<Item[]> {

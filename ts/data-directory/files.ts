@@ -4,6 +4,12 @@
 export const RECORD = 'directory.json'
 /** Where the commit log is, unless a setting names another place. */
 export const OWN_LOG = 'commitlog'
+/** In a log outside its data directory: the folder with its lock, and with the path of that directory. */
+export const LOG_OWNER = '.owner'
+/** In the directory's own log: a marker file that says that a broker has run with another log since. */
+export const SUPERSEDED = 'superseded'
+/** The file that the addon keeps while a replica copies its master's log from the start. */
+export const FRESH_COPY = 'freshCopy.json'
 /** A marker file that exists while a restore is incomplete. */
 export const UNFINISHED_RESTORE = 'restoreUnfinished'
 /** The settings of the broker that the backup was taken from. */

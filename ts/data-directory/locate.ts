@@ -2,7 +2,8 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { isAbsolute, join, resolve } from 'node:path'
 import { readSetting } from '../native.js'
-import { OWN_LOG, RECORD } from './files.js'
+import { FRESH_COPY, OWN_LOG, RECORD, STANDBY_OF, SUPERSEDED } from './files.js'
+import { hasQueuedMessages } from './queues.js'
 import { type DirectoryRecord, readRecord } from './record.js'
 
 /** The data directory of the command line, if neither `--data` nor the broker.conf names one. */
@@ -35,9 +36,11 @@ export function storeIn(root: string): StorePaths {
   const own = join(root, OWN_LOG)
   const record = readRecord(root)
   // An operator may have moved the log back since the last start.
-  if (record === undefined || record.log === OWN_LOG || hasLogFiles(own)) return { root, log: own }
-  if (!isAbsolute(record.log)) return { root, log: existingOr(join(root, record.log), own) }
-  return { root, log: isCopy(root, record) ? own : existingOr(record.log, own) }
+  if (record === undefined || record.log === OWN_LOG || hasOwnLog(root)) return { root, log: own }
+  if (isAbsolute(record.log) && isCopy(root, record)) return { root, log: own }
+  const recorded = isAbsolute(record.log) ? record.log : join(root, record.log)
+  // Without its disk, a replica copies the log again into its own directory, and a single broker refuses to start.
+  return { root, log: existsSync(recorded) || isSuperseded(own) ? recorded : own }
 }
 
 /** The store that a broker with these settings opens. @throws ServerError if its record is damaged */
@@ -50,7 +53,7 @@ export function locateStore({ configText = '', dataDir, config = {} }: StoreChoi
   const log = givenLog ?? (takesFileLog ? fileLog : storeIn(dataDir ?? root).log)
 
   // The setting takes no comma, which the default may have.
-  const isDefault = fileLog === undefined && log === join(root, OWN_LOG)
+  const isDefault = (givenLog ?? fileLog) === undefined && log === join(root, OWN_LOG)
   const settings = { storePathRootDir: root, storePathCommitLog: isDefault ? undefined : log }
   if (givenLog !== undefined || fileLog === undefined || isSameDirectory(log, fileLog))
     return { root, log, settings, warnings: [] }
@@ -69,12 +72,34 @@ export function isDataDirectory(root: string): boolean {
 
 /** Whether a directory has a file of a commit log. */
 export function hasLogFiles(directory: string): boolean {
+  return (countLogFiles(directory) ?? 0) > 0
+}
+
+/** `undefined` if the directory cannot be read, which whoever opens the store reports. */
+function countLogFiles(directory: string): number | undefined {
   try {
-    return readdirSync(directory).some(name => /^\d{20}$/.test(name))
-  } catch {
-    // Whoever opens the store reports a log that cannot be read.
-    return false
+    return readdirSync(directory).filter(name => /^\d{20}$/.test(name)).length
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT' ? 0 : undefined
   }
+}
+
+/** Whether a broker has run with another log since it last used this one. */
+export function isSuperseded(log: string): boolean {
+  return existsSync(join(log, SUPERSEDED)) && hasLogFiles(log)
+}
+
+function hasOwnLog(root: string): boolean {
+  const own = join(root, OWN_LOG)
+  return hasLogFiles(own) && !isSuperseded(own)
+}
+
+/** Whether the queues point into a log that has no files here, such as the mount point of a disk that is away. */
+export function lacksLog({ root, log }: StorePaths): boolean {
+  if (countLogFiles(log) !== 0) return false
+  // These give their log up on purpose, and may have been stopped before their queues followed.
+  const mayBeEmptied = existsSync(log) && [FRESH_COPY, STANDBY_OF].some(name => existsSync(join(root, name)))
+  return !mayBeEmptied && hasQueuedMessages(root)
 }
 
 /** Whether two paths lead to one directory, also through links and mounts. */
@@ -91,19 +116,17 @@ export function isSameDirectory(one: string, other: string): boolean {
  * directories of their own may share the file, and must never share a log.
  */
 function isLogOf(dataDir: string, fileLog: string, fileRoot: string | undefined): boolean {
-  if (existsSync(join(dataDir, OWN_LOG))) return false
+  if (hasOwnLog(dataDir)) return false
   if (fileRoot !== undefined) return isSameDirectory(fileRoot, dataDir)
   const record = readRecord(dataDir)
   if (record !== undefined && isCopy(dataDir, record)) return false
+  const own = join(dataDir, OWN_LOG)
+  // A broker that has not stored anything yet has an empty log of its own.
+  if (existsSync(own) && !isSuperseded(own) && !lacksLog({ root: dataDir, log: own })) return false
   return existsSync(join(dataDir, 'consumequeue')) && hasLogFiles(fileLog)
 }
 
 /** While there is a directory where this one last ran, a log outside them belongs to that one. */
-function isCopy(root: string, { root: former }: DirectoryRecord): boolean {
+export function isCopy(root: string, { root: former }: DirectoryRecord): boolean {
   return former !== undefined && existsSync(former) && !isSameDirectory(former, root)
-}
-
-/** Without its disk, a replica copies the log again into its own directory, and a single broker refuses to start. */
-function existingOr(log: string, own: string): string {
-  return existsSync(log) ? log : own
 }

@@ -69,7 +69,7 @@ function parsed(text: string): Record<string, unknown> {
 
 function isRecord(fields: object): fields is DirectoryRecord {
   const { storeId, log, root = '', replicaGroups = [], ranWith, requires } = fields as Record<string, unknown>
-  if (!Array.isArray(replicaGroups)) return false
+  if (log === '' || !Array.isArray(replicaGroups)) return false
   const hasTexts = [storeId, log, root, ...replicaGroups].every(text => typeof text === 'string')
   return hasTexts && [ranWith, requires].every(each => each === undefined || isProtection(each))
 }
@@ -91,5 +91,5 @@ export async function updateRecord(root: string, changes: Partial<Omit<Directory
 export function recordedPaths(root: string, log: string): Pick<DirectoryRecord, 'root' | 'log'> {
   const fromRoot = relative(root, log)
   const isInside = !isAbsolute(fromRoot) && fromRoot.split(sep)[0] !== '..'
-  return { root: resolve(root), log: isInside ? fromRoot : resolve(log) }
+  return { root: resolve(root), log: isInside ? fromRoot || '.' : resolve(log) }
 }

@@ -1,6 +1,7 @@
 import { ConfigError, quoted } from '../errors.js'
 import {
   type NativeBroker,
+  type NativeLock,
   type NativeNameServer,
   type NativePlacement,
   type NativeShutdownSummary,
@@ -32,11 +33,13 @@ export class Broker {
   /** Resolves if a panic stops it. @internal */
   readonly panicked: Promise<void>
   readonly #native: NativeBroker
+  readonly #logLock: NativeLock | undefined
   readonly #running = holdProcess(this)
   readonly #directoryWarnings: string[] = []
   #stopped: Promise<ShutdownSummary> | undefined
 
-  private constructor(native: NativeBroker, onEvent: BrokerOptions['onEvent']) {
+  private constructor(native: NativeBroker, logLock: NativeLock | undefined, onEvent: BrokerOptions['onEvent']) {
+    this.#logLock = logLock
     this.#native = native
     this.panicked = stopOnPanic(this, onEvent)
   }
@@ -61,6 +64,7 @@ export class Broker {
     const own = readOptions('Broker', BROKER_OPTIONS, options)
     const { config, configText, grpcPort, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = own
     const { locateStore } = await import('../data-directory/locate.js')
+    const { checkLog, withLogLock } = await import('../data-directory/log.js')
     const { checkStart, recordStart } = await import('./recorded-start.js')
     try {
       const givenText =
@@ -73,16 +77,19 @@ export class Broker {
       const located = givenText + brokerConf(store.settings)
       const warnings = checkStart(store, located, own.allowUnsecured)
       const conf = restoredDefaults(store.root) + (await directoryDefaults(readBrokerConf(located))) + located
-      const native = await startBroker(
-        conf,
-        line => onEvent?.(line),
-        progress => onRecovery?.(progress),
-        clock?.native,
-        ownNameServer,
-        group?.placement,
-        group?.first
+      checkLog(store, readBrokerConf(conf))
+      const { opened: native, lock } = await withLogLock(store, () =>
+        startBroker(
+          conf,
+          line => onEvent?.(line),
+          progress => onRecovery?.(progress),
+          clock?.native,
+          ownNameServer,
+          group?.placement,
+          group?.first
+        )
       )
-      const broker = new Broker(native, onEvent)
+      const broker = new Broker(native, lock, onEvent)
       const groups = group?.placement.groups.length ? group.placement.groups : [readBrokerConf(conf).brokerName]
       const ranWith = { users: native.requiresCredentials, tls: native.tlsMode === 'enforcing' }
       broker.#directoryWarnings.push(...warnings, ...(await recordStart(store, groups, ranWith)))
@@ -129,7 +136,10 @@ export class Broker {
       .catch((error: unknown) => {
         throw serverError(error)
       })
-      .finally(() => clearInterval(this.#running))
+      .finally(() => {
+        this.#logLock?.release()
+        clearInterval(this.#running)
+      })
     return this.#stopped
   }
 

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { OWN_LOG } from '../data-directory/files.js'
 import { type StorePaths, hasLogFiles, isSameDirectory } from '../data-directory/locate.js'
+import { claimLog } from '../data-directory/log.js'
 import { type Protection, readRecord, recordedPaths, updateRecord } from '../data-directory/record.js'
 import { ConfigError, toError } from '../errors.js'
 import { readSecurity } from '../native.js'
@@ -73,6 +74,7 @@ export async function recordStart(
   ranWith: Protection
 ): Promise<string[]> {
   try {
+    await claimLog({ root, log })
     await updateRecord(root, { ...recordedPaths(root, log), replicaGroups, ranWith })
     return []
   } catch (error) {

@@ -1,4 +1,4 @@
-import { storeIn } from '../data-directory/locate.js'
+import { checkedStoreIn } from '../data-directory/log.js'
 import { type NativeVerifyReport, rebuildStore, verifyStore, writeLiteQueues } from '../native.js'
 import { storeError } from './message-store.js'
 
@@ -11,7 +11,7 @@ export type Progress = (done: number, total: number) => void
 /** Checks every record of the commit log, every unit of the consume queues and every item of the index; writes nothing. */
 export async function verify(directory: string, onProgress: Progress): Promise<VerifyReport> {
   try {
-    return await verifyStore(storeIn(directory), ([done = 0, total = 0]) => onProgress(done, total))
+    return await verifyStore(checkedStoreIn(directory), ([done = 0, total = 0]) => onProgress(done, total))
   } catch (error) {
     throw storeError(error)
   }
@@ -20,7 +20,7 @@ export async function verify(directory: string, onProgress: Progress): Promise<V
 /** Rebuilds the consume queues and the index from an intact commit log. If it is interrupted, the next start completes it. */
 export async function rebuild(directory: string, onProgress: Progress): Promise<VerifyReport> {
   try {
-    return await rebuildStore(storeIn(directory), ([done = 0, total = 0]) => onProgress(done, total))
+    return await rebuildStore(checkedStoreIn(directory), ([done = 0, total = 0]) => onProgress(done, total))
   } catch (error) {
     throw storeError(error)
   }
@@ -29,7 +29,7 @@ export async function rebuild(directory: string, onProgress: Progress): Promise<
 /** Writes the light queues and offsets that Apache's broker needs for the lite topics of a stopped store. @returns how many */
 export async function writeLightQueues(directory: string, onProgress: Progress): Promise<number> {
   try {
-    return await writeLiteQueues(storeIn(directory), ([done = 0, total = 0]) => onProgress(done, total))
+    return await writeLiteQueues(checkedStoreIn(directory), ([done = 0, total = 0]) => onProgress(done, total))
   } catch (error) {
     throw storeError(error)
   }

@@ -1,5 +1,6 @@
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import Long from 'long'
+import { LOG_OWNER } from '../data-directory/files.js'
 import { ClientStateError, ConfigError, InvalidArgumentError, StoreError, toError } from '../errors.js'
 import { mustYield, ownTurn } from '../event-loop.js'
 import { Fields } from '../message/fields.js'
@@ -7,7 +8,7 @@ import { decodeOffsetMessageId } from '../message/message-id.js'
 import { MessageExt } from '../message/message-ext.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
 import { type LongLike, toLong } from '../message/record.js'
-import { type NativeMessageStore, type NativeStoredQueue, openMessageStore } from '../native.js'
+import { type NativeLock, type NativeMessageStore, type NativeStoredQueue, openMessageStore } from '../native.js'
 import { readOptions } from '../options.js'
 import {
   checkObject,
@@ -73,6 +74,8 @@ export class MessageStore {
   /** Whether the store was opened with `readOnly`. */
   readonly readOnly: boolean
   readonly #native: NativeMessageStore
+  readonly #log: string
+  readonly #logLock: NativeLock | undefined
   readonly #host: Host
   readonly #waitsForDisk: boolean
   readonly #syncFlushTimeoutMs: number
@@ -91,7 +94,14 @@ export class MessageStore {
   #waits = false
   #closed: Promise<void> | undefined
 
-  private constructor(native: NativeMessageStore, settings: StoreSettings) {
+  private constructor(
+    native: NativeMessageStore,
+    settings: StoreSettings,
+    log: string,
+    logLock: NativeLock | undefined
+  ) {
+    this.#log = log
+    this.#logLock = logLock
     this.#native = native
     this.directory = settings.directory
     this.readOnly = settings.readOnly
@@ -106,32 +116,41 @@ export class MessageStore {
    * Opens or creates a store. Resolves when recovery is complete. With `readOnly`, recovery runs only in memory.
    *
    * @throws ConfigError if an option is unknown or invalid
-   * @throws StoreError if another process has locked the directory, it cannot be read or written, its file sizes differ
-   *   from the options, or recovery would have to truncate acknowledged messages
+   * @throws StoreError if another process has locked the directory, it cannot be read or written, its log is missing,
+   *   its file sizes differ from the options, or recovery would have to truncate acknowledged messages
    */
   static async open(options: MessageStoreOptions): Promise<MessageStore> {
     const settings = readOptions('MessageStore', STORE_OPTIONS, options ?? {})
     if (settings.directory === '') throw new ConfigError('MessageStore needs the option directory')
     const { ip, port } = splitHost('storeHost', settings.storeHost)
     const { commitLogFileBytes, consumeQueueFileBytes, fileReservedTimeHours, diskFullRatio } = settings
-    const native = await openMessageStore(
-      {
-        directory: settings.directory,
-        logDirectory: await logOf(settings.directory),
-        readOnly: settings.readOnly,
-        syncFlush: settings.flushDiskType === 'SYNC_FLUSH',
-        ...(commitLogFileBytes === undefined ? {} : { commitLogFileBytes }),
-        ...(consumeQueueFileBytes === undefined ? {} : { consumeQueueFileBytes }),
-        ...(fileReservedTimeHours === undefined ? {} : { fileReservedTimeHours }),
-        ...(diskFullRatio === undefined ? {} : { diskFullRatio }),
-        maxMessageBytes: settings.maxMessageBytes,
-        flushIntervalMs: settings.flushIntervalMs,
-        host: ip,
-        port
-      },
-      progress => settings.onRecovery?.(progress)
-    ).catch(rethrow)
-    return new MessageStore(native, settings)
+    const openWith = (logDirectory: string): Promise<NativeMessageStore> =>
+      openMessageStore(
+        {
+          directory: settings.directory,
+          logDirectory,
+          readOnly: settings.readOnly,
+          syncFlush: settings.flushDiskType === 'SYNC_FLUSH',
+          ...(commitLogFileBytes === undefined ? {} : { commitLogFileBytes }),
+          ...(consumeQueueFileBytes === undefined ? {} : { consumeQueueFileBytes }),
+          ...(fileReservedTimeHours === undefined ? {} : { fileReservedTimeHours }),
+          ...(diskFullRatio === undefined ? {} : { diskFullRatio }),
+          maxMessageBytes: settings.maxMessageBytes,
+          flushIntervalMs: settings.flushIntervalMs,
+          host: ip,
+          port
+        },
+        progress => settings.onRecovery?.(progress)
+      )
+    const { checkedStoreIn, claimLog, withLogLock } = await import('../data-directory/log.js')
+    // A broker may have kept the log of this directory on another disk.
+    const paths = attempt(() => checkedStoreIn(settings.directory))
+    const open = (): Promise<NativeMessageStore> => openWith(paths.log)
+    if (settings.readOnly) return new MessageStore(await open().catch(rethrow), settings, paths.log, undefined)
+    const { opened, lock } = await withLogLock(paths, open).catch(rethrow)
+    // A store opens on a full disk too, and its next opening tries again.
+    await claimLog(paths).catch(() => undefined)
+    return new MessageStore(opened, settings, paths.log, lock)
   }
 
   /**
@@ -388,8 +407,8 @@ export class MessageStore {
     const { min, max, flushed } = this.#native.positions()
     const queues = this.queues().map(queue => ({ ...queue, depth: queue.maxOffset.sub(queue.minOffset) }))
     const [commitLog, consumeQueue, index, archive] = await Promise.all(
-      ['commitlog', 'consumequeue', 'index', 'archive'].map(async name => {
-        const files = await filesUnder(join(this.directory, name))
+      [this.#log, ...['consumequeue', 'index', 'archive'].map(name => join(this.directory, name))].map(async folder => {
+        const files = (await filesUnder(folder)).filter(({ path }) => dirname(path) !== LOG_OWNER)
         return { files: files.length, bytes: files.reduce((sum, { bytes }) => sum + bytes, 0) }
       })
     )
@@ -416,7 +435,10 @@ export class MessageStore {
    * @throws StoreError if the flush failed; the next open runs recovery
    */
   close(): Promise<void> {
-    this.#closed ??= this.#native.close().catch(rethrow)
+    this.#closed ??= this.#native
+      .close()
+      .catch(rethrow)
+      .finally(() => this.#logLock?.release())
     return this.#closed
   }
 
@@ -518,15 +540,5 @@ function attempt<T>(call: () => T, isGiven = true): T {
     return call()
   } catch (error) {
     throw storeError(error, isGiven)
-  }
-}
-
-/** A broker may have kept the log of this directory on another disk. */
-async function logOf(directory: string): Promise<string> {
-  const { storeIn } = await import('../data-directory/locate.js')
-  try {
-    return storeIn(directory).log
-  } catch (error) {
-    throw storeError(error)
   }
 }

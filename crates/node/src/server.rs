@@ -12,7 +12,7 @@ use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_auth::{AuditKind, AuditLine, SecurityConfig};
-use rocketmq_broker::{Broker, BrokerConfigFile, EventSink, Placement, ShutdownSummary};
+use rocketmq_broker::{Broker, BrokerConfigFile, BrokerRole, EventSink, Placement, ShutdownSummary};
 use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Clocks, OsFs};
 use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServer, NameServerConfig};
@@ -368,6 +368,8 @@ pub struct NativeBrokerConf {
     pub max_message_bytes: f64,
     /// Whether it may have slaves or a master.
     pub is_replicated: bool,
+    /// Whether it can get its log from a master.
+    pub is_replica: bool,
     /// `brokerName`.
     pub broker_name: String,
     /// `storePathCommitLog`.
@@ -406,6 +408,7 @@ pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrok
         commit_log_file_bytes: config.store.commit_log_segment_bytes as f64,
         max_message_bytes: config.store.max_message_bytes as f64,
         is_replicated: config.replication.is_enabled(),
+        is_replica: config.replication.controller_mode || config.replication.broker_role == Some(BrokerRole::Slave),
         namesrv_addrs: config.namesrv_addrs,
         has_tls_files: config.security.tls.server.certificate.is_some() || config.security.tls.config_file.is_some(),
     })

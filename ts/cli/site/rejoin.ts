@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Admin } from '../../admin/admin.js'
+import { FRESH_COPY } from '../../data-directory/files.js'
 import { storeIn } from '../../data-directory/locate.js'
 import { counted, grouped } from '../../format.js'
 import { findUnreplicated, rejoinStore } from '../../native.js'
@@ -29,7 +30,7 @@ export async function rejoin(directory: string, options: AdminCommandOptions): P
     await rejoinStore(storeIn(root), position)
   }
   await rm(join(directory, 'namesrv', 'controller'), { recursive: true, force: true })
-  for (const root of roots.filter(each => existsSync(join(each, 'freshCopy.json')))) {
+  for (const root of roots.filter(each => existsSync(join(each, FRESH_COPY)))) {
     print(`${root}: a deletion or purge that the other site lacks cannot be undone, so it will be copied afresh`)
     print(`its old files stay in ${join(root, 'set-aside')} until then, so the disk needs room for both`)
   }

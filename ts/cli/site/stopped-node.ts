@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { groupDirectory, storedGroups } from '../../data-directory/groups.js'
 import { storeIn } from '../../data-directory/locate.js'
+import { checkedStoreIn } from '../../data-directory/log.js'
 import { readRecord } from '../../data-directory/record.js'
 import { tryLock } from '../../native.js'
 import { FIRST_GROUP } from '../../server/peers.js'
@@ -18,7 +19,9 @@ export function rootsOf(directory: string): string[] {
   const lock = tryLock(join(directory, 'lock'))
   if (lock === null) throw new Error(`a broker runs on ${directory}. Nothing was changed; stop it first`)
   lock.release()
-  return [0, ...storedGroups(directory)].map(index => groupDirectory(directory, index))
+  const roots = [0, ...storedGroups(directory)].map(index => groupDirectory(directory, index))
+  for (const root of roots) checkedStoreIn(root)
+  return roots
 }
 
 /** The command that starts it, without the flags that place it in a cluster. */

@@ -1,5 +1,5 @@
 //! Directories of Apache's broker in a layout that is not its default. Opening one whose log or tables are elsewhere would
-//! clear its queues and offsets.
+//! clear its queues and offsets. A log that is merely missing is noticed by `ts/data-directory/log.ts`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +8,7 @@ use rocketmq_codec::json;
 use rocketmq_env::Fs;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{BrokerConfig, BrokerRole};
+use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::meta::Meta;
 use crate::persist::Table;
@@ -29,7 +29,7 @@ const DATABASES: [(&str, &[&str]); 5] = [
 
 /// Refuses a directory whose log, topics, groups or offsets this broker cannot read. It changes nothing.
 pub(super) fn check(fs: &dyn Fs, settings: &BrokerConfig) -> Result<(), BrokerError> {
-    let (root, log, replication) = (&*settings.store.root, &settings.store.commit_log_dir, &settings.replication);
+    let root = &*settings.store.root;
     let refuse = |cause| Err(BrokerError::ForeignDirectory { root: root.to_owned(), cause });
     // A directory that cannot be listed is reported by the store.
     for entry in fs.read_dir(root).unwrap_or_default() {
@@ -41,18 +41,6 @@ pub(super) fn check(fs: &dyn Fs, settings: &BrokerConfig) -> Result<(), BrokerEr
                  this one on a new directory"
             ));
         }
-    }
-    // A replica gets its log from the master again.
-    let is_replica = replication.controller_mode || replication.broker_role == Some(BrokerRole::Slave);
-    if !is_replica
-        && last_change_ms(fs, &root.join("consumequeue")).is_some()
-        && fs.exists(log).is_ok_and(|exists| !exists)
-    {
-        return refuse(format!(
-            "it has queues, but their log {} is missing. Mount its disk or set storePathCommitLog; to start without the \
-             messages, create that directory",
-            log.display()
-        ));
     }
     let config = root.join("config");
     for (database, tables) in DATABASES {
