@@ -23,6 +23,8 @@ export declare class NativeBroker {
   get tlsMode(): 'disabled' | 'permissive' | 'enforcing'
   /** Whether authentication is enabled. */
   get requiresCredentials(): boolean
+  /** Whether authorization is enabled. */
+  get checksPermissions(): boolean
   /** What in its configuration is unknown or has no effect. */
   get warnings(): Array<string>
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
@@ -329,6 +331,7 @@ export interface NativeRecoveryProgress {
 /** What a broker asks of its clients. */
 export interface NativeSecurity {
   users: boolean
+  permissions: boolean
   tls: boolean
 }
 
@@ -432,7 +435,10 @@ export declare function openMessageStore(options: NativeStoreOptions, onRecovery
  */
 export declare function readBrokerConf(conf: string, file?: string | undefined | null): NativeBrokerConf
 
-/** Whether a broker with this configuration would require users and TLS. It reads the `tls.properties` that is named there. */
+/**
+ * Whether a broker with this configuration would require users, permissions and TLS. It reads the `tls.properties`
+ * that is named there.
+ */
 export declare function readSecurity(conf: string): NativeSecurity
 
 /** The last value of a key in a broker.conf, whatever its other settings are; `null` if it has none, or is malformed. */

@@ -59,7 +59,7 @@ describe('the record of a data directory', () => {
       log: 'commitlog',
       root: at.data,
       replicaGroups: ['shop'],
-      ranWith: { users: false, tls: false }
+      ranWith: { users: false, permissions: false, tls: false }
     })
     renameSync(at.data, at.other)
     assert.deepEqual(await bodiesAfterStart({ dataDir: at.other }), ['paid'])
@@ -266,6 +266,27 @@ describe('the restored directory of a secured server', () => {
     await opened.interrupt('SIGTERM')
     assert.match(opened.stderr, /required users and TLS, and is now served without/)
     await assert.rejects(Broker.start({ config: { storePathRootDir: dataDir, listenPort: 0 } }), /--allow-unsecured/)
+  })
+
+  it('starts only with the check of permissions', async () => {
+    using at = paths()
+    await backUpSecured(at.backup, undefined)
+    await succeeds(['restore', at.backup, '--data', at.data])
+    const config = { authenticationEnabled: true }
+    await assert.rejects(tryStart({ dataDir: at.data, config }), /required permissions: .*\(--auth\)/)
+  })
+
+  it('passes what it requires on to a backup that is taken while it is open on purpose', async () => {
+    using at = paths()
+    await backUpSecured(at.backup, undefined)
+    await succeeds(['restore', at.backup, '--data', at.data])
+    await using server = await startServer({ dataDir: at.data, allowUnsecured: true })
+    const second = join(at.home, 'second')
+    const { stderr } = await succeeds(['backup', second, '-n', server.nameServerAddress])
+    assert.match(stderr, /runs without the users/)
+    await succeeds(['restore', second, '--data', at.other])
+    await assert.rejects(tryStart({ dataDir: at.other }), /required users:/)
+    await tryStart({ dataDir: at.other, config: {}, auth: { admin: keyOf('root') } })
   })
 
   it('needs users if the backup is of an earlier release, and has some', async () => {

@@ -1,6 +1,7 @@
 /** Copies what a directory of backups lacks of one master. */
 import { createHash } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
+import { strictest } from '../data-directory/record.js'
 import { openFile } from '../durable-files.js'
 import { unsealUsers } from '../native.js'
 import {
@@ -31,7 +32,13 @@ export class BrokerCopy {
 
   /** @param password of the user that signs the requests */
   async run(objects: readonly ArchivedObject[], password: string | undefined): Promise<Omit<BrokerBackup, 'time'>> {
-    const { brokerName, groups, settings, hasUsers, protection } = this.source.summary
+    const { brokerName, groups, settings, hasUsers, protection, requires } = this.source.summary
+    // Anybody may take this backup, so the broker gives it no passwords.
+    if (requires?.users === true && protection?.users !== true)
+      this.onWarning(
+        `broker ${brokerName} runs without the users that its data requires, so this backup lacks them, and still ` +
+          'starts only with --auth. To keep the users, back it up while it runs with --auth'
+      )
     const users = hasUsers ? unsealUsers(password ?? '', await this.source.users()) : undefined
     if (users === null) throw new Error(`the users of broker ${brokerName} cannot be decrypted; try again`)
     // The log first, because retention may soon delete its oldest file.
@@ -43,7 +50,7 @@ export class BrokerCopy {
       brokerName,
       groups: groups.length > 0 ? groups : [brokerName],
       settings,
-      protection,
+      protection: protection && strictest([protection, requires]),
       state,
       users: ofUsers,
       log,

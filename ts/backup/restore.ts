@@ -4,7 +4,7 @@ import { readFile, readdir, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { RESTORED_SETTINGS, UNFINISHED_RESTORE } from '../data-directory/files.js'
 import { groupDirectory } from '../data-directory/groups.js'
-import { type Protection, updateRecord } from '../data-directory/record.js'
+import { type Protection, strictest, updateRecord } from '../data-directory/record.js'
 import { makePrivateDirectory, syncDirectory, writePrivateFile } from '../durable-files.js'
 import { counted } from '../format.js'
 import { restoreStore, tryLock } from '../native.js'
@@ -57,10 +57,8 @@ export function chooseNode({ brokers }: Snapshot, name: string | undefined): Bro
  * What the node of these brokers asked of its clients. A backup of an earlier release tells only whether it had users.
  */
 export function protectionOf(brokers: readonly BrokerBackup[]): Protection {
-  return {
-    users: brokers.some(({ users, protection }) => users !== undefined || protection?.users === true),
-    tls: brokers.some(({ protection }) => protection?.tls === true)
-  }
+  const hasUsers = brokers.some(({ users }) => users !== undefined)
+  return strictest([{ users: hasUsers, tls: false }, ...brokers.map(({ protection }) => protection)])
 }
 
 /** Reads every file of these brokers. @throws Error if one is missing or damaged */

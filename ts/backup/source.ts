@@ -14,6 +14,8 @@ export interface Summary {
   readonly hasUsers: boolean
   /** Absent from a broker of an earlier release. */
   readonly protection?: Protection
+  /** What its directory demands, even while it is served unsecured on purpose. Absent as `protection` is. */
+  readonly requires?: Protection
   /** By its clock. */
   readonly timeMs: number
   readonly term: string

@@ -16,8 +16,16 @@ const FORMAT = 1
 export interface Protection {
   /** Requests must be signed by a known user. */
   readonly users: boolean
+  /** What a user may do is checked. Absent if that is not known. */
+  readonly permissions?: boolean
   /** Connections without TLS are refused. */
   readonly tls: boolean
+}
+
+/** All that any of these asks for. */
+export function strictest(protections: readonly (Protection | undefined)[]): Protection {
+  const isAsked = (key: keyof Protection): boolean => protections.some(each => each?.[key] === true)
+  return { users: isAsked('users'), permissions: isAsked('permissions'), tls: isAsked('tls') }
 }
 
 /** The content of the file. */
@@ -75,8 +83,8 @@ function isRecord(fields: object): fields is DirectoryRecord {
 }
 
 function isProtection(value: unknown): boolean {
-  const { users, tls } = { ...(value as Partial<Protection>) }
-  return typeof users === 'boolean' && typeof tls === 'boolean'
+  const { users, permissions = false, tls } = { ...(value as Partial<Protection>) }
+  return [users, permissions, tls].every(each => typeof each === 'boolean')
 }
 
 /** Durably changes the record, or creates it. No other process may be using the directory. */

@@ -91,7 +91,11 @@ export class Broker {
       )
       const broker = new Broker(native, lock, onEvent)
       const groups = group?.placement.groups.length ? group.placement.groups : [readBrokerConf(conf).brokerName]
-      const ranWith = { users: native.requiresCredentials, tls: native.tlsMode === 'enforcing' }
+      const ranWith = {
+        users: native.requiresCredentials,
+        permissions: native.checksPermissions,
+        tls: native.tlsMode === 'enforcing'
+      }
       broker.#directoryWarnings.push(...warnings, ...(await recordStart(store, groups, ranWith)))
       return broker
     } catch (error) {

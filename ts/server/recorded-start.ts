@@ -10,12 +10,14 @@ import { serverError } from './server-error.js'
 
 const PROTECTIONS = [
   { key: 'users', name: 'users', flag: '--auth', option: 'auth' },
+  { key: 'permissions', name: 'permissions', flag: '--auth', option: 'auth' },
   { key: 'tls', name: 'TLS', flag: '--tls-mode enforcing', option: "tls.mode 'enforcing'" }
 ] as const
 
 /** The flags with which a broker has this protection, each after a space. */
 export function flagsFor(protection: Protection | undefined): string {
-  return PROTECTIONS.map(({ key, flag }) => (protection?.[key] ? ` ${flag}` : '')).join('')
+  const flags = PROTECTIONS.filter(({ key }) => protection?.[key]).map(({ flag }) => ` ${flag}`)
+  return [...new Set(flags)].join('')
 }
 
 /**
@@ -32,7 +34,8 @@ export function checkStart(store: StorePaths, conf: string, allowUnsecured: bool
   const needed = PROTECTIONS.filter(({ key }) => record.requires?.[key])
   if (needed.length === 0) return []
   const given = protectionOf(conf)
-  const lacking = needed.filter(({ key }) => !given[key])
+  // Permissions need users, and the same flag gives both, so only the first of them is named.
+  const lacking = needed.filter(({ key }) => !given[key] && (key !== 'permissions' || given.users))
   if (lacking.length === 0) return []
   const names = lacking.map(({ name }) => name).join(' and ')
   if (allowUnsecured) return [`this data comes from a server that required ${names}, and is now served without`]

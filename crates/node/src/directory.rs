@@ -39,13 +39,19 @@ pub fn read_setting(conf: String, key: String) -> Option<String> {
 #[napi(object)]
 pub struct NativeSecurity {
     pub users: bool,
+    pub permissions: bool,
     pub tls: bool,
 }
 
-/// Whether a broker with this configuration would require users and TLS. It reads the `tls.properties` that is named there.
+/// Whether a broker with this configuration would require users, permissions and TLS. It reads the `tls.properties`
+/// that is named there.
 #[napi(catch_unwind)]
 pub fn read_security(conf: String) -> Result<NativeSecurity> {
     let file = BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?;
     let security = file.config.security.resolve(&OsFs, &mut Vec::new()).map_err(|error| failure(&error))?;
-    Ok(NativeSecurity { users: security.acl.authentication_enabled, tls: security.tls.mode == TlsMode::Enforcing })
+    Ok(NativeSecurity {
+        users: security.acl.authentication_enabled,
+        permissions: security.acl.authorization_enabled,
+        tls: security.tls.mode == TlsMode::Enforcing,
+    })
 }

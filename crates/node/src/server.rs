@@ -280,6 +280,7 @@ pub struct NativeBroker {
     grpc_address: Option<String>,
     tls_mode: &'static str,
     requires_credentials: bool,
+    checks_permissions: bool,
     warnings: Vec<String>,
     running: Running<Broker>,
 }
@@ -322,6 +323,12 @@ impl NativeBroker {
     #[napi(catch_unwind, getter)]
     pub fn requires_credentials(&self) -> bool {
         self.requires_credentials
+    }
+
+    /// Whether authorization is enabled.
+    #[napi(catch_unwind, getter)]
+    pub fn checks_permissions(&self) -> bool {
+        self.checks_permissions
     }
 
     /// What in its configuration is unknown or has no effect.
@@ -539,6 +546,7 @@ impl Task for StartBroker {
         Ok(NativeBroker {
             tls_mode: security.tls.mode.name(),
             requires_credentials: security.acl.authentication_enabled,
+            checks_permissions: security.acl.authorization_enabled,
             address: broker.local_addr().to_string(),
             advertised_address: broker.advertised_addr(),
             grpc_address: broker.grpc_addr().map(|address| address.to_string()),

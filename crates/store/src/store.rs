@@ -80,6 +80,11 @@ impl MessageStore {
         &self.config
     }
 
+    /// The file system that it is on.
+    pub fn fs(&self) -> &dyn Fs {
+        &*self.fs
+    }
+
     /// Foreign files that were in the directories of commit log, consume queues, index and archive when the store was opened.
     /// The store leaves them alone. A directory is among them if it has the name of a log file, because it will be in
     /// the way.

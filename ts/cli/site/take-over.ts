@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { storeIn } from '../../data-directory/locate.js'
-import { type Protection, readRecord, updateRecord } from '../../data-directory/record.js'
+import { type Protection, readRecord, strictest, updateRecord } from '../../data-directory/record.js'
 import { takeOverStore } from '../../native.js'
 import { FIRST_GROUP, parsePeer } from '../../server/peers.js'
 import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
@@ -45,7 +45,9 @@ export async function takeOver(directory: string, options: Options): Promise<voi
 
 /** What the standby last ran with. One of an earlier release has no record, and only its copy of the users tells. */
 function protectionOf(directory: string): Protection {
-  return readRecord(directory)?.ranWith ?? { users: existsSync(join(directory, 'config', 'users.json')), tls: false }
+  const { ranWith, requires } = readRecord(directory) ?? {}
+  // A start that was unsecured on purpose does not end what the directory required before.
+  return strictest([requires, ranWith ?? { users: existsSync(join(directory, 'config', 'users.json')), tls: false }])
 }
 
 /** It sends no request, because one that fails for its TLS or credentials would look like a lost site. */

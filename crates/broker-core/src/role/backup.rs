@@ -32,6 +32,9 @@ pub(super) struct Summary {
     /// Absent in the backups of earlier releases.
     #[serde(default)]
     protection: Protection,
+    /// What its directory demands of a start. That is more than `protection` while it is served unsecured on purpose.
+    #[serde(default)]
+    requires: Protection,
     pub(super) time_ms: i64,
     /// See [`LogRequest::term`].
     term: String,
@@ -42,9 +45,25 @@ pub(super) struct Summary {
 
 /// What the broker asks of its clients, and so will a restored one.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 struct Protection {
     users: bool,
+    permissions: bool,
     tls: bool,
+}
+
+/// The part of `directory.json` that a backup passes on. `ts/data-directory/record.ts` writes that file.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DirectoryRecord {
+    requires: Protection,
+}
+
+fn required_protection(core: &Core) -> io::Result<Protection> {
+    match core.store.fs().read(&core.store.config().root.join("directory.json"), 1 << 20) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Protection::default()),
+        bytes => Ok(serde_json::from_slice::<DirectoryRecord>(&bytes?)?.requires),
+    }
 }
 
 /// The second line. The snapshots follow it.
@@ -84,8 +103,10 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
         has_users: config.security.acl.authentication_enabled && !config.is_further_group(),
         protection: Protection {
             users: config.security.acl.authentication_enabled,
+            permissions: config.security.acl.authorization_enabled,
             tls: config.security.tls.mode == TlsMode::Enforcing,
         },
+        requires: required_protection(core)?,
         time_ms: core.clock.now_ms(),
         term,
         log_file_bytes: config.store.commit_log_segment_bytes,
