@@ -40,6 +40,45 @@ describe('what is read from a broker', () => {
     assert.deepEqual(await second.admin.describe(), described)
   })
 
+  it('is described without what cannot be made again, with a warning for each', async () => {
+    await using first = await setUpSecured([])
+    await using second = await setUpSecured([])
+    const { admin } = first
+    await admin.apply({
+      topics: { Jobs: {}, Chats: { attributes: { 'message.type': 'LITE' } } },
+      groups: { chat: { liteParent: 'Chats' } },
+      users: { shop: { password: 'secret' }, gone: { password: 'secret' } },
+      quotas: { users: { gone: { maxConnections: 3 } } },
+      schedules: { nightly: { cron: '0 3 * * *', message: { topic: 'Jobs', body: 'run' } } }
+    })
+    await admin.access.allow('User:shop', [{ resource: 'Topic:${STAGE}', actions: ['Pub'], decision: 'Deny' }])
+    await admin.topics.create('Uneven', { readQueueNums: 2, writeQueueNums: 4 })
+    for (const topic of ['Jobs', 'Chats']) await admin.topics.delete(topic)
+    await admin.access.deleteUser('gone')
+
+    const warnings: string[] = []
+    const onWarning = (warning: string): void => void warnings.push(warning)
+    const described = await admin.describe({ onWarning })
+    assert.equal(warnings.length, 4)
+    for (const entry of ['STAGE', 'quotas.users.gone', 'groups.chat', 'schedules.nightly'])
+      assert.ok(
+        warnings.some(warning => warning.includes(entry)),
+        entry
+      )
+    await second.admin.apply({ ...described, users: { shop: { password: 'secret' } } }, { onWarning })
+    assert.match(warnings.at(-1)!, /Uneven: 4 queues would be written and 2 read/)
+    assert.deepEqual(await second.admin.describe(), described)
+  })
+
+  it('makes a topic with another name', async () => {
+    await using setup = await setUpSecured([], { config })
+    const { topics } = setup.admin
+    await topics.create('Model', { readQueueNums: 3, writeQueueNums: 3 })
+    const model = await topics.config('Model', 'broker-a')
+    await topics.create('Copy', model)
+    assert.deepEqual(await topics.config('Copy', 'broker-a'), { ...model, topic: 'Copy' })
+  })
+
   it('can be written back to its topic, and makes the same topic elsewhere', async () => {
     await using first = await setUpSecured([], { config })
     await using second = await setUpSecured([], { config })
@@ -104,6 +143,7 @@ describe('a plan', () => {
       [[allow('Pub', '10.0.0.0/8')], [allow('Pub')], 'it allows Pub from anywhere'],
       [[allow('Pub', '0.0.0.0/0')], [allow('Pub', '::1')], 'it allows Pub from ::1'],
       [[deny('Pub')], [deny('Pub', '10.0.0.1')], 'it no longer denies Pub from anywhere'],
+      [[deny('All')], [deny('Pub')], 'it no longer denies actions other than Pub from anywhere'],
       [[deny('All')], gone, 'it no longer denies All from anywhere'],
       [[allow('All', '10.0.0.0/8')], [allow('Pub', '10.1.0.0/16', '10.2.0.1')], undefined],
       [[allow('Pub')], [allow('Pub'), deny('Pub', '10.0.0.1')], undefined],
@@ -118,6 +158,18 @@ describe('a plan', () => {
         JSON.stringify(after)
       )
     }
+  })
+
+  it("marks a topic's perm that gains a bit", async () => {
+    await using setup = await setUpSecured([])
+    const steps = [
+      [4, undefined],
+      [2, 'the topic can be written'],
+      [6, 'the topic can be read'],
+      [4, undefined]
+    ] as const
+    for (const [perm, widens] of steps)
+      assert.equal((await setup.admin.apply({ topics: { Orders: { perm } } }))[0]!.widens, widens)
   })
 
   it('marks a user that is promoted or enabled again', async () => {

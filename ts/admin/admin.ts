@@ -152,7 +152,7 @@ export class Admin {
 
   /**
    * What exists, in the form that {@link apply} takes. It leaves out passwords, the nodes' own user, static topics and
-   * settings that have their default.
+   * settings that have their default. It also leaves out what could not be made again, and warns of that.
    */
   describe(options: DescribeOptions = {}): Promise<Declaration> {
     return describe(this.#parts, options)

@@ -139,13 +139,14 @@ export class TopicAdmin {
   }
 
   /**
-   * Creates a topic on the selected brokers.
+   * Creates a topic on the selected brokers. It accepts what {@link config} returns, also for another topic.
    *
    * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the topic exists on one of
    *   the brokers; nothing is changed
    */
   async create(topic: string, settings: TopicSettings = {}, where: BrokerChoice = {}): Promise<void> {
-    const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, settings)
+    const { topic: _model, ...own }: TopicSettings & { readonly topic?: string } = settings
+    const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, own)
     checkTopicSettings(config)
     const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
     const having = await Promise.all(brokers.map(broker => this.#has(topic, broker, where)))

@@ -8,6 +8,7 @@ import { describeGroups, groupEntry } from './groups.js'
 import { type Path, located, mistake } from './paths.js'
 import { placeholderWarnings } from './placeholders.js'
 import { describeQuotas, quotaEntries } from './quotas.js'
+import { onlyReproducible } from './reproducible.js'
 import { describeSchedules, scheduleEntry } from './schedules.js'
 import { type AdminParts, type Entry, type Step, Survey, mapInTurns, withoutDefaults } from './section.js'
 import { describeSettings, settingEntry } from './settings.js'
@@ -29,6 +30,8 @@ const OPTIONS = ['cluster', 'signal', 'dryRun', 'allowDeletions', 'directory', '
 const MAX_ATTEMPTS = 10
 const MASTER_PATIENCE_MS = 10_000
 
+const emitWarning = (warning: string): void => process.emitWarning(warning)
+
 /** See `Admin#apply`. */
 export async function apply(
   admin: AdminParts,
@@ -37,7 +40,7 @@ export async function apply(
 ): Promise<AppliedChange<AnyKind>[]> {
   checkOptions(options)
   const entries = readEntries(declaration, options.directory ?? '.', admin.caller())
-  const { onWarning = (warning: string) => process.emitWarning(warning) } = options
+  const { onWarning = emitWarning } = options
   // The entries are planned again if a master moves.
   const reported = new Set<string>()
   const warn = (warning: string): void => {
@@ -169,7 +172,8 @@ function mayBeRace(error: unknown): boolean {
 }
 
 /** See `Admin#describe`. */
-export async function describe(admin: AdminParts, { cluster, signal }: DescribeOptions): Promise<Declaration> {
+export async function describe(admin: AdminParts, options: DescribeOptions): Promise<Declaration> {
+  const { cluster, signal, onWarning = emitWarning } = options
   const survey = new Survey(admin, { cluster, signal })
   await survey.masters()
   const sections = {
@@ -180,5 +184,6 @@ export async function describe(admin: AdminParts, { cluster, signal }: DescribeO
     schedules: await describeSchedules(survey),
     settings: await describeSettings(survey)
   }
-  return withoutDefaults(sections, { topics: {}, groups: {}, users: {}, quotas: {}, schedules: {}, settings: {} })
+  const reproducible = await onlyReproducible(survey, sections, onWarning)
+  return withoutDefaults(reproducible, { topics: {}, groups: {}, users: {}, quotas: {}, schedules: {}, settings: {} })
 }

@@ -22,6 +22,7 @@ export interface Placed {
   /** Before a change. @param result the settings that a broker would have @throws InvalidArgumentError */
   check(result: Fields, changed: readonly ChangedSetting[], exists: boolean): Promise<void>
   lossBy?(changed: readonly ChangedSetting[], brokers: readonly string[]): Promise<string | undefined>
+  wideningBy?(changed: readonly ChangedSetting[]): string | undefined
 }
 
 /** Updates it where it differs, and creates it where it is missing. */
@@ -46,8 +47,10 @@ export async function planPlaced(survey: Survey, placed: Placed, present: Placem
   for (const { settings, brokers } of updates.values()) {
     await placed.check({ ...present.get(brokers[0]!), ...wanted }, settings, true)
     const loss = await placed.lossBy?.(settings, brokers)
+    const widens = placed.wideningBy?.(settings)
+    const marks = { ...(loss !== undefined && { loss }), ...(widens !== undefined && { widens }) }
     steps.push({
-      change: { action: 'update', kind, name, settings, ...only(brokers), ...(loss !== undefined && { loss }) },
+      change: { action: 'update', kind, name, settings, ...only(brokers), ...marks },
       run: () => placed.update(Object.fromEntries(settings.map(each => [each.name, each.to ?? null])), brokers)
     })
   }

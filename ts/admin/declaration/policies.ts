@@ -43,6 +43,11 @@ export function readPolicies(path: Path, given: unknown): WantedPolicies[] {
   return [...byResource.values()]
 }
 
+/** Whether a declaration can give a user a policy for it. A broker stores others too. */
+export function isStorableResource(resource: string): boolean {
+  return RESOURCE.test(resource) && !hasPlaceholder(resource)
+}
+
 function checkPolicy(path: Path, { actions, decision, sourceIps = [] }: Policy): void {
   if (actions.length === 0) throw mistake([...path, 'actions'], `it must list some of ${ACTIONS.join(', ')}`)
   actions.forEach((action, index) => checkChoice([...path, 'actions', index], action, ACTIONS))

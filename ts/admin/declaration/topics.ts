@@ -12,6 +12,7 @@ import { type Placement, describePlaced, planPlaced, readPlacements } from './pl
 import { type Entry, type Step, type Survey, mapInTurns, unlessNotFound, withoutDefaults } from './section.js'
 import { type Fields, checkType, entriesAt, fieldsAt, isAbsent } from './shape.js'
 import type { ChangedSetting, Declared, TopicDeclaration } from './types.js'
+import { wideningOfTopic } from './widening.js'
 
 const FIELDS = {
   queues: 'number',
@@ -54,7 +55,13 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
   // A description has the broker's own attributes. They can be given to a new topic, but not to one that exists.
   const ofBroker = Object.keys(wanted).filter(isSetByBroker)
   const changeable = Object.fromEntries(Object.entries(wanted).filter(([setting]) => !ofBroker.includes(setting)))
+  // A description has both counts of a topic whose queues are not all read. One count alone is rather an oversight.
+  const hasBothCounts = 'readQueueNums' in wanted && 'writeQueueNums' in wanted
   const warnings = async (survey: Survey): Promise<string[]> => {
+    const unread = hasBothCounts ? unreadQueues(wanted) : undefined
+    return [...(unread === undefined ? [] : [`${pathText(path)}: ${unread}`]), ...(await attributeWarnings(survey))]
+  }
+  const attributeWarnings = async (survey: Survey): Promise<string[]> => {
     if (ofBroker.length === 0) return []
     const present = [...(await placementOf(survey, name)).values()]
     if (present.length === 0) return []
@@ -71,7 +78,7 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
         path,
         wanted: present.size === 0 ? wanted : changeable,
         brokers: brokers as string[] | undefined,
-        check: (result, changed, exists) => checkChange(survey, path, name, { result, changed, exists }),
+        check: (result, changed, exists) => checkChange(survey, path, name, { result, changed, exists, hasBothCounts }),
         create: (flat, on) => topics.create(name, settingsOf(flat), { brokers: on, signal }),
         update: async (flat, on) => {
           // Our broker removes a queue only if nobody writes to it.
@@ -82,7 +89,8 @@ export function topicEntry(path: Path, name: string, given: unknown): Entry {
           for (const part of shrinks ? [first, { readQueueNums }] : [flat])
             await topics.update(name, settingsOf(part), { brokers: on, signal })
         },
-        lossBy: (changed, on) => lossBy(survey, name, changed, on)
+        lossBy: (changed, on) => lossBy(survey, name, changed, on),
+        wideningBy: wideningOfTopic
       },
       present
     )
@@ -107,19 +115,32 @@ function check(path: Path, topic: string, flat: Fields): void {
   checkAt(path, () => checkTopicSettings(wantedConfig({ topic, ...TOPIC_DEFAULTS }, settingsOf(flat))))
 }
 
+interface TopicChange {
+  /** The settings that a broker would have. */
+  readonly result: Fields
+  readonly changed: readonly ChangedSetting[]
+  readonly exists: boolean
+  readonly hasBothCounts: boolean
+}
+
+/** What to say if more queues are written than read. */
+function unreadQueues(settings: Fields): string | undefined {
+  const { readQueueNums, writeQueueNums } = { ...TOPIC_DEFAULTS, ...settings }
+  if (readQueueNums >= writeQueueNums) return undefined
+  const counts = `${writeQueueNums} queues would be written and ${readQueueNums} read`
+  return `${counts}, so some messages would never be consumed; set queues`
+}
+
 async function checkChange(
   survey: Survey,
   path: Path,
   topic: string,
-  { result, changed, exists }: { result: Fields; changed: readonly ChangedSetting[]; exists: boolean }
+  { result, changed, exists, hasBothCounts }: TopicChange
 ): Promise<void> {
   if (changed.some(({ name }) => name === 'liteExpirationMs')) check([...path, 'liteExpirationMs'], topic, result)
-  const { readQueueNums, writeQueueNums } = { ...TOPIC_DEFAULTS, ...result }
   const count = changed.find(({ name }) => name.endsWith('QueueNums'))
-  if (count !== undefined && readQueueNums < writeQueueNums) {
-    const counts = `${writeQueueNums} queues would be written and ${readQueueNums} read`
-    throw mistake([...path, count.name], `${counts}, so some messages would never be consumed; set queues`)
-  }
+  const unread = hasBothCounts ? undefined : unreadQueues(result)
+  if (count !== undefined && unread !== undefined) throw mistake([...path, count.name], unread)
   const route = exists ? await unlessNotFound(survey.admin.topics.route(topic, survey.where)) : undefined
   if (route?.logicalQueues !== undefined) throw mistake(path, 'it is a static topic, which a declaration cannot change')
 }

@@ -102,8 +102,8 @@ export interface AppliedChange<Kind extends AnyKind = EntryKind> {
   /** What is lost, such as `it drops 120 messages`. Such a change needs `allowDeletions`. */
   readonly loss?: string
   /**
-   * How a change of a user or policy may let the user do more, such as `it allows Pub from anywhere`. Absent if it
-   * cannot.
+   * How a change of a user, a policy or a topic's `perm` may let a user do more, such as `it allows Pub from anywhere`.
+   * Absent if it cannot.
    */
   readonly widens?: string
   /** The brokers that lack a change of a user, policy, quota or setting so far. Absent if there is none. */
@@ -121,6 +121,11 @@ export interface ChangedSetting {
 export interface DescribeOptions extends AdminCallOptions {
   /** @default the only cluster */
   readonly cluster?: string | undefined
+  /**
+   * Called for each entry that is left out because it could not be made again, such as a schedule for a deleted topic.
+   * @default `process.emitWarning`
+   */
+  readonly onWarning?: ((warning: string) => void) | undefined
 }
 
 /** Options of `Admin#apply`. */
@@ -134,8 +139,8 @@ export interface ApplyOptions<Kind extends AnyKind = EntryKind> extends Describe
   /** Called after each change, so that those before a failure are known too. */
   readonly onChange?: ((change: AppliedChange<Kind>) => void) | undefined
   /**
-   * Called before the first change for each `${NAME}`, which is not expanded, and for each attribute that only the
-   * broker can change.
+   * Called before the first change for each `${NAME}`, which is not expanded, for each attribute that only the broker
+   * can change, and for each topic with queues that are written but not read.
    * @default `process.emitWarning`
    */
   readonly onWarning?: ((warning: string) => void) | undefined

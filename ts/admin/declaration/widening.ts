@@ -1,7 +1,21 @@
 /** Decides whether a change may let a user do more than before. In doubt it says that it does. */
 import { BlockList, isIPv4 } from 'node:net'
+import { PermName } from '../../route/topic-route-data.js'
 import type { Policy } from '../access.js'
 import type { ChangedSetting } from './types.js'
+
+const TOPIC_USES = [
+  [PermName.READ, 'read'],
+  [PermName.WRITE, 'written'],
+  [PermName.INHERIT, 'used to create other topics']
+] as const
+
+/** How the changed settings of a topic widen the access to it, if they do. */
+export function wideningOfTopic(changed: readonly ChangedSetting[]): string | undefined {
+  const { from = 0, to = 0 } = changed.find(({ name }) => name === 'perm') ?? {}
+  const gained = TOPIC_USES.filter(([bit]) => (Number(to) & ~Number(from) & bit) !== 0).map(([, use]) => use)
+  return gained.length > 0 ? `the topic can be ${gained.join(' and ')}` : undefined
+}
 
 /** How the changed settings of a user widen its access, if they do. */
 export function wideningOfUser(changed: readonly ChangedSetting[]): string | undefined {
@@ -28,7 +42,11 @@ function uncovered(policies: readonly Policy[], others: readonly Policy[], decis
   for (const { actions, sourceIps = [] } of policies.filter(policy => policy.decision === decision)) {
     for (const source of sourceIps.length > 0 ? sourceIps : [undefined]) {
       const open = actions.filter(action => !rivals.some(rival => covers(rival, action, source)))
-      if (open.length > 0) found.add(`${open.join('+')} from ${source ?? 'anywhere'}`)
+      if (open.length === 0) continue
+      const stillCovered = rivals.flatMap(rival => rival.actions.filter(action => covers(rival, action, source)))
+      const isPartOfAll = open.includes('All') && stillCovered.length > 0
+      const what = isPartOfAll ? `actions other than ${[...new Set(stillCovered)].join('+')}` : open.join('+')
+      found.add(`${what} from ${source ?? 'anywhere'}`)
     }
   }
   return [...found]

@@ -99,7 +99,7 @@ function valueText(value: unknown): string {
 }
 
 async function describe(options: Options): Promise<void> {
-  const declaration = await withAdmin(options, admin => admin.describe({ cluster: options.cluster }))
+  const declaration = await withAdmin(options, admin => admin.describe({ cluster: options.cluster, onWarning }))
   if (options.json) return print(toJson(declaration))
   const { yamlLines } = await import('./declaration-file.js')
   for (const line of yamlLines(declaration)) print(line)
