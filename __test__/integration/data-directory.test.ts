@@ -175,6 +175,18 @@ describe('a log on its own disk', () => {
     assert.deepEqual(await bodiesAfterStart(options), ['paid'])
   })
 
+  it('may be empty in the directory of a standby, unlike its mount point', async () => {
+    using at = paths()
+    await fill({ configText: confOf(at) })
+    writeFileSync(join(at.data, 'standbyOf'), '')
+    renameSync(at.disk, at.other)
+    mkdirSync(at.disk)
+    await assert.rejects(MessageStore.open({ directory: at.data }), /missing or empty/)
+    // As if its whole log had been cut.
+    renameSync(join(at.other, '.owner'), join(at.disk, '.owner'))
+    await (await MessageStore.open({ directory: at.data })).close()
+  })
+
   it('can be given up by moving the queues away', async () => {
     using at = paths()
     await fill({ configText: confOf(at) })

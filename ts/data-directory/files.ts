@@ -8,6 +8,8 @@ export const OWN_LOG = 'commitlog'
 export const LOG_OWNER = '.owner'
 /** In the directory's own log: a marker file that says that a broker has run with another log since. */
 export const SUPERSEDED = 'superseded'
+/** The file in which the addon keeps a replica's identity in its group. */
+export const REPLICA_IDENTITY = 'brokerIdentity'
 /** The file that the addon keeps while a replica copies its master's log from the start. */
 export const FRESH_COPY = 'freshCopy.json'
 /** A marker file that exists while a restore is incomplete. */

@@ -1,7 +1,7 @@
 /** The replica groups in the data directory of a node. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { RESTORED_SETTINGS, STANDBY_OF, TAKE_OVER } from './files.js'
+import { REPLICA_IDENTITY, RESTORED_SETTINGS, STANDBY_OF, TAKE_OVER } from './files.js'
 
 /** Each group has its own threads, files and buffers on every node. */
 export const MAX_REPLICA_GROUPS = 8
@@ -22,6 +22,6 @@ export function groupDirectory(dataDir: string, index: number): string {
  */
 export function storedGroups(dataDir: string): number[] {
   const further = Array.from({ length: MAX_REPLICA_GROUPS - 1 }, (_, index) => index + 1)
-  const marks = ['brokerIdentity', RESTORED_SETTINGS, TAKE_OVER, STANDBY_OF]
+  const marks = [REPLICA_IDENTITY, RESTORED_SETTINGS, TAKE_OVER, STANDBY_OF]
   return further.filter(index => marks.some(mark => existsSync(join(groupDirectory(dataDir, index), mark))))
 }

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { isAbsolute, join, resolve } from 'node:path'
 import { readSetting } from '../native.js'
-import { FRESH_COPY, OWN_LOG, RECORD, STANDBY_OF, SUPERSEDED } from './files.js'
+import { FRESH_COPY, LOG_OWNER, OWN_LOG, RECORD, REPLICA_IDENTITY, STANDBY_OF, SUPERSEDED } from './files.js'
 import { hasQueuedMessages } from './queues.js'
 import { type DirectoryRecord, readRecord } from './record.js'
 
@@ -97,9 +97,10 @@ function hasOwnLog(root: string): boolean {
 /** Whether the queues point into a log that has no files here, such as the mount point of a disk that is away. */
 export function lacksLog({ root, log }: StorePaths): boolean {
   if (countLogFiles(log) !== 0) return false
-  // These give their log up on purpose, and may have been stopped before their queues followed.
-  const mayBeEmptied = existsSync(log) && [FRESH_COPY, STANDBY_OF].some(name => existsSync(join(root, name)))
-  return !mayBeEmptied && hasQueuedMessages(root)
+  // A replica may have cut its whole log. An empty directory elsewhere that no store has used is not that log.
+  const isInPlace = existsSync(log === join(root, OWN_LOG) ? log : join(log, LOG_OWNER))
+  const isOfReplica = [REPLICA_IDENTITY, FRESH_COPY, STANDBY_OF].some(name => existsSync(join(root, name)))
+  return !(isInPlace && isOfReplica) && hasQueuedMessages(root)
 }
 
 /** Whether two paths lead to one directory, also through links and mounts. */

@@ -7,7 +7,7 @@ const SIZE_AT = 8
 /** The size in the units that fill a file up to a queue's first message. */
 const BLANK_SIZE = 0x7fff_ffff
 
-/** Whether a queue points to a record. A log that the store itself has emptied leaves none that does. */
+/** Whether a queue points to a record. */
 export function hasQueuedMessages(root: string): boolean {
   return entriesOf(join(root, 'consumequeue')).some(topic =>
     entriesOf(topic).some(queue => entriesOf(queue).some(path => /\d{20}$/.test(path) && hasUnit(path)))
