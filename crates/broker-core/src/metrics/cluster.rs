@@ -160,6 +160,9 @@ fn check_slave(core: &Core) -> Result<(), String> {
     if upstream.last_read_ms == 0 || core.config().replication.is_learner && upstream.current_at.is_zero() {
         return Err("this slave has not reached its master yet".to_owned());
     }
+    if core.store.is_copying_afresh() {
+        return Err("this replica has not finished its fresh copy of the master".to_owned());
+    }
     let groups = upstream.replica_groups;
     if core.config().replication.is_learner && groups > core.config().placement.groups.len().max(1) {
         return Err(format!(
