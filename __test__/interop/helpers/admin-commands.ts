@@ -131,7 +131,7 @@ export function describeAdminCommands(name: string, ask: () => Cluster): void {
       assert.equal(broker!.version, 'V5_5_0')
       assert.match(
         await run('config', 'brokername'),
-        new RegExp(`^SETTING +VALUE\nbrokerName +${broker!.brokerName}\n$`)
+        new RegExp(`^SETTING +VALUE( +FROM)?\nbrokerName +${broker!.brokerName}( +(default|start))?\n$`)
       )
     })
 
