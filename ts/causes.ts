@@ -1,6 +1,6 @@
 /**
- * Why a server has refused a request. This package's servers say so in a field of the response. Apache's servers and earlier
- * releases have only their remarks, and no other file matches those.
+ * Why a server has refused a request. This package's servers say so in a field of the response. Apache's servers and
+ * earlier releases have only their remarks, and no other file matches those.
  */
 
 /** The causes that code decides by. The first five are values of the field `cause` (`crates/codec/src/refusal.rs`). */
@@ -54,7 +54,10 @@ export function causeOf({ responseCode, requestCode, remark, fields }: Refusal):
   return REMARKS.find(([, pattern]) => pattern.test(remark))?.[0]
 }
 
-/** The limit that has refused a request. The protocol puts it in front of the remark, which proxies and gRPC pass on too. */
+/**
+ * The limit that has refused a request. The protocol puts it in front of the remark, which proxies and gRPC pass on
+ * too.
+ */
 export function quotaOf(remark: string): string | undefined {
   return /^\[QUOTA (\w+)\]/.exec(remark)?.[1]
 }
@@ -71,8 +74,9 @@ export type Denial =
 
 /**
  * The cause of a response with code NO_PERMISSION (16), by the remarks of Apache's broker: those of ACL 2.0
- * (`auth/authentication/chain/DefaultAuthenticationHandler.java`, `auth/authorization/chain/AclAuthorizationHandler.java`) and of
- * ACL 1.0 (`acl/plain/PlainPermissionManager.java`). This package's broker repeats them for Apache's tools.
+ * (`auth/authentication/chain/DefaultAuthenticationHandler.java`,
+ * `auth/authorization/chain/AclAuthorizationHandler.java`) and of ACL 1.0 (`acl/plain/PlainPermissionManager.java`).
+ * This package's broker repeats them for Apache's tools.
  */
 export function denialOf(remark: string): Denial | undefined {
   if (/username cannot be null|no accesskey is configured/i.test(remark)) return { cause: 'unsigned' }

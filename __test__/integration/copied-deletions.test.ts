@@ -9,7 +9,7 @@ import { freePort } from '../interop/helpers/ports.js'
 import { until } from '../interop/helpers/until.js'
 import { brokersWith, deleteTopic, messageCount, send } from './helpers/replica-groups.js'
 
-test('a late change discards only the messages that were there when it was made', async () => {
+test('a late deletion stays, and spares only the messages of a topic that was made again', async () => {
   using directory = new TemporaryDirectory()
   await using nameServer = await NameServer.start({ port: 0 })
   const [clock, events] = [new VirtualClock(), [] as string[]]
@@ -53,7 +53,7 @@ test('a late change discards only the messages that were there when it was made'
 
   await apart.shutdown()
   await using _ = await start('b', a)
-  const expected = { LongAgo: '', Idle: '', InFlight: '', Used: 'a,b', Recreated: 'a,b' }
+  const expected = { LongAgo: '', Idle: '', InFlight: '', Used: '', Recreated: 'a,b' }
   await until(
     'both have the same topics',
     async () => {
@@ -64,16 +64,16 @@ test('a late change discards only the messages that were there when it was made'
     },
     { timeoutMs: 15_000 }
   )
-  for (const topic of ['Used', 'Recreated', 'Shrunk']) assert.equal(await messageCount(admin, topic), 1, topic)
+  for (const topic of ['Recreated', 'Shrunk']) assert.equal(await messageCount(admin, topic), 1, topic)
   const { readQueueNums, writeQueueNums } = await admin.topics.config('Shrunk', 'b')
   assert.deepEqual([readQueueNums, writeQueueNums], [8, 1])
-  assert.equal(events.filter(line => /topic (Used|Recreated) was deleted on another broker/.test(line)).length, 2)
+  assert.equal(events.filter(line => /topic \w+ was deleted on another broker/.test(line)).length, 1)
 
   await clock.advance('8d')
   await admin.topics.create('Next')
   await until('both forget the deletions that both have', async () => {
     await clock.advance(100)
     const files = ['a', 'b'].map(name => readFileSync(join(directory.path, name, 'config', 'versions.json'), 'utf8'))
-    return files.every(text => text.includes('Next') && !/LongAgo|Idle|InFlight/.test(text))
+    return files.every(text => text.includes('Next') && !/LongAgo|Idle|InFlight|Used/.test(text))
   })
 })

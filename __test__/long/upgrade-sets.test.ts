@@ -1,4 +1,6 @@
-/** A rolling upgrade of two sets that each have their own users. PREVIOUS_RELEASE is the directory of a built checkout. */
+/**
+ * A rolling upgrade of two sets that each have their own users. PREVIOUS_RELEASE is the directory of a built checkout.
+ */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'

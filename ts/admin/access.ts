@@ -46,9 +46,9 @@ export interface AccessRules {
 export type AccessChange = StateChange
 
 /**
- * Users and policies of brokers with ACL 2.0; `admin.access`. A cluster of this package has one set of them, whichever of its brokers
- * is chosen. Apache's brokers do not replicate users, so there a change goes to every master and slave of the cluster, or of the chosen
- * brokers. If it fails on some, the error names them. Reads go to the first master.
+ * Users and policies of brokers with ACL 2.0; `admin.access`. A cluster of this package has one set of them, whichever
+ * of its brokers is chosen. Apache's brokers do not replicate users, so there a change goes to every master and slave
+ * of the cluster, or of the chosen brokers. If it fails on some, the error names them. Reads go to the first master.
  */
 export class AccessAdmin {
   readonly #requests: AdminRequests
@@ -161,7 +161,10 @@ export class AccessAdmin {
     }))
   }
 
-  /** The brokers whose users, quotas or settings differ from the cluster's, or that could not be asked. Apache's are never listed. */
+  /**
+   * The brokers whose users, quotas or settings differ from the cluster's, or that could not be asked. Apache's are
+   * never listed.
+   */
   async outdatedBrokers(where: BrokerChoice = {}): Promise<readonly OutdatedBroker[]> {
     return (await surveyState(this.#requests, where)).outdated()
   }

@@ -126,9 +126,10 @@ export class Admin {
   }
 
   /**
-   * Creates and changes topics, groups, users, policies, quotas, schedules and settings until they are as declared. Any number of instances may
-   * call it at each start. It checks the whole declaration before the first change, and leaves alone what the declaration does not name.
-   * Users are created before topics, so that no client is routed to a broker that does not know its user.
+   * Creates and changes topics, groups, users, policies, quotas, schedules and settings until they are as declared. Any
+   * number of instances may call it at each start. It checks the whole declaration before the first change, and leaves
+   * alone what the declaration does not name. Users are created before topics, so that no client is routed to a broker
+   * that does not know its user.
    *
    * ```ts
    * await admin.apply({ topics: { Orders: { queues: 8 } }, groups: { billing: { retryMaxTimes: 5 } } })

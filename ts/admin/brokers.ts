@@ -61,7 +61,10 @@ export interface GroupAtBroker {
   readonly lag: GroupLag
 }
 
-/** Whether a value was set for the `cluster`, on this `broker` while it ran, or at its `start` by `broker.conf` or an option. */
+/**
+ * Whether a value was set for the `cluster`, on this `broker` while it ran, or at its `start` by `broker.conf` or an
+ * option.
+ */
 export type SettingSource = 'cluster' | 'broker' | 'start'
 
 /** Brokers and their clusters; `admin.brokers`. Pass a broker by address, or by name to mean its master. */
@@ -87,7 +90,10 @@ export class BrokerAdmin {
     return parseProperties((await this.#invoke(broker, RequestCode.GET_BROKER_CONFIG, options)).body.toString())
   }
 
-  /** Where each setting of a broker comes from; one that is not listed has its default. Undefined for Apache's and earlier releases. */
+  /**
+   * Where each setting of a broker comes from; one that is not listed has its default. Undefined for Apache's and
+   * earlier releases.
+   */
   async configSources(
     broker: string,
     options: AdminCallOptions = {}

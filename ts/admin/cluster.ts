@@ -32,9 +32,10 @@ export class ClusterAdmin {
   }
 
   /**
-   * Changes settings of all brokers, also of standbys and of nodes that start later. `null` lets each broker go back to its own value.
-   * Only settings that can change while a broker runs can be set, so ports and paths stay local. Apache's brokers, and a cluster that is not
-   * wholly upgraded to this release, get the change one by one, as far as they are registered.
+   * Changes settings of all brokers, also of standbys and of nodes that start later. `null` lets each broker go back to
+   * its own value. Only settings that can change while a broker runs can be set, so ports and paths stay local.
+   * Apache's brokers, and a cluster that is not wholly upgraded to this release, get the change one by one, as far as
+   * they are registered.
    *
    * @param options `broker` limits it to the replicas with that name
    * @throws InvalidArgumentError or BrokerError for a name or value that a broker does not accept
@@ -74,7 +75,10 @@ export class ClusterAdmin {
     return stateChange([...outdatedBrokers, ...left])
   }
 
-  /** Whether a broker has replicas of this release and of an earlier one. As the master, that one would drop the cluster's settings. */
+  /**
+   * Whether a broker has replicas of this release and of an earlier one. As the master, that one would drop the
+   * cluster's settings.
+   */
   async #isBeingUpgraded(options: AdminCallOptions): Promise<boolean> {
     const isMixed = async ({ brokerAddrs }: BrokerData): Promise<boolean> => {
       if (brokerAddrs.size < 2) return false
@@ -88,8 +92,8 @@ export class ClusterAdmin {
   }
 
   /**
-   * Each setting that can be set for the cluster, with its value as it was given, or `null` where every broker has its own. Undefined on
-   * Apache's brokers and earlier releases.
+   * Each setting that can be set for the cluster, with its value as it was given, or `null` where every broker has its
+   * own. Undefined on Apache's brokers and earlier releases.
    */
   async settings(options: ClusterChoice = {}): Promise<Readonly<Record<string, string | null>> | undefined> {
     const [master] = await this.#requests.chosen(options, 'shared')
@@ -99,7 +103,10 @@ export class ClusterAdmin {
     return ofCluster === undefined ? undefined : (JSON.parse(ofCluster) as Record<string, string | null>)
   }
 
-  /** The users and quotas in which sets of nodes differed when they were upgraded, and of which no version has been chosen yet. */
+  /**
+   * The users and quotas in which sets of nodes differed when they were upgraded, and of which no version has been
+   * chosen yet.
+   */
   async differences(options: ClusterChoice = {}): Promise<Difference[]> {
     return (await surveyState(this.#requests, options)).keepers.flatMap(({ differences }) => differences)
   }

@@ -8,15 +8,19 @@ const POLL_MS = 100
 
 /** How long {@link whileMasterMoves} goes on, and when it begins. */
 export interface Patience extends WaitOptions {
-  /** Also waits for a broker that has no master from the start. Otherwise that fails at once, because the master may be down for good. */
+  /**
+   * Also waits for a broker that has no master from the start. Otherwise that fails at once, because the master may be
+   * down for good.
+   */
   readonly awaitsMissingMaster?: boolean
 }
 
 /**
- * Runs `attempt`, and repeats it for up to `timeoutMs` after a broker has said that it is not the master. Then it rejects with the
- * last error.
+ * Runs `attempt`, and repeats it for up to `timeoutMs` after a broker has said that it is not the master. Then it
+ * rejects with the last error.
  *
- * @param attempt has to look up the masters itself. A refused attempt may have taken effect, so it must be safe to repeat.
+ * @param attempt has to look up the masters itself. A refused attempt may have taken effect, so it must be safe to
+ * repeat.
  */
 export async function whileMasterMoves<T>(patience: Patience, attempt: (isRepeat: boolean) => Promise<T>): Promise<T> {
   let deadlineMs: number | undefined

@@ -42,8 +42,8 @@ export class QuotaAdmin {
   }
 
   /**
-   * Changes the limits that `settings` names, for the whole cluster. They apply once the call resolves, except on the brokers
-   * that the result names. Lowering a limit closes no connection and deletes no topic.
+   * Changes the limits that `settings` names, for the whole cluster. They apply once the call resolves, except on the
+   * brokers that the result names. Lowering a limit closes no connection and deletes no topic.
    *
    * A quota belongs to a name: it stays when its user or topic is deleted, and a topic need not exist yet. A broker holds
    * at most 10,000 quotas.

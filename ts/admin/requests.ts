@@ -107,8 +107,8 @@ export class AdminRequests {
   }
 
   /**
-   * Does something that is safe to repeat on a broker's master, and follows the master if it moves meanwhile. A broker that was
-   * given by its address stays the same process.
+   * Does something that is safe to repeat on a broker's master, and follows the master if it moves meanwhile. A broker
+   * that was given by its address stays the same process.
    */
   onMaster<T>(
     broker: BrokerAt,

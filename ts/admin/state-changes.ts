@@ -1,6 +1,7 @@
 /**
- * Brings a change of users, quotas or settings to all chosen brokers. A cluster of this package takes it once, at its keeper. Apache's
- * brokers, separate brokers and earlier releases each have their own state, and get the change one by one.
+ * Brings a change of users, quotas or settings to all chosen brokers. A cluster of this package takes it once, at its
+ * keeper. Apache's brokers, separate brokers and earlier releases each have their own state, and get the change one by
+ * one.
  */
 import { toError } from '../errors.js'
 import { MASTER_ID } from '../route/topic-route-data.js'
@@ -11,7 +12,10 @@ import { type Keeper, type OutdatedBroker, compareWith, keeperOf } from './state
 
 /** The result of a change. It includes `void`, so that a program may go on returning it as a `Promise<void>`. */
 export type StateChange = void & {
-  /** The brokers that lack the change, or did not respond. Those that follow the cluster copy it as soon as a link to them works. */
+  /**
+   * The brokers that lack the change, or did not respond. Those that follow the cluster copy it as soon as a link to
+   * them works.
+   */
   readonly outdatedBrokers: readonly OutdatedBroker[]
 }
 
@@ -36,7 +40,10 @@ export interface Replica extends BrokerAt {
   readonly isMaster: boolean
 }
 
-/** The chosen brokers, as one name server lists them. A broker that is chosen by its address is its own master, and needs no name server. */
+/**
+ * The chosen brokers, as one name server lists them. A broker that is chosen by its address is its own master, and
+ * needs no name server.
+ */
 interface Chosen {
   readonly names: readonly string[]
   readonly masters: readonly BrokerAt[]
@@ -50,61 +57,112 @@ interface Found {
   readonly error?: Error
 }
 
-/** @throws the first error of a broker that lacks the change for good, which names all such brokers if others have it */
+/**
+ * @throws the first error of a broker that lacks the change for good, which names all such brokers if others have it
+ */
 export async function changeState(requests: AdminRequests, change: Change, where: BrokerChoice): Promise<StateChange> {
-  const chosen = await choose(requests, where)
-  const keeps = (keeper: Keeper | undefined): keeper is Keeper =>
-    keeper !== undefined && change.isKept !== false && (change.isOfUsers === true || !keeper.isOfEarlierRelease)
-  // A set that is down or cut off must neither delay nor fail a revocation.
-  const found = chosen.names.length > 1 ? await findKeepers(requests, chosen.masters, chosen.names, where) : []
-  const keepers = found.map(({ keeper }) => keeper).filter(keeps)
-  const names = new Set(chosen.names.map(name => keepers.find(it => it.brokerNames.includes(name))?.name ?? name))
+  const delivery = new Delivery(requests, change, where, await choose(requests, where))
+  await delivery.followUp(await delivery.toMasters())
+  return delivery.result()
+}
 
-  const failures = new Map<string, Error>()
-  const confirmed: BrokerAt[] = []
-  const toMaster = (name: string): Promise<void> =>
-    whileMasterMoves(requests.limits(where), async isRepeat => {
-      const known = isRepeat ? undefined : chosen.masters.find(({ brokerName }) => brokerName === name)
-      const master = known ?? (await requests.broker(name, where))
-      await change.toMaster(master, isRepeat)
-      confirmed.push(master)
+/** One change on its way. */
+class Delivery {
+  /** By the name of a broker, or by the address of one replica. */
+  readonly #failures = new Map<string, Error>()
+  readonly #outdated: OutdatedBroker[] = []
+
+  constructor(
+    private readonly requests: AdminRequests,
+    private readonly change: Change,
+    private readonly where: BrokerChoice,
+    private readonly chosen: Chosen
+  ) {}
+
+  /** Returns the masters that have confirmed it. @throws the first error if none has */
+  async toMasters(): Promise<BrokerAt[]> {
+    const { names, masters } = this.chosen
+    // A set that is down or cut off must neither delay nor fail a revocation, so only its keeper gets the change.
+    const found = names.length > 1 ? await findKeepers(this.requests, masters, names, this.where) : []
+    const keepers = found.map(({ keeper }) => keeper).filter(keeper => this.#isKeptBy(keeper))
+    const targets = new Set(names.map(name => keepers.find(it => it.brokerNames.includes(name))?.name ?? name))
+    const results = await Promise.all([...targets].map(name => this.#noting(name, this.#toMaster(name))))
+    const confirmed = results.filter(master => master !== undefined)
+    if (confirmed.length === 0) throw this.#failures.values().next().value
+    return confirmed
+  }
+
+  #toMaster(name: string): Promise<BrokerAt> {
+    return whileMasterMoves(this.requests.limits(this.where), async isRepeat => {
+      const known = isRepeat ? undefined : this.chosen.masters.find(({ brokerName }) => brokerName === name)
+      const master = known ?? (await this.requests.broker(name, this.where))
+      await this.change.toMaster(master, isRepeat)
+      return master
     })
-  await Promise.all([...names].map(name => toMaster(name).catch(error => void failures.set(name, toError(error)))))
-  if (confirmed.length === 0) throw failures.values().next().value
+  }
 
-  const outdated: OutdatedBroker[] = []
-  const uncopied: Replica[] = []
-  const compared = new Set<string>()
-  const confirmedNames = confirmed.map(({ brokerName }) => brokerName)
-  for (const { master, keeper, error } of await findKeepers(requests, confirmed, confirmedNames, where)) {
-    const slaves = chosen.registered.filter(it => it.brokerName === master.brokerName && it.address !== master.address)
-    if (!keeps(keeper)) {
-      // An error says nothing about the release: the caller may only lack the permission to ask.
-      const mayBeCopied = change.isOfUsers === true || (error !== undefined && change.isKept !== false)
-      const isCopied = mayBeCopied && slaves.length > 0 && (await isNative(requests, master, where))
-      if (!isCopied) uncopied.push(...slaves)
-      else if (error !== undefined) outdated.push(...slaves.map(slave => unknown(slave, error)))
-    } else if (!compared.has(keeper.name)) {
-      compared.add(keeper.name)
-      const comparison = await compareWith(requests, keeper, chosen.registered, where)
-      const others = [...comparison.foreign, ...(change.isOfUsers ? [] : comparison.earlier)]
-      outdated.push(...comparison.outdated, ...(where.brokers === undefined ? unreached(keeper, chosen) : []))
-      uncopied.push(...chosen.registered.filter(it => others.some(({ address }) => address === it.address)))
-      // A master that could not pass the change on gets it from the keeper.
-      for (const name of keeper.brokerNames) failures.delete(name)
+  /** Waits for the replicas that copy the change from these masters, and sends it to those that do not. */
+  async followUp(confirmed: readonly BrokerAt[]): Promise<void> {
+    const names = confirmed.map(({ brokerName }) => brokerName)
+    const keepers = new Map<string, Keeper>()
+    const uncopied: Replica[] = []
+    for (const found of await findKeepers(this.requests, confirmed, names, this.where)) {
+      if (this.#isKeptBy(found.keeper)) keepers.set(found.keeper.name, found.keeper)
+      else uncopied.push(...(await this.#uncopiedSlaves(found)))
+    }
+    for (const keeper of keepers.values()) uncopied.push(...(await this.#uncopiedFollowers(keeper)))
+    await Promise.all(uncopied.map(replica => this.#noting(replica.address, this.change.toReplica(replica))))
+  }
+
+  /** For a master without a keeper. If it may have one, its slaves count as outdated instead. */
+  async #uncopiedSlaves({ master, error }: Found): Promise<Replica[]> {
+    const replicas = this.chosen.registered.filter(({ brokerName }) => brokerName === master.brokerName)
+    const slaves = replicas.filter(({ address }) => address !== master.address)
+    if (slaves.length === 0 || this.change.isKept === false) return slaves
+    const isOurs = await isNative(this.requests, master, this.where)
+    // Only a keeper has quotas and settings of the cluster, so a caller that could change them may just not ask for it.
+    const areCopied = this.change.isOfUsers ? isOurs === true : error !== undefined && isOurs !== false
+    if (!areCopied) return slaves
+    if (error !== undefined) this.#outdated.push(...slaves.map(slave => unknown(slave, error)))
+    return []
+  }
+
+  /** Compares a keeper's brokers with it, and notes those that are outdated. */
+  async #uncopiedFollowers(keeper: Keeper): Promise<Replica[]> {
+    const { registered } = this.chosen
+    const { outdated, foreign, earlier } = await compareWith(this.requests, keeper, registered, this.where)
+    this.#outdated.push(...outdated)
+    if (this.where.brokers === undefined) this.#outdated.push(...unreached(keeper, this.chosen))
+    // A master that could not pass the change on gets it from the keeper.
+    for (const name of keeper.brokerNames) this.#failures.delete(name)
+    const uncopied = this.change.isOfUsers ? foreign : [...foreign, ...earlier]
+    return registered.filter(replica => uncopied.some(({ address }) => address === replica.address))
+  }
+
+  /** @throws as {@link changeState} */
+  result(): StateChange {
+    const [error] = this.#failures.values()
+    if (error === undefined) return stateChange(this.#outdated)
+    const addressOf = (name: string): string => this.chosen.masters.find(it => it.brokerName === name)?.address ?? name
+    const lacking = [...Array.from(this.#failures.keys(), addressOf), ...this.#outdated.map(({ address }) => address)]
+    error.message += `; the change was applied on all brokers except ${[...new Set(lacking)].join(', ')}`
+    throw error
+  }
+
+  #isKeptBy(keeper: Keeper | undefined): keeper is Keeper {
+    if (keeper === undefined || this.change.isKept === false) return false
+    return this.change.isOfUsers === true || !keeper.isOfEarlierRelease
+  }
+
+  /** A failure at one broker must not keep the change from the others. */
+  async #noting<T>(broker: string, request: Promise<T>): Promise<T | undefined> {
+    try {
+      return await request
+    } catch (error) {
+      this.#failures.set(broker, toError(error))
+      return undefined
     }
   }
-  await Promise.all(
-    uncopied.map(replica =>
-      change.toReplica(replica).catch(error => void failures.set(replica.address, toError(error)))
-    )
-  )
-  const [error] = failures.values()
-  if (error === undefined) return stateChange(outdated)
-  const addressOf = (name: string): string => chosen.masters.find(it => it.brokerName === name)?.address ?? name
-  const addresses = new Set([...Array.from(failures.keys(), addressOf), ...outdated.map(({ address }) => address)])
-  error.message += `; the change was applied on all brokers except ${[...addresses].join(', ')}`
-  throw error
 }
 
 /** The keepers of the chosen brokers, and the brokers that lack their state or could not be asked. */
@@ -122,7 +180,12 @@ export async function surveyState(
     for (const { master, error } of found) {
       const replicas = registered.filter(({ brokerName }) => brokerName === master.brokerName)
       const isCompared = keepers.some(({ brokerNames }) => brokerNames.includes(master.brokerName))
-      if (error !== undefined && !isCompared && replicas.length > 1 && (await isNative(requests, master, where)))
+      if (
+        error !== undefined &&
+        !isCompared &&
+        replicas.length > 1 &&
+        (await isNative(requests, master, where)) !== false
+      )
         all.push(...replicas.map(replica => unknown(replica, error)))
     }
     where.signal?.throwIfAborted()
@@ -172,16 +235,23 @@ function findKeepers(
   })
 }
 
-/** The replicas of brokers that keep their own state and are down, such as a set of an earlier release. Only the controllers know them. */
+/**
+ * The replicas of brokers that keep their own state and are down, such as a set of an earlier release. Only the
+ * controllers know them.
+ */
 function unreached(keeper: Keeper, { names }: Chosen): OutdatedBroker[] {
   const error = new Error("it is down and does not follow the cluster's state yet, so repeat the change when it runs")
   const missed = keeper.replicas.filter(({ brokerName }) => ![...keeper.brokerNames, ...names].includes(brokerName))
   return missed.filter(({ isAlive }) => !isAlive).map(replica => unknown(replica, error))
 }
 
-/** A broker that does not respond counts as this package's. */
-async function isNative(requests: AdminRequests, { address }: BrokerAt, where: BrokerChoice): Promise<boolean> {
-  return requests.runtimeOf(address, where).then(isNativeBroker, () => true)
+/** Undefined if the broker does not tell. */
+async function isNative(
+  requests: AdminRequests,
+  { address }: BrokerAt,
+  where: BrokerChoice
+): Promise<boolean | undefined> {
+  return requests.runtimeOf(address, where).then(isNativeBroker, () => undefined)
 }
 
 function unknown({ brokerName, address }: BrokerAt, error: Error): OutdatedBroker {

@@ -10,7 +10,10 @@ const NO_USER = '\t'
 /** For a replica that its controller takes for dead, so that it does not hold up every change. */
 const DEAD_TIMEOUT_MS = 500
 
-/** A broker that lacks a change of the cluster's users, policies, quotas or settings. It keeps serving with those that it has. */
+/**
+ * A broker that lacks a change of the cluster's users, policies, quotas or settings. It keeps serving with those that
+ * it has.
+ */
 export interface OutdatedBroker {
   readonly brokerName: string
   /** `host:port` */
@@ -19,7 +22,10 @@ export interface OutdatedBroker {
   readonly error?: string
 }
 
-/** An entry in which a set of nodes differed from the cluster when it was upgraded. The set keeps its own version until one is chosen. */
+/**
+ * An entry in which a set of nodes differed from the cluster when it was upgraded. The set keeps its own version until
+ * one is chosen.
+ */
 export interface Difference {
   /** `User:name` for a user with its policies, or `Quota:User:name`, `Quota:Topic:name` or `Quota:Default`. */
   readonly entry: string
@@ -83,7 +89,8 @@ export async function keeperOf(
  * Compares all replicas with their keeper. One that differs first tries for 2 s to get the state. It never rejects.
  *
  * @param registered the replicas that a name server lists. With fixed roles no controller knows them
- * @param options with `awaitsDead`, a replica that is only cut off from its controller has the time to say that it differs
+ * @param options with `awaitsDead`, a replica that is only cut off from its controller has the time to say that it
+ * differs
  */
 export async function compareWith(
   requests: AdminRequests,

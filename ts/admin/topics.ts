@@ -365,7 +365,10 @@ export class TopicAdmin {
     return masters
   }
 
-  /** Leaves out the changes of attributes that an earlier attempt has made, because brokers refuse some of them a second time. */
+  /**
+   * Leaves out the changes of attributes that an earlier attempt has made, because brokers refuse some of them a second
+   * time.
+   */
   async #stillWanted(master: BrokerAt, config: WantedConfig, options: AdminCallOptions): Promise<WantedConfig> {
     if (!(await this.#has(config.topic, master, options))) return config
     const present = await this.#config(config.topic, master.address, options)

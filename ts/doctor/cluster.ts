@@ -6,7 +6,10 @@ import { examineReplication } from './replication.js'
 import { examineSchedules } from './schedules.js'
 import { examineBrokers, examineNameServers } from './servers.js'
 
-/** Checks name servers, brokers, replication, the cluster's state, quotas and schedules, and reports the findings of each step as it completes. */
+/**
+ * Checks name servers, brokers, replication, the cluster's state, quotas and schedules, and reports the findings of
+ * each step as it completes.
+ */
 export async function examineCluster(
   admin: Admin,
   report: (findings: readonly Finding[]) => void

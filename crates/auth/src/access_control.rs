@@ -80,7 +80,8 @@ impl AccessControl {
         })
     }
 
-    /// For a node whose first broker has this name: where its set of nodes differs from the cluster, the set's version applies.
+    /// For a node whose first broker has this name: where its set of nodes differs from the cluster, the set's version
+    /// applies.
     #[must_use]
     pub fn in_set(mut self, set: &str) -> Self {
         set.clone_into(&mut self.set);
@@ -188,8 +189,8 @@ impl AccessControl {
         self.adopt(&mut self.file.lock(), part)
     }
 
-    /// Records where a page of the [exported users](Self::export_users) of a further `set` differs from the cluster's. Blocks until that
-    /// is on disk.
+    /// Records where a page of the [exported users](Self::export_users) of a further `set` differs from the cluster's.
+    /// Blocks until that is on disk.
     pub fn note_differences(&self, set: &str, sealed: &[u8]) -> Result<(), SecurityError> {
         let Part { scope, content } = parse(&self.nodes.unseal(sealed)?).map_err(unreadable)?;
         let theirs = content.decode().map_err(unreadable)?.0.as_in(set);

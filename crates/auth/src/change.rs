@@ -138,8 +138,9 @@ impl Change {
         Ok(name)
     }
 
-    /// The cluster's next version of the user, and those of the sets that differ. It is enough that the change applies to one of them,
-    /// so that a user which only one set has can be revoked. But no set gets a user that the cluster has with another password.
+    /// The cluster's next version of the user, and those of the sets that differ. It is enough that the change applies
+    /// to one of them, so that a user which only one set has can be revoked. But no set gets a user that the cluster
+    /// has with another password.
     fn results(&self, users: &Users, before: &Versions) -> Result<(Option<Arc<User>>, Versions), ChangeError> {
         let of_cluster = self.result(users);
         if matches!(self, Self::Choose { .. }) {

@@ -223,7 +223,10 @@ impl<'a> Faults<'a> {
             kernel::leap(Duration::from_secs(61));
             kernel::sleep(millis(0..3_000));
         }
-        for host in self.cluster.hosts().into_iter().filter(|_| !one_in(4)) {
+        for host in self.cluster.hosts() {
+            if one_in(4) {
+                continue;
+            }
             let outcome = Connection::open(address(host, BROKER_PORT)).call(DELETE_EXPIRED_COMMITLOG, &[], &[], &[]);
             trace!("FAULT retention: node {host} {}", outcome.err().unwrap_or_default());
         }

@@ -1,5 +1,5 @@
-//! The files of a store that is copied afresh, kept as a store directory of their own. They are second names of the same
-//! files where the file system allows that, so keeping them takes no time and leaves the store as it is.
+//! The files of a store that is copied afresh, kept as a store directory of their own. They are second names of the
+//! same files where the file system allows that, so keeping them takes no time and leaves the store as it is.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -22,7 +22,8 @@ impl OldFiles<'_> {
         self.config.root.join("set-aside").join(self.name)
     }
 
-    /// For a log on a disk of its own, whose files cannot be linked into [`folder`](Self::folder). The log ignores folders.
+    /// For a log on a disk of its own, whose files cannot be linked into [`folder`](Self::folder). The log ignores
+    /// folders.
     fn folder_beside_log(&self) -> PathBuf {
         self.config.commit_log_dir.join(self.name)
     }

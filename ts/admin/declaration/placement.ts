@@ -80,7 +80,10 @@ async function checkSeparate(survey: Survey, path: Path, targets: readonly strin
   }
 }
 
-/** A broker's own topic has them in its route, which unlike the broker's runtime information needs no permission on the cluster. */
+/**
+ * A broker's own topic has them in its route, which unlike the broker's runtime information needs no permission on the
+ * cluster.
+ */
 async function groupsBeside({ admin, where }: Survey, { brokerName, address }: BrokerAt): Promise<readonly string[]> {
   const route = await unlessNotFound(admin.requests.route(brokerName, where))
   if (route === undefined) return admin.requests.replicaGroupsOf(address, where)

@@ -1,5 +1,5 @@
-//! `config/clusterState.json`: what belongs to the whole cluster, besides users and quotas. One replica group, the keeper, changes it.
-//! Every other broker has a copy.
+//! `config/clusterState.json`: what belongs to the whole cluster, besides users and quotas. One replica group, the
+//! keeper, changes it. Every other broker has a copy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,8 @@ pub(crate) struct ClusterSetting {
 pub struct FurtherSet {
     /// The names of its replica groups.
     pub groups: Vec<String>,
-    /// The quotas in which it differed when it began to follow. It keeps them until an administrator chooses one version.
+    /// The quotas in which it differed when it began to follow. It keeps them until an administrator chooses one
+    /// version.
     pub quotas: QuotaTable,
 }
 
@@ -104,7 +105,8 @@ pub struct Origin {
 #[serde(default)]
 pub(crate) struct ClusterCopy {
     pub(crate) record: ClusterRecord,
-    /// The latest master that this node has followed. A master that was replaced must not undo a revocation, also after a restart.
+    /// The latest master that this node has followed. A master that was replaced must not undo a revocation, also after
+    /// a restart.
     pub(crate) origin: Origin,
     /// Counts the changes and copies of the record and the quotas since the start, also those that changed nothing.
     #[serde(skip)]
@@ -130,7 +132,8 @@ impl ClusterTable {
         })
     }
 
-    /// Quotas and the cluster's settings change only under this lock. Call [`changed`](Self::changed) after a change of the copy.
+    /// Quotas and the cluster's settings change only under this lock. Call [`changed`](Self::changed) after a change of
+    /// the copy.
     pub(crate) fn lock(&self) -> MutexGuard<'_, ClusterCopy> {
         self.copy.lock()
     }
@@ -150,7 +153,8 @@ impl Table for ClusterTable {
         self.file.write(|| {
             // The version of the file first: a change in between is then written again.
             let pending = (self.file.due(), json::to_vec_pretty(&*self.lock()));
-            // A setting is applied when the record changes. So one that a crash lost while the record has it would stay lost.
+            // A setting is applied when the record changes. So one that a crash lost while the record has it would stay
+            // lost.
             self.settings.persist();
             pending
         })

@@ -86,7 +86,8 @@ impl LiveConfig {
         self.set(values, false)
     }
 
-    /// Checks a change without making it. Returns the value as this broker would show it, and the one that it was started with.
+    /// Checks a change without making it. Returns the value as this broker would show it, and the one that it was
+    /// started with.
     pub(crate) fn check(&self, key: &str, value: Option<&str>) -> Result<(Option<String>, String), UpdateError> {
         let setting = changeable(key)?;
         let value = value.map(|value| self.parse(setting, value.trim(), 1)).transpose()?;

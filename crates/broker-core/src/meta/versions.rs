@@ -30,8 +30,8 @@ const MAX_GROUPS: usize = 8;
 /// A counter's remainder by this is the index of the replica group that has made the change.
 const STRIDE: i64 = 1_024;
 
-/// What the master that deleted a topic saw of a replica group, in the replica on its own node. The records up to there were
-/// stored before the deletion, whatever the clocks say.
+/// What the master that deleted a topic saw of a replica group, in the replica on its own node. The records up to there
+/// were stored before the deletion, whatever the clocks say.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Seen {

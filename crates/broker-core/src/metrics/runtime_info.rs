@@ -71,7 +71,8 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     Ok(table)
 }
 
-/// The names with which the nodes sign, which `describe` leaves out. That of the first administrator may be a stored account.
+/// The names with which the nodes sign, which `describe` leaves out. That of the first administrator may be a stored
+/// account.
 fn node_users(core: &Core) -> Vec<String> {
     let config = core.meta.config();
     let acl = &config.security.acl;

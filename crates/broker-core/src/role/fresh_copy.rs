@@ -1,5 +1,5 @@
-//! A replica whose cut tail had an effect that cannot be undone copies afresh. Cutting the log takes records back, but not the
-//! queues that were deleted or the files that were dropped because of them.
+//! A replica whose cut tail had an effect that cannot be undone copies afresh. Cutting the log takes records back, but
+//! not the queues that were deleted or the files that were dropped because of them.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -43,7 +43,8 @@ impl Survivor<'_> {
 }
 
 impl Runtime {
-    /// Begins a fresh copy if cutting the log at `position` would not undo what its tail has done. Returns whether it has.
+    /// Begins a fresh copy if cutting the log at `position` would not undo what its tail has done. Returns whether it
+    /// has.
     pub fn copy_afresh_if_needed(&self, position: i64, survivor: Survivor<'_>, tail: Tail) -> Result<bool, String> {
         let Core { store, clock, .. } = &*self.core;
         let effect = lasting_effect(store, position, survivor).map_err(|error| with_causes(&*error))?;
@@ -78,13 +79,15 @@ impl Runtime {
 
 /// What the records from `cut` on have done to those before it, if copying the survivor's log does not undo that.
 fn lasting_effect(store: &MessageStore, cut: i64, survivor: Survivor<'_>) -> Attempt<Option<String>> {
-    // A broker without replicas records no deletion in its log, so one at the very position of the cut may be of the tail too.
+    // A broker without replicas records no deletion in its log, so one at the very position of the cut may be of the
+    // tail too.
     for (topic, position) in store.deletions() {
         if position > 0 && position >= cut && !survivor.deletes_too(&topic, cut) {
             return Ok(Some(format!("topic {topic} was deleted")));
         }
     }
-    // Purged messages return with the survivor's cutoffs if they are still in this log, or else in the survivor's archive.
+    // Purged messages return with the survivor's cutoffs if they are still in this log, or else in the survivor's
+    // archive.
     if store.min_physical_offset() <= survivor.log_start() {
         return Ok(None);
     }

@@ -4,13 +4,22 @@ use std::collections::BTreeSet;
 
 use rocketmq_codec::Refusal;
 
-use super::slave::Named;
 use crate::event::BrokerEvent;
 use crate::group::checkpoints::replay_pops_before;
 use crate::meta::creators::Kind;
 use crate::pipeline::change_log::{Change, ChangeSet, read_from};
 use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
+
+/// The changes of the cluster's state that records of the change log name. A slave fetches them before it acknowledges
+/// those.
+#[derive(Debug, Default)]
+pub struct Named {
+    /// The names of changed users.
+    pub users: BTreeSet<String>,
+    /// Whether anything else has changed.
+    pub has_shared_state: bool,
+}
 
 /// Replays the records that are newer than the files. Apache's broker and earlier releases drop the position when they write the
 /// offsets, so without it the files are newer than all records.

@@ -7,6 +7,7 @@ use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
 use rocketmq_store::{Expiry, IncomingObject, MessageStore, RunFile, StoreError};
 
+pub use super::replay::Named;
 use super::snapshot::Tables;
 use super::{Runtime, expiry, replay};
 use crate::context::Core;
@@ -22,15 +23,6 @@ pub struct Copied {
     pub unknown_queues: BTreeSet<(String, i32)>,
     /// Whether there were records of the change log.
     pub has_changes: bool,
-}
-
-/// The changes of the cluster's state that records of the change log name. A slave fetches them before it acknowledges those.
-#[derive(Debug, Default)]
-pub struct Named {
-    /// The names of changed users.
-    pub users: BTreeSet<String>,
-    /// Whether anything else has changed.
-    pub has_shared_state: bool,
 }
 
 impl Runtime {

@@ -4,7 +4,7 @@ use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_remoting::ByteStream;
 use rocketmq_store::Epoch;
 
-use super::node::Attempt;
+use super::calls::Attempt;
 
 /// Not Apache's: before its first frame a slave may send this and one remoting request, with its id and signature.
 pub(super) const GREETING: &[u8] = b"RMQN";

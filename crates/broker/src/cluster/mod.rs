@@ -1,5 +1,6 @@
 //! The broker's links to other servers.
 
+mod calls;
 mod controller;
 mod frames;
 mod master;

@@ -1,7 +1,5 @@
 //! What the replication tasks share: the broker's parts, and how they time out, retry and report.
 
-use std::error::Error;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -10,23 +8,19 @@ use rocketmq_auth::{AccessControl, AuditLog, Credentials};
 use rocketmq_broker_core::config::ReplicationConfig;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::role::{CoreParts, Runtime};
-use rocketmq_codec::response_code;
 use rocketmq_env::{Fs, sleep};
 use rocketmq_log::with_causes;
-use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, OwnedCommand, TlsClient};
+use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, TlsClient};
 use rocketmq_store::FlushDiskType;
 use tokio::sync::watch;
 
+use super::calls::{Attempt, Failure};
 use super::master_location::MasterLocation;
 use super::state::ClusterState;
 
 /// Shorter failures are part of every failover, and are only logged.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
 const FIRST_RETRY: Duration = Duration::from_millis(20);
-
-pub(super) type Failure = Box<dyn Error + Send + Sync>;
-/// The result of work that is retried if it fails.
-pub(super) type Attempt<T = ()> = Result<T, Failure>;
 
 /// This broker as a replica.
 pub(crate) struct Node {
@@ -138,17 +132,4 @@ impl Drop for Retry<'_> {
             self.succeeded();
         }
     }
-}
-
-/// The response to `request` if it is a success.
-pub(super) fn successful(request: i32, response: OwnedCommand) -> Attempt<OwnedCommand> {
-    if response.code == response_code::SUCCESS {
-        return Ok(response);
-    }
-    Err(format!("request {request} was refused with code {}: {}", response.code, response.remark.unwrap_or_default())
-        .into())
-}
-
-pub(super) fn parsed<T: FromStr>(response: &OwnedCommand, field: &str) -> Option<T> {
-    response.ext_field(field)?.parse().ok()
 }

@@ -11,15 +11,11 @@ use rocketmq_codec::response_code;
 use rocketmq_remoting::Client;
 use rocketmq_store::StoreError;
 
-use super::node::{Attempt, Node, successful};
+use super::calls::{Attempt, replicas_at, successful};
+use super::node::Node;
 use crate::fields::Fields;
-use rocketmq_codec::body::ClusterInfo;
-use rocketmq_codec::request_code::GET_BROKER_CLUSTER_INFO;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Short, because the machine that has failed often runs a name server.
-const LIST_TIMEOUT: Duration = Duration::from_millis(750);
 
 /// For one round of requests.
 pub(super) struct Peers<'n> {
@@ -89,12 +85,4 @@ impl Drop for Peers<'_> {
     fn drop(&mut self) {
         self.client.close();
     }
-}
-
-/// The addresses of the replicas of these groups that are registered with a name server.
-pub(super) async fn replicas_at(client: &Client, name_server: &str, groups: &[String]) -> Option<Vec<String>> {
-    let response = client.invoke(name_server, GET_BROKER_CLUSTER_INFO, &(), &[], LIST_TIMEOUT).await.ok()?;
-    let mut info: ClusterInfo = rocketmq_codec::json::from_slice(&response.body).ok()?;
-    let brokers = groups.iter().filter_map(|group| info.broker_addr_table.remove(group));
-    Some(brokers.flat_map(|broker| broker.broker_addrs.into_values()).collect())
 }

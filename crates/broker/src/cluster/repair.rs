@@ -14,8 +14,9 @@ use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_store::{Damage, MessageStore, ObjectName};
 use tokio::sync::Notify;
 
+use super::calls::Attempt;
 use super::controller::api::ControllerApi;
-use super::node::{Attempt, Node, Retry};
+use super::node::{Node, Retry};
 use super::peers::Peers;
 use super::slave::archive::receive_object;
 use crate::tasks::Tasks;

@@ -7,7 +7,8 @@ use rocketmq_codec::header::CLUSTER_ID_FIELD;
 use rocketmq_remoting::OwnedCommand;
 use rocketmq_store::config_file::ConfigFile;
 
-use super::node::{Attempt, Node};
+use super::calls::Attempt;
+use super::node::Node;
 
 pub(super) const CLUSTER_FILE: &str = "clusterIdentity";
 pub(super) const REPLICA_FILE: &str = "brokerIdentity";

@@ -15,7 +15,7 @@ use rocketmq_remoting::task::spawn;
 use rocketmq_remoting::{Client, OwnedCommand};
 use serde::Deserialize;
 
-use super::node::parsed;
+use super::calls::parsed;
 
 /// For each request. A frozen controller delays the result by this long.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -10,10 +10,10 @@ use rocketmq_codec::{Cause, Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
-use super::cluster_state;
 use super::context::Call;
 use super::deferred::respond_when_written;
 use super::keeper_relay::{BY_SUPER_USER, pass_on};
+use super::state_copies;
 use crate::cluster::state::{ClusterState, PART};
 
 pub(super) fn create_user(call: Call<'_>) -> Handled {
@@ -55,7 +55,7 @@ pub(super) fn check_password(Call { front, request, out, user: caller, .. }: Cal
 
 pub(super) fn list_users(call: Call<'_>) -> Handled {
     if call.request.ext.get(PART).is_some() {
-        return cluster_state::serve(&call);
+        return state_copies::serve(&call);
     }
     let Call { front, request, out, .. } = call;
     let (users, filter) = (front.access.users(), request.ext.get("filter").unwrap_or_default());
@@ -108,9 +108,10 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 
 /// Responds once the change is on disk, in force and confirmed. Changes are applied in order of arrival, off the event loop.
 ///
-/// A master that is not the keeper passes them on. A slave of the first replica group takes them until it next fetches the users,
-/// because tools send them to every replica, as Apache's do not replicate users. Two fields are not Apache's: with `asMaster` the caller
-/// takes this broker for the master, and with `isRepeated` it has sent the change before.
+/// A master that is not the keeper passes them on. A slave of the first replica group takes them until it next fetches
+/// the users, because tools send them to every replica, as Apache's do not replicate users. Two fields are not
+/// Apache's: with `asMaster` the caller takes this broker for the master, and with `isRepeated` it has sent the change
+/// before.
 pub(super) fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, connection, request, user, .. } = *call;
     let (state, caller) = (Arc::clone(&front.state), call.caller());

@@ -10,7 +10,8 @@ use rocketmq_remoting::task::spawn;
 use super::context::Call;
 use super::deferred::respond_when_written;
 
-/// In a change that another node has passed on: whether its caller is a super user. It can only lower the rights of the signer.
+/// In a change that another node has passed on: whether its caller is a super user. It can only lower the rights of the
+/// signer.
 pub(super) const BY_SUPER_USER: &str = "bySuperUser";
 /// The header fields of the changes.
 const FIELDS: [&str; 6] = ["username", "subject", "policyType", "resource", "set", "isRepeated"];
@@ -22,8 +23,9 @@ pub(super) fn is_by_super_user(call: &Call<'_>) -> bool {
         || is_signed_by_one && call.request.ext.get(BY_SUPER_USER) != Some("false")
 }
 
-/// Passes a change, which this node has authorized, on to the keeper's master, and responds with its refusal. After a success it writes
-/// `line` to the audit log, because the master's own names only this node, and calls `then` once the change applies here.
+/// Passes a change, which this node has authorized, on to the keeper's master, and responds with its refusal. After a
+/// success it writes `line` to the audit log, because the master's own names only this node, and calls `then` once the
+/// change applies here.
 pub(super) fn pass_on(call: &Call<'_>, line: AuditLine, then: Written) -> Handled {
     let Call { front, connection, request, .. } = *call;
     if request.ext.get(BY_SUPER_USER).is_some() {

@@ -49,4 +49,5 @@ mod session_quotas;
 mod shared_send;
 mod slow_reads;
 mod snapshots;
+mod state_copies;
 mod table;

@@ -29,8 +29,8 @@ pub(super) fn supersede(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_empty(request, out)
 }
 
-/// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion`, the deletions
-/// and the parts with users are for slaves of earlier releases.
+/// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion`, the
+/// deletions and the parts with users are for slaves of earlier releases.
 pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, out, user, .. }: Call<'_>) -> Handled {
     let access = &front.access;
     // These parts have the messages of all topics, so they take what copying the log does.

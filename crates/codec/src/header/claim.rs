@@ -10,8 +10,8 @@ pub const CLUSTER_ID_FIELD: &str = "clusterId";
 pub const CONTROLLERS_FIELD: &str = "controllerAddr";
 
 headers! {
-    /// In the responses to a [`StoreClaim`] from a controller that shares its process with a broker: that broker's replica group, which
-    /// keeps the users, quotas and settings of the cluster.
+    /// In the responses to a [`StoreClaim`] from a controller that shares its process with a broker: that broker's
+    /// replica group, which keeps the users, quotas and settings of the cluster.
     pub struct KeeperHeader<'a> {
         /// The group's name. It is empty while that broker starts.
         keeper: Cow<'a, str> = "keeper",

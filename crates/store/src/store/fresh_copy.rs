@@ -1,5 +1,5 @@
-//! `freshCopy.json`: this replica has given up its log, and copies its master's from the start. While the file exists, the
-//! store lacks messages although its log looks like that of any replica that is behind.
+//! `freshCopy.json`: this replica has given up its log, and copies its master's from the start. While the file exists,
+//! the store lacks messages although its log looks like that of any replica that is behind.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -89,8 +89,8 @@ impl MessageStore {
         self.fresh_copy.get().map(|record| self.old_files_of(&record).folders()).unwrap_or_default()
     }
 
-    /// Durably decides on a fresh copy, for a log that equals the master's up to `common_end`. Nothing may be appended until
-    /// [`make_room_for_fresh_copy`](Self::make_room_for_fresh_copy) has succeeded.
+    /// Durably decides on a fresh copy, for a log that equals the master's up to `common_end`. Nothing may be appended
+    /// until [`make_room_for_fresh_copy`](Self::make_room_for_fresh_copy) has succeeded.
     pub fn begin_fresh_copy(&self, common_end: i64, tail: Tail, now_ms: i64) -> Result<(), StoreError> {
         let record = match self.fresh_copy.get() {
             // An unfinished copy has nothing of its own, and the files from before it stay.
@@ -101,8 +101,8 @@ impl MessageStore {
         self.fresh_copy.set(record)
     }
 
-    /// Keeps the old files, and then has `discard` empty the log. It continues after a crash, and does nothing if no fresh copy
-    /// waits for it.
+    /// Keeps the old files, and then has `discard` empty the log. It continues after a crash, and does nothing if no
+    /// fresh copy waits for it.
     pub fn make_room_for_fresh_copy<E: From<StoreError>>(
         &self,
         discard: impl FnOnce() -> Result<(), E>,
@@ -123,7 +123,8 @@ impl MessageStore {
         debug_assert_eq!(record.stage, Stage::Copying);
         self.flush().map_err(|error| StoreError::Poisoned { reason: error.to_string() })?;
         let old_files = self.old_files_of(&record);
-        // A master with less than both once had has lost data meanwhile, and the old files may be all that is left of it.
+        // A master with less than both once had has lost data meanwhile, and the old files may be all that is left of
+        // it.
         if self.max_physical_offset() >= record.common_end {
             old_files.remove((record.tail == Tail::Kept).then_some(record.common_end))?;
         }

@@ -7,8 +7,9 @@ use rocketmq_codec::Refusal;
 
 use super::background::in_background;
 use super::catalog::Edit;
+use super::refusal::invalid;
 use super::removal::{delete_when_confirmed, delete_when_written, remove_groups, remove_topics};
-use super::topics::{invalid, refuse_system_topic};
+use super::topics::refuse_system_topic;
 use crate::context::Core;
 use crate::limits;
 use crate::meta::versions::Item;

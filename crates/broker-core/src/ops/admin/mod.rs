@@ -10,6 +10,7 @@ pub mod drain;
 pub mod groups;
 mod purged_ids;
 pub mod quotas;
+pub(crate) mod refusal;
 mod removal;
 pub mod reset_offset;
 pub mod retention;

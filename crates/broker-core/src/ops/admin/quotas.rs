@@ -6,7 +6,7 @@ use rocketmq_codec::Refusal;
 
 use super::background::in_background;
 use super::cluster::{edit, when_saved};
-use super::topics::invalid;
+use super::refusal::invalid;
 use crate::context::Core;
 use crate::meta::cluster::ClusterRecord;
 use crate::ops::quotas::sizes::measure;

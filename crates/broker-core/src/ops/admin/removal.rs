@@ -34,7 +34,8 @@ pub(super) fn remove_topics(core: &Arc<Core>, topics: &[String], removed: impl F
     remove_topics_before(core, topics, None, removed, then);
 }
 
-/// As [`remove_topics`]. A topic that turns out to have messages from the log position `spared_from` on keeps those, and its queues.
+/// As [`remove_topics`]. A topic that turns out to have messages from the log position `spared_from` on keeps those,
+/// and its queues.
 pub(super) fn remove_topics_before(
     core: &Arc<Core>,
     topics: &[String],

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::background::in_background;
 use super::purged_ids::{Holders, received};
-use super::topics::invalid;
+use super::refusal::invalid;
 use super::waiting_copies::{self, WaitingCopies};
 use crate::context::Core;
 use crate::error::Attempt;

@@ -70,8 +70,8 @@ pub(super) fn refusal(error: UpdateError) -> Refusal {
     Refusal::new(code, error.to_string())
 }
 
-/// Applies the settings of the cluster that have changed, as [`update`] would. So whichever was set last counts: the cluster's value, this
-/// broker's, or that in `broker.conf`.
+/// Applies the settings of the cluster that have changed, as [`update`] would. So whichever was set last counts: the
+/// cluster's value, this broker's, or that in `broker.conf`.
 pub(super) fn follow(core: &Core, before: &ClusterRecord, after: &ClusterRecord) {
     let (config, live) = (Arc::clone(&core.config()), &core.meta.live_config);
     let (before, after) = (before.settings_of(&config.broker_name), after.settings_of(&config.broker_name));
@@ -106,8 +106,8 @@ pub(super) fn follow(core: &Core, before: &ClusterRecord, after: &ClusterRecord)
     }
 }
 
-/// A standby that was started with a longer retention than the keeper has it on purpose, and must not delete what it was meant to keep.
-/// `None` stands for that value.
+/// A standby that was started with a longer retention than the keeper has it on purpose, and must not delete what it
+/// was meant to keep. `None` stands for that value.
 fn retention_of_standby(core: &Core, setting: &ClusterSetting) -> Option<String> {
     match core.meta.live_config.check(&setting.key, None) {
         Ok((_, own)) if own != setting.instead_of && keeps_as_much(&own, setting) => None,

@@ -4,10 +4,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use rocketmq_auth::Resource;
+use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{TopicConfig, TopicQueueMappingDetail};
-use rocketmq_codec::{Refusal, response_code};
 
 use super::catalog::{Edit, has_messages_from};
+use super::refusal::invalid;
 use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::meta::attributes::MESSAGE_TYPE;
@@ -169,8 +170,4 @@ pub(super) fn refuse_system_topic(core: &Core, topic: &str) -> Result<(), Refusa
         return Err(invalid(format!("The topic[{topic}] is conflict with system topic.")));
     }
     Ok(())
-}
-
-pub(crate) fn invalid(remark: String) -> Refusal {
-    Refusal::new(response_code::INVALID_PARAMETER, remark)
 }

@@ -12,7 +12,7 @@ use rocketmq_codec::{Refusal, response_code};
 
 use self::firing::fire_due;
 use self::message::{check_properties, check_sendable};
-use super::admin::topics::invalid;
+use super::admin::refusal::invalid;
 use crate::context::Core;
 use crate::meta::creators::Kind;
 use crate::meta::schedules::{CatchUp, Definition, Schedule};

@@ -18,7 +18,8 @@ use rocketmq_remoting::{Client, OwnedCommand};
 use rocketmq_store::StoreError;
 use tokio::task::JoinSet;
 
-use crate::cluster::node::{Attempt, Failure, Node, parsed, successful};
+use crate::cluster::calls::{Attempt, Failure, parsed, successful};
+use crate::cluster::node::Node;
 use crate::cluster::store_identity;
 
 /// More than a cluster can have.

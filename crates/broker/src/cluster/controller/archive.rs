@@ -5,7 +5,8 @@ use std::time::Duration;
 use rocketmq_broker_core::role::repair::Wanted;
 
 use super::api::ControllerApi;
-use crate::cluster::node::{Attempt, Node, Retry};
+use crate::cluster::calls::Attempt;
+use crate::cluster::node::{Node, Retry};
 use crate::cluster::peers::Peers;
 use crate::cluster::slave::archive::copy_objects;
 

@@ -7,7 +7,8 @@ use rocketmq_codec::header::{CLOCK_VERDICT_FIELD, ClockReading, ClockVerdict, Re
 use rocketmq_codec::{EncodeHeader, FrameWriter};
 use rocketmq_remoting::OwnedCommand;
 
-use crate::cluster::node::{Node, parsed};
+use crate::cluster::calls::parsed;
+use crate::cluster::node::Node;
 
 /// How soon a comparison that is not finished is repeated.
 const REPEAT_AFTER: Duration = Duration::from_millis(100);

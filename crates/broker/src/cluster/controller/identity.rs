@@ -6,7 +6,7 @@ use rocketmq_codec::response_code;
 use rocketmq_store::config_file::ConfigFile;
 
 use super::api::ControllerApi;
-use crate::cluster::node::{Attempt, parsed, successful};
+use crate::cluster::calls::{Attempt, parsed, successful};
 use crate::cluster::store_identity::{REPLICA_FILE, file, text_of};
 
 /// Replicas that start together apply for the same id. Up to this many get theirs without a pause.

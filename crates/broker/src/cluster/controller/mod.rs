@@ -24,7 +24,8 @@ use rocketmq_remoting::OwnedCommand;
 use rocketmq_store::RunFile;
 use tokio::sync::{Notify, watch};
 
-use super::node::{Attempt, Node, Retry, parsed, successful};
+use super::calls::{Attempt, parsed, successful};
+use super::node::{Node, Retry};
 use super::slave::follow;
 use super::state::NamedKeeper;
 use api::ControllerApi;

@@ -6,8 +6,9 @@ use rocketmq_codec::{Command, frame_length};
 use rocketmq_remoting::ByteStream;
 use tokio::net::TcpStream;
 
+use crate::cluster::calls::Attempt;
 use crate::cluster::frames::{GREETING, take};
-use crate::cluster::node::{Attempt, Node};
+use crate::cluster::node::Node;
 
 const MAX_GREETING_BYTES: usize = 4096;
 

@@ -9,8 +9,9 @@ use rocketmq_env::sleep;
 use rocketmq_remoting::ByteStream;
 use rocketmq_store::Epoch;
 
+use crate::cluster::calls::Attempt;
 use crate::cluster::frames::{Header, MAX_BODY_BYTES, MasterHandshake, SlaveHandshake, take_report};
-use crate::cluster::node::{Attempt, Node, SILENT};
+use crate::cluster::node::{Node, SILENT};
 
 const NOT_MASTER: &str = "this broker is not the master";
 const DELETED: &str = "retention has deleted the part of the log that it needs, so it has to copy the log anew";

@@ -1,6 +1,6 @@
-//! Tells the controllers of a former cluster that it has been taken over, as soon as each can be reached. Then it tells the brokers
-//! that they name, because the master of a further set of nodes outlives its controllers. Every node does that by the cluster's state, so
-//! it does not depend on the one that has taken over.
+//! Tells the controllers of a former cluster that it has been taken over, as soon as each can be reached. Then it tells
+//! the brokers that they name, because the master of a further set of nodes outlives its controllers. Every node does
+//! that by the cluster's state, so it does not depend on the one that has taken over.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +17,8 @@ use rocketmq_codec::response_code::SYSTEM_BUSY;
 use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
 
-use crate::cluster::node::{Node, successful};
+use crate::cluster::calls::successful;
+use crate::cluster::node::Node;
 use crate::fields::Fields;
 
 /// Shorter than the time in which nodes that start elect a master.
@@ -36,8 +37,8 @@ fn untold_of(take_over: &TakeOver) -> impl Iterator<Item = Former> {
     take_over.controllers.iter().map(former)
 }
 
-/// A store that was taken out of its site may return to the former cluster, if the take-over was a mistake. So the state counts only in
-/// a store that `has_taken_over` itself, or belongs to another cluster.
+/// A store that was taken out of its site may return to the former cluster, if the take-over was a mistake. So the
+/// state counts only in a store that `has_taken_over` itself, or belongs to another cluster.
 fn untold(node: &Node, has_taken_over: bool) -> BTreeSet<Former> {
     let own = node.core.meta.cluster_id.lock().clone();
     let is_former = |it: &&TakeOver| own.as_ref().map_or(has_taken_over, |own| *own != it.cluster_id);

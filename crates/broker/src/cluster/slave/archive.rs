@@ -10,7 +10,8 @@ use rocketmq_store::{IncomingObject, MessageStore, ObjectDescription, ObjectName
 use tokio::sync::Notify;
 
 use super::master_api::MasterApi;
-use crate::cluster::node::{Attempt, Failure, Node, Retry};
+use crate::cluster::calls::{Attempt, Failure};
+use crate::cluster::node::{Node, Retry};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const NEED_CHECK_INTERVAL: Duration = Duration::from_millis(250);

@@ -10,8 +10,9 @@ use rocketmq_store::{Epoch, EpochFile, StoreError, Tail, common_end};
 use super::master_api::MasterApi;
 use super::receiver::{AHEAD, DELETED, Receiver, START_ANEW};
 use super::tables::Snapshot;
+use crate::cluster::calls::Attempt;
 use crate::cluster::frames::{MasterHandshake, SlaveHandshake};
-use crate::cluster::node::{Attempt, Node};
+use crate::cluster::node::Node;
 
 const COMPARED_BYTES: i64 = 16 * 1024;
 

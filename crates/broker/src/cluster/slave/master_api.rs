@@ -7,8 +7,9 @@ use rocketmq_codec::{Head, json};
 use rocketmq_remoting::{Client, OwnedCommand};
 use serde::de::DeserializeOwned;
 
+use crate::cluster::calls::{Attempt, parsed, successful};
 use crate::cluster::frames::GREETING;
-use crate::cluster::node::{Attempt, Node, parsed, successful};
+use crate::cluster::node::Node;
 use crate::fields::Fields;
 
 const TIMEOUT: Duration = Duration::from_secs(10);

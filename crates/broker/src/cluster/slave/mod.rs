@@ -14,7 +14,8 @@ use rocketmq_broker_core::role::gate::{Gate, Verdict};
 use rocketmq_log::with_causes;
 use tokio::sync::watch;
 
-use super::node::{Attempt, Node, Retry};
+use super::calls::Attempt;
+use super::node::{Node, Retry};
 use archive::ArchiveCopy;
 use history::open_link;
 use master_api::MasterApi;

@@ -17,7 +17,8 @@ use rocketmq_codec::{json, response_code};
 
 use super::master_api::MasterApi;
 use super::state::fetch_state;
-use crate::cluster::node::{Attempt, Node, parsed, successful};
+use crate::cluster::calls::{Attempt, parsed, successful};
+use crate::cluster::node::Node;
 
 #[derive(Default)]
 pub(super) struct Polling {

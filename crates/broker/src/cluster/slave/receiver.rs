@@ -7,8 +7,9 @@ use rocketmq_env::{Sleep, sleep};
 use rocketmq_remoting::ByteStream;
 use rocketmq_store::Epoch;
 
+use crate::cluster::calls::{Attempt, Failure};
 use crate::cluster::frames::{Header, write_report};
-use crate::cluster::node::{Attempt, Failure, Node, SILENT};
+use crate::cluster::node::{Node, SILENT};
 
 const READ_BYTES: usize = 1024 * 1024;
 pub(super) const AHEAD: &str = "this slave has diverged: its log is longer than the master's";

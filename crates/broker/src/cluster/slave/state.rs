@@ -1,9 +1,11 @@
-//! A slave's part in the [cluster's state](crate::cluster::state). The change log only names its changes, so that no secret is in it.
+//! A slave's part in the [cluster's state](crate::cluster::state). The change log only names its changes, so that no
+//! secret is in it.
 
 use rocketmq_broker_core::role::slave::Named;
 
 use super::master_api::MasterApi;
-use crate::cluster::node::{Attempt, Node};
+use crate::cluster::calls::Attempt;
+use crate::cluster::node::Node;
 
 /// The users of a node are those of its first replica group.
 pub(super) fn copies_users(node: &Node, api: &MasterApi) -> bool {

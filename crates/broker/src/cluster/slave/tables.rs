@@ -15,7 +15,8 @@ use rocketmq_store::EpochFile;
 use super::master_api::MasterApi;
 use super::polling::{Polling, poll_progress};
 use super::state::{copies_users, fetch_state};
-use crate::cluster::node::{Attempt, Node, Retry};
+use crate::cluster::calls::Attempt;
+use crate::cluster::node::{Node, Retry};
 use crate::cluster::state::Link;
 
 /// An earlier release reports in one small response that nothing has changed; Apache's sends all tables each time.

@@ -1,5 +1,5 @@
-//! When a node of a cluster begins to serve clients: a new one once it has the state, and one that returns once it has fetched the
-//! state or has tried for a moment.
+//! When a node of a cluster begins to serve clients: a new one once it has the state, and one that returns once it has
+//! fetched the state or has tried for a moment.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use rocketmq_broker_core::ops::admin::cluster;
 use rocketmq_env::sleep;
 
 use super::ClusterState;
-use crate::cluster::node::Attempt;
+use crate::cluster::calls::Attempt;
 
 /// Long enough for the keeper's election when a whole cluster starts.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -48,8 +48,8 @@ impl ClusterState {
         }
     }
 
-    /// Runs before `core`, one of this node's brokers, becomes a master. The election may come long after the start, and then the
-    /// keeper may have returned too.
+    /// Runs before `core`, one of this node's brokers, becomes a master. The election may come long after the start,
+    /// and then the keeper may have returned too.
     pub(in crate::cluster) async fn prepare_to_lead(self: &Arc<Self>, core: &Arc<Core>) -> Attempt {
         let is_first = Arc::ptr_eq(core, &self.core);
         if is_first && self.has_to_join() {

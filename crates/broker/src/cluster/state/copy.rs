@@ -14,7 +14,7 @@ use super::ClusterState;
 use super::protocol::{
     DIGESTS, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask, is_member, origin_of, timeout_of,
 };
-use crate::cluster::node::{Attempt, parsed};
+use crate::cluster::calls::{Attempt, parsed};
 
 /// How a node has come to a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,8 +54,8 @@ impl ClusterState {
         Ok(response)
     }
 
-    /// Makes this node's state that of which the keeper has given these `digests`, or a later one. A master without authentication has
-    /// no digest of users, and one of an earlier release none of the rest.
+    /// Makes this node's state that of which the keeper has given these `digests`, or a later one. A master without
+    /// authentication has no digest of users, and one of an earlier release none of the rest.
     pub(super) async fn copy(self: &Arc<Self>, source: &Source<'_>, digests: &OwnedCommand) -> Attempt {
         // The keeper has lost its record of this set, and so of what the set keeps. The set's master tells it again.
         if self.is_in_further_set() && !is_member(digests) {
@@ -172,8 +172,8 @@ impl ClusterState {
         *mirrored = others.iter().map(|core| cluster::version(core)).chain([version]).collect();
     }
 
-    /// Keeps a replica without authentication out of a cluster with users, whose messages it would give to anybody. One that has been
-    /// in the cluster goes on, so that authentication can be turned on node by node.
+    /// Keeps a replica without authentication out of a cluster with users, whose messages it would give to anybody. One
+    /// that has been in the cluster goes on, so that authentication can be turned on node by node.
     pub(in crate::cluster) fn check_may_get_users(&self, replica: &CoreParts) -> Attempt {
         let is_new = replica.epochs.as_ref().is_some_and(|file| file.up_to(i64::MAX).is_empty());
         if is_new && !self.access.config().authentication_enabled {

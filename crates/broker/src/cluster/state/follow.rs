@@ -1,5 +1,5 @@
-//! When a node fetches the state, and from whom: once a second over any chain of links that works, and as a slave of the keeper
-//! before it acknowledges the record of a change.
+//! When a node fetches the state, and from whom: once a second over any chain of links that works, and as a slave of
+//! the keeper before it acknowledges the record of a change.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,9 +17,8 @@ use rocketmq_remoting::{Client, OwnedCommand};
 use super::ClusterState;
 use super::copy::{Path, Source};
 use super::protocol::{DIGESTS, is_member};
+use crate::cluster::calls::{Attempt, replicas_at};
 use crate::cluster::master_location::Place;
-use crate::cluster::node::Attempt;
-use crate::cluster::peers::replicas_at;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Between the rounds of a node that keeps clients waiting.
@@ -139,8 +138,8 @@ impl ClusterState {
         Some((address, digests))
     }
 
-    /// Whether this node may take the state from this master. It never takes it from one that is known to be replaced. A master that
-    /// was replaced while it could not reach the controllers finds its successor here.
+    /// Whether this node may take the state from this master. It never takes it from one that is known to be replaced.
+    /// A master that was replaced while it could not reach the controllers finds its successor here.
     pub(super) fn accepts(&self, origin: &Origin, is_member: bool, path: Path) -> bool {
         if origin.cluster != self.cluster() && path == Path::Any || origin.epoch < self.followed_epoch(&origin.group) {
             return false;
@@ -177,8 +176,8 @@ impl ClusterState {
         }
     }
 
-    /// Waits for a moment until `is_done` holds, or a round that has begun after this call has succeeded. Returns whether it has come
-    /// to that.
+    /// Waits for a moment until `is_done` holds, or a round that has begun after this call has succeeded. Returns
+    /// whether it has come to that.
     pub(super) async fn wait_for_round<F: Future<Output = bool>>(
         &self,
         min_epoch: i32,
@@ -202,7 +201,8 @@ impl ClusterState {
         }
     }
 
-    /// Gives this node's brokers the state, and waits for a moment until clients can get the routes that follow from it.
+    /// Gives this node's brokers the state, and waits for a moment until clients can get the routes that follow from
+    /// it.
     pub(super) async fn spread(&self) {
         self.mirror();
         let clock = self.core.connection_clock();

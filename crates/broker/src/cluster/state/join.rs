@@ -1,5 +1,5 @@
-//! A further set begins to follow the keeper. A new one takes the cluster's state as it is. One of an earlier release has its own, and
-//! first has the keeper record where that differs.
+//! A further set begins to follow the keeper. A new one takes the cluster's state as it is. One of an earlier release
+//! has its own, and first has the keeper record where that differs.
 
 use std::sync::Arc;
 
@@ -17,16 +17,15 @@ use super::ClusterState;
 use super::copy::{Path, Source};
 use super::protocol::{COMPARE, DIGEST_TIMEOUT, DIGESTS, PART, SET, ask, is_member, origin_of, timeout_of};
 use super::serve::KEEPER;
-use crate::cluster::node::{Attempt, successful};
-use crate::cluster::peers::replicas_at;
+use crate::cluster::calls::{Attempt, replicas_at, successful};
 use crate::fields::Fields;
 
 /// The field of request 21055 that names the set of which the body is a page of users.
 pub(crate) const USERS_OF: &str = "usersOf";
 
 impl ClusterState {
-    /// Whether this node belongs to a further set that does not follow the keeper yet. Controllers without a broker of their own, and
-    /// those of earlier releases, name no keeper.
+    /// Whether this node belongs to a further set that does not follow the keeper yet. Controllers without a broker of
+    /// their own, and those of earlier releases, name no keeper.
     pub(super) fn has_to_join(&self) -> bool {
         let has_other_keeper = self.named.lock().as_ref().is_some_and(|named| named.group != self.own_group());
         has_other_keeper && self.core.config().placement.founders > 0 && !self.is_in_further_set()

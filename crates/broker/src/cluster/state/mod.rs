@@ -1,8 +1,9 @@
 //! The state of the cluster: users, policies, quotas, settings and take-overs.
 //!
-//! The master of one replica group, the keeper, changes it. That is the first group of the first set of nodes. Every other node
-//! fetches it from there, whether it is a slave, a standby or a node of a further set, and its other replica groups mirror its first.
-//! Nodes pass requests on to the keeper's master and never respond from their own copy, so that master's epoch orders all responses.
+//! The master of one replica group, the keeper, changes it. That is the first group of the first set of nodes. Every
+//! other node fetches it from there, whether it is a slave, a standby or a node of a further set, and its other replica
+//! groups mirror its first. Nodes pass requests on to the keeper's master and never respond from their own copy, so
+//! that master's epoch orders all responses.
 
 mod admission;
 mod copy;
@@ -28,8 +29,8 @@ use rocketmq_codec::request_code::CHANGE_CLUSTER_STATE;
 use rocketmq_remoting::{Client, OwnedCommand};
 use tokio::sync::{Notify, RwLock, watch};
 
+use super::calls::{Attempt, successful};
 use super::master_location::{MasterLocation, Place};
-use super::node::{Attempt, successful};
 use crate::fields::Fields;
 pub(super) use follow::Link;
 pub(crate) use join::USERS_OF;
@@ -67,7 +68,8 @@ pub(crate) struct ClusterState {
     link: Mutex<Option<follow::Master>>,
     /// Whether the node has had the keeper's state since its start.
     has_fetched: watch::Sender<bool>,
-    /// Held for writing while a set of an earlier release tells the keeper its own state, and for reading during a change of that.
+    /// Held for writing while a set of an earlier release tells the keeper its own state, and for reading during a
+    /// change of that.
     joining: RwLock<()>,
     wake: Notify,
     rounds_started: AtomicU64,

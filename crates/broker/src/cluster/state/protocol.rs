@@ -1,4 +1,5 @@
-//! The requests for the state. They are requests for the list of users with the field [`PART`], which Apache's broker ignores.
+//! The requests for the state. They are requests for the list of users with the field [`PART`], which Apache's broker
+//! ignores.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use rocketmq_broker_core::meta::cluster::Origin;
 use rocketmq_codec::request_code::AUTH_LIST_USER;
 use rocketmq_remoting::{Client, OwnedCommand};
 
-use crate::cluster::node::{Attempt, parsed, successful};
+use crate::cluster::calls::{Attempt, parsed, successful};
 use crate::fields::Fields;
 
 /// The field that asks for one of the parts below.

@@ -1,5 +1,5 @@
-//! Changes of the cluster's state that one node passes on to another. Tools send a change to every master, so the keeper gets it
-//! several times.
+//! Changes of the cluster's state that one node passes on to another. Tools send a change to every master, so the
+//! keeper gets it several times.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
 
 use super::ClusterState;
-use crate::cluster::peers::replicas_at;
+use crate::cluster::calls::replicas_at;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(16);

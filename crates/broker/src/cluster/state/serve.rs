@@ -11,7 +11,7 @@ use super::ClusterState;
 use super::protocol::{
     COMPARE, DIGESTS, IS_MEMBER, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask, timeout_of,
 };
-use crate::cluster::node::{Attempt, parsed};
+use crate::cluster::calls::{Attempt, parsed};
 
 /// In the response to [`COMPARE`], the replica group whose state the node has.
 pub(super) const KEEPER: &str = "keeper";
@@ -110,7 +110,8 @@ impl ClusterState {
         Ok(Response { fields: response.ext, body: response.body })
     }
 
-    /// Whether this node has the state of which the master of `epoch` gave the digests, or a later one. It tries to get it first.
+    /// Whether this node has the state of which the master of `epoch` gave the digests, or a later one. It tries to get
+    /// it first.
     async fn compare(&self, request: &OwnedCommand) -> Response {
         let epoch = parsed(request, "epoch").unwrap_or(0);
         let has_state = || async {

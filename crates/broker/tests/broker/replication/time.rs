@@ -74,12 +74,16 @@ fn a_name_server_that_closes_the_connection_is_asked_at_once_whether_it_knows_th
     let (address, (probed, probes)) = (listener.local_addr().unwrap(), std::sync::mpsc::channel());
     std::thread::spawn(move || {
         for mut peer in listener.incoming().map_while(Result::ok).map(Peer::over) {
-            while let Some(request) = peer.try_receive() {
-                peer.answer(&request, SUCCESS, &[], b"{\"table\":{}}");
-                if request.code == QUERY_DATA_VERSION && probed.send(()).is_ok() {
-                    break;
+            let probed = probed.clone();
+            // The broker lists the other nodes on a second connection.
+            std::thread::spawn(move || {
+                while let Some(request) = peer.try_receive() {
+                    peer.answer(&request, SUCCESS, &[], b"{\"table\":{}}");
+                    if request.code == QUERY_DATA_VERSION && probed.send(()).is_ok() {
+                        break;
+                    }
                 }
-            }
+            });
         }
     });
     let _running = master(&format!("namesrvAddr={address}"));

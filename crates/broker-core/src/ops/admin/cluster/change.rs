@@ -12,8 +12,8 @@ use crate::limits;
 use crate::meta::cluster::{ClusterRecord, ClusterSetting, FurtherSet, TakeOver};
 use crate::meta::journal::Key;
 use crate::meta::quotas::QuotaTable;
+use crate::ops::admin::refusal::invalid;
 use crate::ops::admin::settings;
-use crate::ops::admin::topics::invalid;
 use crate::persist::Written;
 use crate::quota::Subject;
 

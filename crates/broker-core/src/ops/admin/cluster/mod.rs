@@ -1,5 +1,5 @@
-//! The core's part in the state of the cluster: its [record](ClusterRecord) and the quotas. The keeper [changes](change) them, and all
-//! other brokers [adopt] them.
+//! The core's part in the state of the cluster: its [record](ClusterRecord) and the quotas. The keeper
+//! [changes](change) them, and all other brokers [adopt] them.
 
 mod change;
 
@@ -44,8 +44,8 @@ impl SharedState {
         self
     }
 
-    /// Bytes that are equal on all brokers that have this state, whichever set they are in. A change of a quota in which a set differs
-    /// shows in the record's count of changes.
+    /// Bytes that are equal on all brokers that have this state, whichever set they are in. A change of a quota in
+    /// which a set differs shows in the record's count of changes.
     pub fn into_common_bytes(mut self) -> Vec<u8> {
         let differing: BTreeSet<_> = self.record.sets.values().flat_map(|set| set.quotas.keys()).collect();
         self.quotas.retain(|subject, _| !differing.contains(subject));
@@ -85,8 +85,8 @@ pub fn note_take_over(core: &Core, take_over: &TakeOver) {
     core.meta.cluster.changed();
 }
 
-/// Makes the keeper's state this broker's. A state that was requested at an earlier [`version`] may be older than what has come since,
-/// and is not adopted. Returns whether it was.
+/// Makes the keeper's state this broker's. A state that was requested at an earlier [`version`] may be older than what
+/// has come since, and is not adopted. Returns whether it was.
 pub fn adopt(core: &Core, SharedState { record, quotas }: SharedState, requested_at: Option<u64>) -> bool {
     let mut copy = core.meta.cluster.lock();
     if requested_at.is_some_and(|version| version != copy.updates + core.meta.quotas.generation()) {
@@ -117,7 +117,8 @@ fn after_success(then: Written, wait: impl FnOnce(Written) + Send + 'static) -> 
     })
 }
 
-/// Whether the name servers have the routes that follow from the cluster's settings, such as those of a read-only broker.
+/// Whether the name servers have the routes that follow from the cluster's settings, such as those of a read-only
+/// broker.
 pub fn is_routed(core: &Core) -> bool {
     core.meta.cluster.unrouted.load(Ordering::Acquire) == 0
 }
