@@ -10,12 +10,16 @@ use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
 
 use super::ClusterState;
+use super::protocol::{DIGEST_TIMEOUT, DIGESTS, PART, ask};
 use crate::cluster::calls::replicas_at;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(16);
 /// A name server that has just started, or is cut off itself, lists too few nodes.
 const KEPT: Duration = Duration::from_secs(600);
+
+/// As many brokers as a name server takes.
+const MAX_RELAYS: usize = 10_000;
 
 /// Their addresses, each with the uptime at which it was last listed.
 pub(super) type Relays = BTreeMap<String, Duration>;
@@ -27,6 +31,7 @@ impl ClusterState {
         let mut listed_groups = Vec::new();
         let mut pause = INTERVAL;
         let mut due = Duration::ZERO;
+        let mut has_fetched = self.has_fetched.subscribe();
         while self.core.config().replication.controller_mode {
             let mut groups = cluster::with_record(&self.core, |record| record.sets.keys().cloned().collect::<Vec<_>>());
             groups.push(self.keeper());
@@ -37,7 +42,11 @@ impl ClusterState {
                 due = clock.uptime() + pause;
                 listed_groups = groups;
             }
-            sleep(clock, INTERVAL).await;
+            tokio::select! {
+                () = sleep(clock, INTERVAL) => {}
+                // Only now a new node knows the other sets.
+                Ok(()) = has_fetched.changed() => due = Duration::ZERO,
+            }
         }
     }
 
@@ -45,12 +54,28 @@ impl ClusterState {
     async fn add_relays(&self, client: &Client, groups: &[String]) -> bool {
         let name_servers = self.core.config().namesrv_addrs.clone();
         let lists = join_all(name_servers.iter().map(|address| replicas_at(client, address, groups))).await;
+        let mut new = Vec::new();
+        for address in lists.into_iter().flatten().flatten() {
+            if self.note_relay(&address) {
+                new.push(address);
+            }
+        }
         let now = self.core.connection_clock().uptime();
+        self.relays.lock().retain(|_, listed_at| now < *listed_at + KEPT);
+        // Of two nodes the later one knows the other first. Its request makes it known there, whatever the response.
+        let own = self.own_address();
+        let fields = [(PART, DIGESTS), ("via", &*own)];
+        let others = new.iter().filter(|address| **address != own);
+        join_all(others.map(|address| ask(client, address, &fields, DIGEST_TIMEOUT))).await;
+        !new.is_empty()
+    }
+
+    /// Returns whether it is new.
+    pub(super) fn note_relay(&self, address: &str) -> bool {
         let mut relays = self.relays.lock();
-        let known = relays.len();
-        relays.extend(lists.into_iter().flatten().flatten().map(|address| (address, now)));
-        let has_grown = relays.len() > known;
-        relays.retain(|_, listed_at| now < *listed_at + KEPT);
-        has_grown
+        if relays.len() >= MAX_RELAYS && !relays.contains_key(address) {
+            return false;
+        }
+        relays.insert(address.to_owned(), self.core.connection_clock().uptime()).is_none()
     }
 }

@@ -46,6 +46,12 @@ impl ClusterState {
         if ![DIGESTS, PAGE, SHARED].contains(&part) {
             return Err("this broker does not know that part of the cluster's state".into());
         }
+        // This node signs what it sends to a relay, so only a node may name one.
+        if user.as_ref().is_some_and(|user| user.is_node())
+            && let Some(sender) = request.ext_field("via").and_then(|via| via.rsplit(';').next())
+        {
+            self.note_relay(sender);
+        }
         if !self.is_current_keeper() {
             return self.relay(request, part).await;
         }
