@@ -105,6 +105,9 @@ it('a setting of the cluster reaches replaced nodes, further groups and standbys
   assert.equal(await retentionAt(admin, standby!.address), '720 cluster')
   assert.equal(await retentionAt(admin, archive!.address), '2160 broker')
 
+  await admin.cluster.updateSettings({ transactionCheckMax: '9' }, { broker: 'broker-a' })
+  assert.equal((await admin.brokers.config(standby!.address))['transactionCheckMax'], '15')
+
   const [replaced, own] = site.nodes
   await replaced!.stop()
   rmSync(replaced!.dataDir, { recursive: true })

@@ -37,7 +37,7 @@ export class ClusterAdmin {
    * Apache's brokers, and a cluster that is not wholly upgraded to this release, get the change one by one, as far as
    * they are registered.
    *
-   * @param options `broker` limits it to the replicas with that name
+   * @param options `broker` limits it to the replicas with that name, without standbys
    * @throws InvalidArgumentError or BrokerError for a name or value that a broker does not accept
    * @throws NotSupportedError for `null` on Apache's brokers and earlier releases
    */

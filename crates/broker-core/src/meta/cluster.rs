@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::live_config::LiveConfig;
 use super::quotas::QuotaTable;
+use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::persist::table_file::TableFile;
 use crate::persist::{Table, Written};
@@ -18,7 +19,7 @@ use crate::persist::{Table, Written};
 /// Beyond this many the oldest are forgotten. A take-over has one for each replica group.
 const MAX_TAKE_OVERS: usize = 1_000;
 
-/// A setting for all brokers, or for all replicas of one.
+/// A setting for all brokers, or for the replicas of one that can be elected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterSetting {
@@ -82,10 +83,13 @@ impl ClusterRecord {
         }
     }
 
-    /// The settings that apply to a broker, by key. One for its name comes before one for all.
-    pub(crate) fn settings_of(&self, broker_name: &str) -> BTreeMap<&str, &ClusterSetting> {
+    /// The settings that apply to a broker, by key. One for its name comes first, but leaves standbys out.
+    pub(crate) fn settings_of(&self, config: &BrokerConfig) -> BTreeMap<&str, &ClusterSetting> {
         let for_all = self.settings.iter().filter(|setting| setting.broker.is_none());
-        let own = self.settings.iter().filter(|setting| setting.broker.as_deref() == Some(broker_name));
+        let own = self
+            .settings
+            .iter()
+            .filter(|setting| setting.broker.as_ref() == Some(&config.broker_name) && !config.replication.is_learner);
         for_all.chain(own).map(|setting| (&*setting.key, setting)).collect()
     }
 }

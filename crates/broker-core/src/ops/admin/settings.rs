@@ -36,7 +36,7 @@ pub fn sources(core: &Core) -> BTreeMap<String, Source> {
     let (config, live) = (core.config(), &core.meta.live_config);
     let mut sources: BTreeMap<_, _> = config.given.keys().map(|key| (key.clone(), Source::Start)).collect();
     sources.extend(live.own_keys().into_iter().map(|key| (key, Source::Broker)));
-    for (key, setting) in core.meta.cluster.lock().record.settings_of(&config.broker_name) {
+    for (key, setting) in core.meta.cluster.lock().record.settings_of(&config) {
         if live.value(key).as_ref() == Some(&setting.value) {
             sources.insert(key.to_owned(), Source::Cluster);
         }
@@ -74,7 +74,7 @@ pub(super) fn refusal(error: UpdateError) -> Refusal {
 /// cluster's value, this broker's, or that in `broker.conf`.
 pub(super) fn follow(core: &Core, before: &ClusterRecord, after: &ClusterRecord) {
     let (config, live) = (Arc::clone(&core.config()), &core.meta.live_config);
-    let (before, after) = (before.settings_of(&config.broker_name), after.settings_of(&config.broker_name));
+    let (before, after) = (before.settings_of(&config), after.settings_of(&config));
     let own_keys = live.own_keys();
     let mut values = Vec::new();
     for setting in before.values().filter(|it| !after.contains_key(&*it.key) && !own_keys.contains(&it.key)) {
