@@ -14,7 +14,7 @@ const SLOW_FILES = [
   'simulation/groups',
   // They start several node processes or several clusters.
   ...integration('second-site', 'retention-replicas', 'cluster-identity', 'peers', 'lite-archive', 'retry-once'),
-  ...integration('further-set', 'added-groups', 'elections', 'temporary-directory', 'wrong-clock'),
+  ...integration('further-set', 'added-groups', 'elections', 'temporary-directory', 'wrong-clock', 'clocks-in-doubt'),
   ...integration('cluster-state', 'secured-take-over'),
   // They go through many kills, restarts or floods.
   ...integration('grpc-limits', 'changing-group', 'restarts', 'kill-9', 'kill-9-waiting'),

@@ -215,9 +215,17 @@ function sendsOf(
 /** Our replicas compare their clocks. Otherwise a broker does not report its time, only its start time and uptime. */
 function clockOf(
   who: string,
-  { bootTimestamp, runtime, clockErrorSeconds }: Readonly<Record<string, string>>,
+  { bootTimestamp, runtime, clockErrorSeconds, clocksDisagree }: Readonly<Record<string, string>>,
   [fromMs, toMs]: Examined['period']
 ): Finding[] {
+  if (clocksDisagree === 'true') {
+    return [
+      fault(
+        `the clocks of ${who} and another replica disagree, and neither has a majority`,
+        'synchronize them with NTP, or start another replica; until then sends and reads go on, but delayed messages, retries, schedules and expiry wait'
+      )
+    ]
+  }
   const errorMs = Number(clockErrorSeconds ?? 0) * 1_000
   if (errorMs !== 0) {
     const side = errorMs > 0 ? 'ahead of' : 'behind'

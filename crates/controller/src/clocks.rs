@@ -1,4 +1,5 @@
-//! Compares the wall clocks of a group's replicas. The controller's own wall clock has no part in it.
+//! Compares the wall clocks of a group's replicas. The middle one counts, so one wrong clock among three has no effect
+//! however far the other two have drifted apart. The controller's own wall clock has no part in it.
 
 use std::time::Duration;
 
@@ -68,36 +69,21 @@ impl Sample {
         self.at - self.since >= STEADY_AFTER
     }
 
-    /// Between two clocks, one that was confirmed wins. Two that agree win over it.
-    fn weight(&self) -> u32 {
-        2 + u32::from(self.is_confirmed)
-    }
-
     /// Judges the latest reading. `others` has an entry for each other replica that is alive.
     pub(crate) fn judge(&mut self, others: &[PeerClock]) -> ClockVerdict {
         let samples = others.iter().filter_map(|other| other.sample());
         let known: Vec<_> = samples.filter(|other| other.is_current(self.at)).collect();
-        let all = || known.iter().chain([&*self]);
-        let has_majority = |clock: &Self| {
-            let agreeing: u32 = all().filter(|other| other.agrees(clock)).map(Self::weight).sum();
-            2 * agreeing > all().map(Self::weight).sum()
-        };
-        // An older reading may precede a step of all clocks, or a pause of this controller.
-        let is_witness = |other: &Self| other.is_steady() && other.at >= self.since && !other.agrees(self);
         let is_patient = self.at - self.since < PATIENCE;
         let are_all_hidden = !others.is_empty() && others.iter().all(|other| matches!(other, PeerClock::Hidden));
-        let verdict = if known.iter().any(|other| other.agrees(self)) && has_majority(self) {
-            ClockVerdict::Agreed
-        } else if let Some(right) = known.iter().find(|it| self.is_steady() && is_witness(it) && has_majority(it)) {
-            ClockVerdict::Ahead(self.offset_ms.saturating_sub(right.offset_ms))
+        let verdict = if !known.is_empty() {
+            let expects_more = is_patient && known.len() < others.len();
+            self.compare(known, expects_more)
         } else if is_patient {
             ClockVerdict::Pending
         } else if are_all_hidden {
             ClockVerdict::Uncompared
-        } else if known.is_empty() {
-            ClockVerdict::Alone
         } else {
-            ClockVerdict::Disputed
+            ClockVerdict::Alone
         };
         match verdict {
             ClockVerdict::Agreed => self.is_wrong = false,
@@ -105,6 +91,33 @@ impl Sample {
             _ => {}
         }
         verdict
+    }
+
+    /// `clocks` has at least one other clock.
+    fn compare(&self, mut clocks: Vec<Self>, expects_more: bool) -> ClockVerdict {
+        clocks.push(*self);
+        clocks.sort_by_key(|clock| clock.offset_ms);
+        let earlier = clocks[(clocks.len() - 1) / 2];
+        let later = clocks[clocks.len() / 2];
+        // Between two middle clocks that disagree, one that was confirmed wins.
+        let counts = match (earlier.is_confirmed, later.is_confirmed) {
+            _ if earlier.agrees(&later) => Some(if self.agrees(&later) { later } else { earlier }),
+            (true, false) => Some(earlier),
+            (false, true) => Some(later),
+            _ => None,
+        };
+        if counts.is_some_and(|clock| clock.agrees(self)) {
+            return ClockVerdict::Agreed;
+        }
+        let other = counts.unwrap_or(if self.offset_ms >= later.offset_ms { earlier } else { later });
+        // An older reading may precede a step of all clocks, or a pause of this controller.
+        let is_witness = self.is_steady() && other.is_steady() && other.at >= self.since;
+        let lead_ms = self.offset_ms.saturating_sub(other.offset_ms);
+        match counts {
+            Some(_) if is_witness => ClockVerdict::Ahead(lead_ms),
+            None if is_witness && !expects_more => ClockVerdict::Disputed(Some(lead_ms)),
+            _ => ClockVerdict::Pending,
+        }
     }
 }
 
@@ -140,9 +153,24 @@ mod tests {
     fn a_confirmed_clock_wins_against_one_other_but_not_against_two() {
         let mut ahead = read(HOUR_MS, false, &[1, 4]);
         assert_eq!(ahead.judge(&[Read(read(0, true, &[1, 4]))]), Ahead(HOUR_MS));
-        assert_eq!(ahead.judge(&[Read(read(0, false, &[1, 4]))]), Disputed);
-        assert_eq!(read(0, true, &[1, 4]).judge(&[Read(ahead)]), Disputed);
+        assert_eq!(ahead.judge(&[Read(read(0, false, &[1, 4]))]), Disputed(Some(HOUR_MS)));
+        assert_eq!(read(0, true, &[1, 4]).judge(&[Read(ahead)]), Agreed);
         assert_eq!(read(0, true, &[1, 4]).judge(&[Read(ahead); 2]), Ahead(-HOUR_MS));
+    }
+
+    #[test]
+    fn of_three_clocks_that_all_disagree_the_middle_one_counts() {
+        let [mut early, mut middle, mut late] = [0, 7_000, HOUR_MS].map(|error_ms| read(error_ms, false, &[1, 2]));
+        assert_eq!(early.judge(&[Read(middle), Read(late)]), Ahead(-7_000));
+        assert_eq!(middle.judge(&[Read(late), Read(early)]), Agreed);
+        assert_eq!(late.judge(&[Read(early), Read(middle)]), Ahead(HOUR_MS - 7_000));
+    }
+
+    #[test]
+    fn two_clocks_are_in_dispute_only_if_no_third_reading_is_on_its_way() {
+        let ahead = Read(read(HOUR_MS, false, &[1, 2]));
+        assert_eq!(read(0, false, &[1, 2]).judge(&[ahead, Awaited]), Pending);
+        assert_eq!(read(0, false, &[1, 2]).judge(&[ahead]), Disputed(Some(-HOUR_MS)));
     }
 
     #[test]

@@ -9,8 +9,8 @@ use rocketmq_codec::body::{
     BrokerMemberGroup, BrokerReplicasInfo, ElectMasterResponseBody, ReplicaIdentity, ReplicasInfo, SyncStateSet,
 };
 use rocketmq_codec::header::{
-    AlterSyncStateSetRequestHeader, ApplyBrokerIdRequestHeader, CLOCK_VERDICT_FIELD, CLUSTER_ID_FIELD,
-    CONTROLLERS_FIELD, CleanControllerBrokerDataRequestHeader, ClockReading, ClockVerdict, ElectMasterRequestHeader,
+    AlterSyncStateSetRequestHeader, ApplyBrokerIdRequestHeader, CLUSTER_ID_FIELD, CONTROLLERS_FIELD,
+    CleanControllerBrokerDataRequestHeader, ClockReading, ClockVerdict, ElectMasterRequestHeader,
     GetMetaDataResponseHeader, GetNextBrokerIdResponseHeader, Header, MasterHeader,
     RegisterBrokerToControllerRequestHeader,
 };
@@ -55,7 +55,7 @@ impl Response {
     pub(crate) fn send(self, responder: &Responder, cluster: Option<&Consensus>) {
         responder.send(&responder.frame(self.code, self.remark, |frame| {
             self.header.encode(frame);
-            self.clock.inspect(|verdict| frame.ext_str(CLOCK_VERDICT_FIELD, &verdict.to_string()));
+            self.clock.inspect(|verdict| verdict.encode(frame));
             cluster.and_then(|own| own.storage.cluster_id()).inspect(|id| frame.ext_str(CLUSTER_ID_FIELD, id));
             cluster.and_then(Consensus::changed_peers).inspect(|peers| frame.ext_str(CONTROLLERS_FIELD, peers));
             cluster.and_then(Consensus::keeper).inspect(|keeper| keeper.encode(frame));

@@ -8,6 +8,7 @@ use rocketmq_codec::request_code::{DELETE_EXPIRED_COMMITLOG, DRAIN_NODE};
 use rocketmq_env::{Fault, Operation};
 
 use crate::client::{BROKER_PORT, Connection, until};
+use crate::clocks::{BEYOND_RETENTION_MS, Clocks};
 use crate::cluster::Cluster;
 use crate::disk::{Disk, Flip};
 use crate::kernel::network::address;
@@ -15,6 +16,7 @@ use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
 use crate::node::{LEADER_CHANGES, Node};
 use crate::plan::Plan;
+use crate::serving::expect_service;
 
 /// Where the workloads run.
 pub(crate) const CLIENT_HOST: Host = 100;
@@ -48,16 +50,11 @@ const REPLACEABLE: [&str; 9] = [
 ];
 
 const WRONG_CLOCK: &str = "a wrong clock";
-/// The controllers take a clock that is wrong by so little for a right one.
-const TOLERATED_MS: i64 = 4_500;
-const HOUR_MS: i64 = 3_600_000;
-/// The topics keep their messages for a day.
-const BEYOND_RETENTION_MS: i64 = 48 * HOUR_MS;
 
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 23] = [
+const KINDS: [Kind; 26] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -79,7 +76,10 @@ const KINDS: [Kind; 23] = [
     ("a single link", Plan::is_cluster, leave_one_link),
     ("a hand-over", Plan::is_cluster, hand_over),
     ("a drain", Plan::is_plain_cluster, drain),
-    (WRONG_CLOCK, Plan::is_cluster, step_clock),
+    (WRONG_CLOCK, Plan::is_cluster, |faults, host| faults.clocks.step_one(faults.cluster.plan, host)),
+    ("drifted clocks", Plan::is_plain_cluster, drift_clocks),
+    ("a step of all clocks", Plan::is_plain, |faults, _| faults.clocks.step_together()),
+    ("only a majority", Plan::is_plain_cluster, leave_majority),
     ("flipped bits", Plan::is_plain_cluster, flip_bits),
 ];
 
@@ -93,8 +93,7 @@ pub(crate) struct Faults<'a> {
     to_restart: BTreeSet<Host>,
     has_failed_sync: BTreeSet<Host>,
     has_hung_master: bool,
-    /// The one node whose clock is wrong, and by how many milliseconds.
-    wrong_clock: Option<(Host, i64)>,
+    clocks: Clocks,
 }
 
 pub(crate) fn names() -> Vec<&'static str> {
@@ -114,7 +113,7 @@ pub(crate) fn disturb(cluster: &mut Cluster, only: Option<&str>) {
         kernel::sleep(millis(0..150));
         let master = until(|| faults.cluster.master());
         trace!("FAULT a wrong clock in a new cluster: node {master}");
-        faults.set_clock_wrong(master, BEYOND_RETENTION_MS);
+        faults.clocks.set_wrong(master, BEYOND_RETENTION_MS);
     }
     for _ in 0..number(2..5) {
         kernel::sleep(millis(100..2_000));
@@ -141,7 +140,7 @@ impl<'a> Faults<'a> {
             to_restart: BTreeSet::new(),
             has_failed_sync: BTreeSet::new(),
             has_hung_master: false,
-            wrong_clock: None,
+            clocks: Clocks::default(),
         }
     }
 
@@ -176,12 +175,12 @@ impl<'a> Faults<'a> {
         self.cluster.settle();
         self.victim = None;
         self.has_failed_sync.clear();
-        self.correct_clock();
+        self.clocks.correct();
     }
 
     /// Ends the one fault that outlasts [`Self::heal`].
     pub(crate) fn finish(mut self) {
-        if self.wrong_clock.is_some() {
+        if !self.clocks.are_right() {
             self.recover();
         }
     }
@@ -200,19 +199,6 @@ impl<'a> Faults<'a> {
                 node.start();
                 kernel::sleep(millis(0..if hosts.is_empty() { 1 } else { gap_ms }));
             }
-        }
-    }
-
-    fn set_clock_wrong(&mut self, host: Host, error_ms: i64) {
-        trace!("the clock of node {host} is {error_ms} ms ahead");
-        kernel::step_clock(host, error_ms);
-        self.wrong_clock = Some((host, error_ms));
-    }
-
-    fn correct_clock(&mut self) {
-        if let Some((host, error_ms)) = self.wrong_clock.take() {
-            trace!("HEAL the clock of node {host}");
-            kernel::step_clock(host, -error_ms);
         }
     }
 
@@ -310,7 +296,7 @@ fn pause(faults: &mut Faults<'_>, host: Host) {
 /// As under a CPU limit: one node or all run briefly and are paused, again and again. In a cluster that is well, that
 /// moves no role.
 fn throttle(faults: &mut Faults<'_>, host: Host) {
-    let is_well = faults.wrong_clock.is_none() && one_in(2);
+    let is_well = faults.clocks.are_right() && one_in(2);
     if is_well {
         faults.heal();
         faults.cluster.settle();
@@ -509,20 +495,43 @@ fn leave_one_link(faults: &mut Faults<'_>, host: Host) {
     }
 }
 
-/// It lasts through the next faults, so the node may also start with it.
-fn step_clock(faults: &mut Faults<'_>, host: Host) {
-    if faults.wrong_clock.is_some() {
-        return;
+fn drift_clocks(faults: &mut Faults<'_>, _: Host) {
+    faults.clocks.drift_apart(faults.cluster.hosts());
+    if one_in(2) {
+        faults.heal();
+        faults.cluster.settle();
+        faults.cluster.nodes.iter().for_each(Node::stop);
+        faults.heal();
+        expect_service(faults.cluster, &faults.cluster.hosts());
     }
-    // The workloads' timers would fire early by an error that the cluster tolerates.
-    let is_tolerated = !faults.cluster.plan.is_plain() && one_in(2);
-    let error_ms = if is_tolerated { TOLERATED_MS } else { pick(&[20_000, 2 * HOUR_MS, BEYOND_RETENTION_MS]) };
-    faults.set_clock_wrong(host, error_ms * pick(&[1, 1, -1]));
+}
+
+/// A cluster that is well loses one node, and has to serve. The other two may start again, and then with clocks that
+/// disagree.
+fn leave_majority(faults: &mut Faults<'_>, host: Host) {
+    faults.heal();
+    faults.cluster.settle();
+    let mut others = faults.cluster.hosts();
+    others.retain(|other| *other != host);
+    faults.cluster.node(host).kill();
+    if one_in(2) {
+        faults.clocks.step_one(faults.cluster.plan, pick(&others));
+    }
+    if !one_in(3) {
+        expect_service(faults.cluster, &others);
+        others.iter().for_each(|other| faults.cluster.node(*other).stop());
+        for other in &others {
+            kernel::sleep(millis(0..pick(&[1, 4_000, 30_000])));
+            faults.cluster.node(*other).start();
+        }
+    }
+    expect_service(faults.cluster, &others);
+    kernel::sleep(millis(0..3_000));
 }
 
 /// In a cluster that is well, the role leaves the node before it stops.
 fn drain(faults: &mut Faults<'_>, host: Host) {
-    let is_well = faults.wrong_clock.is_none() && one_in(2);
+    let is_well = faults.clocks.are_right() && one_in(2);
     if is_well {
         faults.heal();
         faults.cluster.settle();

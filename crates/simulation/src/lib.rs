@@ -15,6 +15,7 @@ macro_rules! trace {
 
 mod backup;
 mod client;
+mod clocks;
 mod cluster;
 mod disk;
 mod faults;
@@ -26,6 +27,7 @@ mod plan;
 mod process;
 mod runner;
 mod scenario;
+mod serving;
 mod workloads;
 
 pub use runner::main;

@@ -13,6 +13,7 @@ use crate::kernel::{self, Host, random};
 use crate::node::Node;
 use crate::operations;
 use crate::plan::Plan;
+use crate::serving;
 use crate::workloads::{FLOOD, WORKLOADS, Workload};
 
 static IS_OVER: AtomicBool = AtomicBool::new(false);
@@ -36,6 +37,7 @@ fn run_workloads(plan: Plan, fault: Option<&str>) {
     let mut cluster = Cluster::new(plan);
     let client_of = |master: Host| Client::new(plan, Some(address(master, BROKER_PORT)));
     let mut client = client_of(cluster.settle());
+    until(|| serving::set_up(&mut client));
 
     let (sure, (finished, results)) = (random::pick(&WORKLOADS).0, mpsc::channel());
     let chosen = WORKLOADS.into_iter().filter(|(name, _)| *name == sure || random::one_in(2));

@@ -51,6 +51,11 @@ mod slow {
     }
 
     #[test]
+    fn a_majority_serves_whatever_its_clocks_show_and_delivers_nothing_early() {
+        run_seeds(1..=3, &["--fault", "only a majority"]);
+    }
+
+    #[test]
     fn slow_cpus_cost_neither_the_controllers_their_leader_nor_the_master_its_role() {
         run_seeds(1..=1, &["--fault", "slow CPUs"]);
     }

@@ -26,6 +26,7 @@ pub struct PutBatch {
     /// What the records are indexed by.
     pub(crate) key_hashes: Vec<i32>,
     pub(crate) uses_disk_reserve: bool,
+    pub(crate) keeps_last_time: bool,
     topics: TopicHash,
 }
 
@@ -56,11 +57,17 @@ impl PutBatch {
         self.entries.clear();
         self.key_hashes.clear();
         self.uses_disk_reserve = false;
+        self.keeps_last_time = false;
     }
 
     /// Lets this batch be stored although the disk is above its limit: for messages that have to move before retention can free space.
     pub fn use_disk_reserve(&mut self) {
         self.uses_disk_reserve = true;
+    }
+
+    /// Gives this batch the store timestamp of the log's last record instead of the clock's time.
+    pub fn keep_last_time(&mut self) {
+        self.keeps_last_time = true;
     }
 
     /// How many messages it holds.

@@ -102,7 +102,9 @@ impl CommitLog {
         }
         let start = self.log.end();
         // The search by time and recovery need timestamps that never decrease, whatever the wall clock does.
-        let store_timestamp = self.clock.now_ms().max(self.last_store_timestamp());
+        let last_ms = self.last_store_timestamp();
+        let store_timestamp =
+            if batch.keeps_last_time && last_ms > 0 { last_ms } else { self.clock.now_ms().max(last_ms) };
         let end = self.place(batch, start, store_timestamp, &mut state.offsets, &mut state.rolls)?;
         if let Err(error) = write(&mut state.log, batch, &state.rolls) {
             roll_back_offsets(batch, &mut state.offsets);

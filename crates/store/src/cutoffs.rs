@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::StoreError;
 use crate::config_file::ConfigFile;
 use crate::directory::io_at;
+use crate::doubts::Doubt;
 
 /// No topic has this in its name.
 pub(crate) const COPIES_SUFFIX: &str = "#copies";
@@ -31,6 +32,8 @@ struct CutoffsFile {
     topic_table: BTreeMap<String, i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    doubts: Vec<Doubt>,
 }
 
 #[derive(Debug)]
@@ -38,6 +41,8 @@ pub(crate) struct Cutoffs {
     table: RwLock<BTreeMap<String, i64>>,
     /// See [`MessageStore::restored_ms`](crate::MessageStore::restored_ms).
     restored_ms: RwLock<Option<i64>>,
+    /// In the order of the log.
+    pub(crate) doubts: RwLock<Vec<Doubt>>,
     file: Mutex<ConfigFile>,
     is_unsaved: AtomicBool,
     /// Why the content comes from the previous version of the file, if it does.
@@ -50,8 +55,14 @@ impl Cutoffs {
         let file = ConfigFile::new(fs, root.join("config").join("topicCutoffs.json"));
         let loaded = file.load(|bytes| serde_json::from_slice(bytes)).map_err(io_at("read", file.path()))?;
         let (content, fallback): (CutoffsFile, _) = loaded.map(|it| (it.value, it.fallback)).unwrap_or_default();
-        let (table, restored_ms) = (content.topic_table.into(), content.restored_ms.into());
-        let cutoffs = Self { table, restored_ms, file: file.into(), is_unsaved: false.into(), fallback };
+        let cutoffs = Self {
+            table: content.topic_table.into(),
+            restored_ms: content.restored_ms.into(),
+            doubts: content.doubts.into(),
+            file: file.into(),
+            is_unsaved: false.into(),
+            fallback,
+        };
         cutoffs.cap(log_end);
         Ok(cutoffs)
     }
@@ -82,9 +93,18 @@ impl Cutoffs {
         self.is_unsaved.fetch_or(before != time_ms, Ordering::AcqRel);
     }
 
+    /// In memory.
+    pub(crate) fn set_doubts(&self, doubts: Vec<Doubt>) {
+        let mut own = self.doubts.write();
+        self.is_unsaved.fetch_or(*own != doubts, Ordering::AcqRel);
+        *own = doubts;
+    }
+
     /// Lowers all to the end of a log that has lost its tail. That must be saved before the log grows again.
     pub(crate) fn cap(&self, log_end: i64) {
         self.all().iter().filter(|(_, position)| **position > log_end).for_each(|(topic, _)| self.set(topic, log_end));
+        let doubts = self.doubts.read().iter().map(|doubt| doubt.capped(log_end)).collect();
+        self.set_doubts(doubts);
     }
 
     /// Writes the file, unless it is up to date.
@@ -93,7 +113,8 @@ impl Cutoffs {
         if !self.is_unsaved.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
-        let content = CutoffsFile { topic_table: self.all(), restored_ms: self.restored_ms() };
+        let doubts = self.doubts.read().clone();
+        let content = CutoffsFile { topic_table: self.all(), restored_ms: self.restored_ms(), doubts };
         let bytes = serde_json::to_vec_pretty(&content).map_err(io::Error::from);
         let written = bytes.and_then(|bytes| file.persist_with_copy(&bytes)).map_err(io_at("write", file.path()));
         written.inspect_err(|_| self.is_unsaved.store(true, Ordering::Release))

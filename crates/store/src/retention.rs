@@ -285,7 +285,8 @@ fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, St
     // The time of the file comes from this machine's clock. The record that closed it has the master's.
     let next = store.history.integrity.checker().store_timestamp(end)?;
     let closed_ms = next.unwrap_or_else(|| store.commit_log.last_store_timestamp());
-    Ok(now_ms >= closed_ms.saturating_add(reserved_ms) || closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS))
+    let has_expired = closed_ms < store.history.kept_from_ms(now_ms, config.file_reserved_time);
+    Ok(has_expired || closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS))
 }
 
 /// `None` unless the log's first file is deleted for its space before it has expired.

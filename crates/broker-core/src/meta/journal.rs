@@ -25,6 +25,7 @@ pub(crate) enum Key {
     Schedule(String),
     Quota(Subject),
     Cluster,
+    Doubts,
     Version(Item),
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use rocketmq_store::Doubt;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash32;
 
@@ -46,6 +47,9 @@ pub struct Progress {
     /// When the master's messages came out of a backup, if they did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_ms: Option<i64>,
+    /// The parts of the master's log that were written while the time was in doubt.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<Doubt>,
     /// The time of the master's last backup, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ms: Option<i64>,

@@ -2,6 +2,7 @@
 
 use crate::config::BrokerRole;
 use crate::context::Core;
+use crate::pipeline::cluster_clock::Trust;
 use crate::stats::page::Page;
 
 /// Runtime key, metric name, help and value.
@@ -53,7 +54,9 @@ pub(super) fn replication_facts(core: &Core) -> Vec<(String, String)> {
         config.fixed_role().unwrap_or(if core.meta.is_master() { BrokerRole::SyncMaster } else { BrokerRole::Slave });
     let numbers = gauges(core).into_iter().map(|(key, _, _, value)| (key.to_owned(), value.to_string()));
     let problem = core.writer.replicas.fitness.problem().map(|problem| ("diskProblem".to_owned(), problem));
-    numbers.chain([("brokerRole".to_owned(), role.name().to_owned())]).chain(problem).collect()
+    let is_disputed = core.cluster_clock.as_ref().is_some_and(|clock| clock.trust() == Trust::Disputed);
+    let named = [("brokerRole", role.name().to_owned()), ("clocksDisagree", is_disputed.to_string())];
+    numbers.chain(named.map(|(key, value)| (key.to_owned(), value))).chain(problem).collect()
 }
 
 pub(super) fn write_replication(core: &Core, page: &mut Page) {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::{MessageQueue, SubscriptionGroupConfig, TopicConfig, TopicQueueMappingDetail};
-use rocketmq_store::MessageStore;
+use rocketmq_store::{Doubt, MessageStore};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Batch, InnerMessage};
@@ -99,6 +99,8 @@ pub(crate) enum Change {
     },
     /// The cluster's record has changed. As with a user, a slave fetches it before it acknowledges this.
     Cluster,
+    /// All parts of the log that were written while the time was in doubt.
+    Doubts(Vec<Doubt>),
     /// Comes with the item's value, so that a slave never has a version before the value that it stands for.
     Version {
         item: Item,
@@ -141,6 +143,7 @@ impl Change {
             }
             Key::Quota(subject) => Self::Quota { entry: meta.quotas.get(&subject), subject },
             Key::Cluster => Self::Cluster,
+            Key::Doubts => Self::Doubts(store.doubts()),
             Key::Version(item) => {
                 let version = meta.versions.get(&item);
                 let key = match item.clone() {

@@ -1,36 +1,40 @@
-//! The time of a replica under a controller: its machine's wall clock while that agrees with the majority of the replicas, and
-//! otherwise the majority's time, continued by the monotonic clock.
+//! The time of a replica under a controller: its machine's wall clock while that agrees with the replicas' middle
+//! clock, and otherwise the time of that clock, continued by the monotonic clock.
 //!
 //! Store timestamps, delays, schedules and retention all read it, so a step of one machine's clock reaches none of them. A step
 //! counts only by a verdict on a reading that shows it, even if nothing has compared the clock so far: the first replica of a new
 //! cluster takes messages as soon as the others have joined, which can be before its next poll.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU8, Ordering};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use rocketmq_codec::header::{ClockVerdict, MAX_CLOCK_SKEW_MS};
 use rocketmq_env::{Clock, TimerId};
 
-/// What a [dispute](ClusterClock::is_disputed) means to an operator.
-pub(crate) const CLOCKS_DISAGREE: &str =
-    "the replicas' clocks disagree, and none has a majority; synchronize them, or start another replica";
+/// What a [dispute](Trust::Disputed) means to an operator.
+pub const CLOCKS_DISAGREE: &str = "the replicas' clocks disagree, and none has a majority, so delayed messages, retries, \
+    schedules and expiry wait; synchronize the clocks, or start another replica";
 
 /// What is known about the time that the clock keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trust {
-    /// The first comparison is not finished.
+pub enum Trust {
+    /// A comparison is not finished: the first one, or that after a step.
     Awaited,
     /// No other replica has sent a reading. It continues the time that it had.
     Alone,
-    /// The same time, but another replica disagrees, and neither has a majority.
+    /// Another replica disagrees, and neither has a majority. It keeps the earlier of the two times.
     Disputed,
     /// Nothing compares it, so it is the time of the machine's last reading.
     Unchecked,
-    /// It is the majority's.
+    /// It is the time of the replicas.
     Confirmed,
+}
+
+impl Trust {
+    /// By their discriminants.
+    const ALL: [Self; 5] = [Self::Awaited, Self::Alone, Self::Disputed, Self::Unchecked, Self::Confirmed];
 }
 
 /// The machine's two clocks at one moment.
@@ -38,33 +42,52 @@ enum Trust {
 pub struct Reading {
     /// The wall clock.
     pub wall_ms: i64,
-    /// Whether that shows the majority's time.
+    /// Whether that shows the time of the replicas.
     pub is_confirmed: bool,
     uptime_ms: i64,
 }
 
-/// See the module.
+/// See the module. Its offsets are times minus the uptime. Every send reads them, and one task changes them.
 #[derive(Debug)]
 pub struct ClusterClock {
     machine: Arc<dyn Clock>,
-    /// The kept time minus the uptime.
-    offset_ms: AtomicI64,
-    trust: Mutex<Trust>,
+    /// Of the kept time.
+    kept_offset_ms: AtomicI64,
+    /// Of the machine's clock in the reading that `trust` is about.
+    judged_offset_ms: AtomicI64,
+    trust: AtomicU8,
+}
+
+fn agree(one_ms: i64, other_ms: i64) -> bool {
+    one_ms.abs_diff(other_ms) <= MAX_CLOCK_SKEW_MS.unsigned_abs()
+}
+
+/// Avoids the 128-bit arithmetic of `as_millis`.
+fn uptime_ms(machine: &dyn Clock) -> i64 {
+    let uptime = machine.uptime();
+    uptime.as_secs() as i64 * 1_000 + i64::from(uptime.subsec_millis())
 }
 
 impl ClusterClock {
     pub(crate) fn new(machine: Arc<dyn Clock>) -> Self {
-        let offset_ms = machine.now_ms() - machine.uptime().as_millis() as i64;
-        Self { machine, offset_ms: offset_ms.into(), trust: Mutex::new(Trust::Awaited) }
+        let offset_ms = machine.now_ms() - uptime_ms(&*machine);
+        Self {
+            machine,
+            kept_offset_ms: offset_ms.into(),
+            judged_offset_ms: offset_ms.into(),
+            trust: AtomicU8::new(Trust::Awaited as u8),
+        }
     }
 
     /// The kept time, if the machine's is too far from it.
     fn correction(&self, wall_ms: i64) -> Option<i64> {
-        let offset_ms = self.offset_ms.load(Ordering::Relaxed);
-        let uptime = self.machine.uptime();
-        // Avoids the 128-bit arithmetic of `as_millis`.
-        let kept_ms = offset_ms.saturating_add(uptime.as_secs() as i64 * 1_000 + i64::from(uptime.subsec_millis()));
-        (kept_ms.abs_diff(wall_ms) > MAX_CLOCK_SKEW_MS.unsigned_abs()).then_some(kept_ms)
+        let kept_ms = self.offset_ms().saturating_add(uptime_ms(&*self.machine));
+        (!agree(kept_ms, wall_ms)).then_some(kept_ms)
+    }
+
+    /// The kept time minus the uptime, which changes only when that time is corrected.
+    pub(crate) fn offset_ms(&self) -> i64 {
+        self.kept_offset_ms.load(Ordering::Relaxed)
     }
 
     /// How far the machine's clock is ahead of the kept time; 0 while the two agree.
@@ -73,48 +96,63 @@ impl ClusterClock {
         self.correction(wall_ms).map_or(0, |kept_ms| wall_ms.saturating_sub(kept_ms))
     }
 
-    /// Whether the first comparison is still to come. Until then the broker should not write.
-    pub fn is_awaited(&self) -> bool {
-        *self.trust.lock() == Trust::Awaited
+    /// A step of the machine's clock ends every trust, until the controller has judged it.
+    #[inline]
+    pub fn trust(&self) -> Trust {
+        self.trust_in(self.machine.now_ms() - uptime_ms(&*self.machine))
     }
 
-    /// Whether it keeps the time of a majority.
-    pub(crate) fn is_confirmed(&self) -> bool {
-        *self.trust.lock() == Trust::Confirmed
+    fn trust_in(&self, machine_offset_ms: i64) -> Trust {
+        if !agree(machine_offset_ms, self.judged_offset_ms.load(Ordering::Acquire)) {
+            return Trust::Awaited;
+        }
+        Trust::ALL[usize::from(self.trust.load(Ordering::Acquire))]
     }
 
     /// Whether it could be compared, and has found no majority so far. Nothing may expire by it then.
+    #[inline]
     pub fn is_doubtful(&self) -> bool {
-        matches!(*self.trust.lock(), Trust::Awaited | Trust::Alone | Trust::Disputed)
-    }
-
-    /// Whether another replica disagrees, and it is not known which is right.
-    pub fn is_disputed(&self) -> bool {
-        *self.trust.lock() == Trust::Disputed
+        matches!(self.trust(), Trust::Awaited | Trust::Alone | Trust::Disputed)
     }
 
     /// What the controller is to compare.
     pub fn read(&self) -> Reading {
-        let (wall_ms, uptime_ms) = (self.machine.now_ms(), self.machine.uptime().as_millis() as i64);
-        Reading { wall_ms, is_confirmed: self.is_confirmed() && self.correction(wall_ms).is_none(), uptime_ms }
+        let wall_ms = self.machine.now_ms();
+        let uptime_ms = uptime_ms(&*self.machine);
+        let is_confirmed = self.trust() == Trust::Confirmed && self.correction(wall_ms).is_none();
+        Reading { wall_ms, is_confirmed, uptime_ms }
     }
 
-    /// Follows the controller's verdict on a reading; `None` if it gives none.
-    pub fn adopt(&self, reading: Reading, verdict: Option<ClockVerdict>) {
-        let (mut trust, own_offset) = (self.trust.lock(), reading.wall_ms - reading.uptime_ms);
-        let kept_offset = self.offset_ms.load(Ordering::Relaxed);
-        let (new_trust, offset_ms) = match (verdict, *trust) {
-            (Some(ClockVerdict::Agreed), _) => (Trust::Confirmed, own_offset),
-            (Some(ClockVerdict::Ahead(error_ms)), _) => (Trust::Confirmed, own_offset.saturating_sub(error_ms)),
-            (Some(ClockVerdict::Pending), _) | (Some(_), Trust::Confirmed) => return,
-            (Some(ClockVerdict::Alone), Trust::Unchecked) => return,
-            (Some(ClockVerdict::Alone), _) => (Trust::Alone, kept_offset),
-            (Some(ClockVerdict::Disputed), _) => (Trust::Disputed, kept_offset),
-            (Some(ClockVerdict::Uncompared) | None, _) => (Trust::Unchecked, own_offset),
+    /// Follows the controller's verdict on a reading; `None` if it gives none. `logged_ms` is the last store timestamp.
+    pub fn adopt(&self, reading: Reading, verdict: Option<ClockVerdict>, logged_ms: i64) {
+        let own_ms = reading.wall_ms - reading.uptime_ms;
+        let (trust, offset_ms) = match (verdict, self.trust_in(own_ms)) {
+            (Some(ClockVerdict::Agreed), _) => (Trust::Confirmed, own_ms),
+            (Some(ClockVerdict::Ahead(lead_ms)), _) => (Trust::Confirmed, own_ms.saturating_sub(lead_ms)),
+            (_, Trust::Confirmed) | (Some(ClockVerdict::Pending | ClockVerdict::Alone), Trust::Unchecked) => return,
+            (Some(ClockVerdict::Uncompared) | None, _) => (Trust::Unchecked, own_ms),
+            (Some(ClockVerdict::Pending), _) => (Trust::Awaited, self.offset_ms()),
+            (Some(ClockVerdict::Alone), _) => (Trust::Alone, self.offset_ms()),
+            (Some(ClockVerdict::Disputed(None)), _) => (Trust::Disputed, self.offset_ms()),
+            (Some(ClockVerdict::Disputed(Some(lead_ms))), _) => {
+                let other_ms = own_ms.saturating_sub(lead_ms);
+                (Trust::Disputed, choose_in_dispute(own_ms, other_ms, logged_ms - uptime_ms(&*self.machine)))
+            }
         };
-        self.offset_ms.store(offset_ms, Ordering::Relaxed);
-        *trust = new_trust;
+        // In this order, a reader that finds a step judged also finds the verdict on it.
+        self.kept_offset_ms.store(offset_ms, Ordering::Relaxed);
+        self.trust.store(trust as u8, Ordering::Release);
+        self.judged_offset_ms.store(own_ms, Ordering::Release);
     }
+}
+
+/// The earlier of two times, because store timestamps never decrease: one that is too early can be [made up
+/// for](super::doubts), and one that is too late would pass to all further messages. The exception is a time that the
+/// log has already passed, which shows that its clock is the wrong one.
+fn choose_in_dispute(one_ms: i64, other_ms: i64, logged_ms: i64) -> i64 {
+    let (earlier_ms, later_ms) = (one_ms.min(other_ms), one_ms.max(other_ms));
+    let is_passed = |time_ms: i64| time_ms < logged_ms && !agree(time_ms, logged_ms);
+    if is_passed(earlier_ms) && !is_passed(later_ms) { later_ms } else { earlier_ms }
 }
 
 impl Clock for ClusterClock {
@@ -156,7 +194,7 @@ mod tests {
     fn judged(verdict: Option<ClockVerdict>) -> (Arc<VirtualClock>, ClusterClock) {
         let machine = Arc::new(VirtualClock::new(START_MS));
         let clock = ClusterClock::new(machine.clone());
-        clock.adopt(clock.read(), verdict);
+        clock.adopt(clock.read(), verdict, 0);
         (machine, clock)
     }
 
@@ -165,20 +203,44 @@ mod tests {
         let (machine, clock) = judged(Some(ClockVerdict::Agreed));
         machine.set_wall_ms(START_MS + HOUR_MS);
         machine.advance(Duration::from_secs(1));
-        for verdict in [ClockVerdict::Pending, ClockVerdict::Disputed, ClockVerdict::Alone, ClockVerdict::Uncompared] {
-            clock.adopt(clock.read(), Some(verdict));
+        assert_eq!(clock.trust(), Trust::Awaited);
+        for verdict in [ClockVerdict::Pending, ClockVerdict::Disputed(Some(HOUR_MS)), ClockVerdict::Alone] {
+            clock.adopt(clock.read(), Some(verdict), 0);
             assert_eq!((clock.now_ms(), clock.error_ms()), (START_MS + 1_000, HOUR_MS));
+            assert!(clock.is_doubtful());
         }
-        clock.adopt(clock.read(), Some(ClockVerdict::Agreed));
+        clock.adopt(clock.read(), Some(ClockVerdict::Agreed), 0);
         assert_eq!((clock.now_ms(), clock.error_ms()), (START_MS + HOUR_MS + 1_000, 0));
     }
 
     #[test]
     fn a_clock_that_was_wrong_at_the_start_keeps_the_time_of_the_majority() {
-        assert!(judged(Some(ClockVerdict::Pending)).1.is_awaited());
+        assert_eq!(judged(Some(ClockVerdict::Pending)).1.trust(), Trust::Awaited);
         assert!(judged(Some(ClockVerdict::Alone)).1.is_doubtful());
         let (_, clock) = judged(Some(ClockVerdict::Ahead(HOUR_MS)));
         assert_eq!((clock.now_ms(), clock.read().is_confirmed), (START_MS - HOUR_MS, false));
+    }
+
+    #[test]
+    fn a_confirmed_time_stays_confirmed_when_the_majority_is_gone() {
+        let (_, clock) = judged(Some(ClockVerdict::Ahead(-HOUR_MS)));
+        for verdict in [ClockVerdict::Pending, ClockVerdict::Disputed(Some(-HOUR_MS)), ClockVerdict::Alone] {
+            clock.adopt(clock.read(), Some(verdict), 0);
+            assert_eq!((clock.now_ms(), clock.trust()), (START_MS + HOUR_MS, Trust::Confirmed));
+        }
+    }
+
+    #[test]
+    fn in_a_dispute_the_earlier_time_counts_unless_the_log_has_passed_it() {
+        let time = |lead_ms, logged_ms| {
+            let (_, clock) = judged(Some(ClockVerdict::Alone));
+            clock.adopt(clock.read(), Some(ClockVerdict::Disputed(Some(lead_ms))), logged_ms);
+            clock.now_ms()
+        };
+        assert_eq!(time(HOUR_MS, 0), START_MS - HOUR_MS);
+        assert_eq!(time(-HOUR_MS, 0), START_MS);
+        assert_eq!(time(HOUR_MS, START_MS - 60_000), START_MS);
+        assert_eq!(time(HOUR_MS, START_MS + HOUR_MS), START_MS - HOUR_MS);
     }
 
     #[test]
@@ -186,7 +248,7 @@ mod tests {
         for verdict in [None, Some(ClockVerdict::Uncompared)] {
             let (machine, clock) = judged(verdict);
             machine.set_wall_ms(START_MS + HOUR_MS);
-            clock.adopt(clock.read(), verdict);
+            clock.adopt(clock.read(), verdict, 0);
             assert_eq!((clock.now_ms(), clock.is_doubtful()), (START_MS + HOUR_MS, false));
         }
     }
@@ -197,7 +259,7 @@ mod tests {
         machine.set_wall_ms(START_MS + HOUR_MS);
         assert_eq!(clock.now_ms(), START_MS);
         for verdict in [ClockVerdict::Pending, ClockVerdict::Alone, ClockVerdict::Ahead(HOUR_MS)] {
-            clock.adopt(clock.read(), Some(verdict));
+            clock.adopt(clock.read(), Some(verdict), 0);
             assert_eq!(clock.now_ms(), START_MS);
         }
     }

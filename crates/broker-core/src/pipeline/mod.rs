@@ -11,6 +11,7 @@ pub(crate) mod deduplication;
 pub(crate) mod delivery;
 pub(crate) mod derived;
 pub(crate) mod destination;
+pub(crate) mod doubts;
 pub(crate) mod duplicates;
 pub(crate) mod failure;
 pub(crate) mod firing_log;

@@ -59,7 +59,9 @@ fn timer_queue(
         Refusal::new(response_code::MESSAGE_ILLEGAL, remark)
     };
     let deliver_ms = requested_ms(properties, now_ms).map_err(|_no_number| illegal())?;
-    if deliver_ms <= now_ms {
+    // A doubted clock may be ahead, so a delivery time that it has passed waits for the right time too.
+    let may_be_ahead = || writer.doubts.doubted_clock().is_some() && requested_ms(properties, 0).is_ok_and(|ms| ms > 0);
+    if deliver_ms <= now_ms && !may_be_ahead() {
         let is_recall = properties::get(properties, name::TIMER_DEL_UNIQKEY).is_some();
         return if is_recall { Err(illegal()) } else { Ok(None) };
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
+use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_env::{Clock, Clocks};
 use rocketmq_log::with_causes;
@@ -13,7 +14,9 @@ use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
 use super::acks::{OnAck, PendingAcks};
 use super::batch::Batch;
+use super::cluster_clock::ClusterClock;
 use super::deduplication::Deduplication;
+use super::doubts::Doubts;
 use super::half_message::LatestEnds;
 use super::lite::Lite;
 use super::replicas::Replicas;
@@ -83,6 +86,7 @@ pub struct Writer {
     pub(crate) lite: Arc<Lite>,
     pub(crate) latest_ends: LatestEnds,
     pub(crate) store_times: StoreTimes,
+    pub(crate) doubts: Doubts,
     /// Timer slots that take no more messages, as time / precision.
     pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
     /// Read-locked during an append, so that none is in flight once this is set to false.
@@ -95,6 +99,7 @@ pub struct Writer {
 impl Writer {
     pub(crate) fn new(
         Clocks { messages: clock, connections: connection_clock }: Clocks,
+        cluster_clock: Option<Arc<ClusterClock>>,
         store: Arc<MessageStore>,
         meta: Arc<Meta>,
         stats: Arc<BrokerStats>,
@@ -105,6 +110,7 @@ impl Writer {
         let (store_times, congested_slots, writable, recording, store_failed) = Default::default();
         let replicas =
             Arc::new(Replicas::new(&meta.config(), connection_clock.clone(), store.clone(), waiters.clone()));
+        let doubts = Doubts::new(cluster_clock, store.clone(), meta.journal.clone());
         Self {
             clock,
             connection_clock,
@@ -118,6 +124,7 @@ impl Writer {
             lite,
             latest_ends: LatestEnds::default(),
             store_times,
+            doubts,
             congested_slots,
             writable,
             recording,
@@ -135,11 +142,17 @@ impl Writer {
         if !writable {
             self.deduplication.set_writer(false);
             self.lite.set_writer(false);
+            self.doubts.resigned();
         }
     }
 
     /// Stores all messages of a batch, or none. The caller wakes the queue waiters afterwards.
     pub(crate) fn append(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
+        if let Some(clock) = self.doubts.doubted_clock()
+            && self.replicas.is_leading()
+        {
+            self.doubts.note_append(clock);
+        }
         // A replica that has a message then also has its topic.
         if self.meta.journal.has_pending() {
             self.record_changes(false)?;
@@ -173,6 +186,11 @@ impl Writer {
         if batch.records.is_empty() {
             return Ok(self.ticket(self.store.max_physical_offset()));
         }
+        // A master that waits for its slaves still writes records of its own. By a clock that is ahead, those would
+        // pass a wrong time on to all later messages.
+        if self.replicas.are_too_few() && self.doubts.doubted_clock().is_some() {
+            batch.records.keep_last_time();
+        }
         let stored = self.store.put(&mut batch.records);
         let stored = stored
             .inspect_err(|error| self.replicas.fitness.write_failed(error, batch.records.byte_len()))
@@ -184,9 +202,8 @@ impl Writer {
         if self.store_failed.load(Ordering::Relaxed) {
             self.store_failed.store(false, Ordering::Relaxed);
         }
-        // Without enough replicas the clock may not have been compared yet.
-        if stored.store_timestamp > began_ms && self.replicas.check_enough().is_ok() {
-            self.store_times.observe(&self.store, &*self.clock);
+        if stored.store_timestamp > began_ms {
+            self.observe_store_times();
         }
         self.stats.stored(&batch.records);
         if ticket.awaits_flush && batch.puts.has_sends() {
@@ -204,6 +221,22 @@ impl Writer {
             self.stats.count(&batch.puts, began_ms);
         }
         Ok(ticket)
+    }
+
+    /// Notes if the store timestamps are ahead of the clock. A doubted clock may be behind, and would make delays end
+    /// early.
+    pub(crate) fn observe_store_times(&self) {
+        if self.doubts.doubted_clock().is_none() {
+            self.store_times.observe(&self.store, &*self.clock);
+        }
+    }
+
+    /// The latest time at which a record can have been stored, in milliseconds since the epoch.
+    pub(crate) fn stored_ms(&self, record: &MessageRecord<'_>) -> i64 {
+        match self.store.doubt_about(record.physical_offset) {
+            Some(doubt) => doubt.corrected(record.store_timestamp).min(doubt.time_ms),
+            None => self.store_times.of(record),
+        }
     }
 
     /// The ticket for everything that was written before `end`.

@@ -6,6 +6,7 @@ use rocketmq_store::{Expiry, ExpiryLimits};
 
 use crate::context::Core;
 use crate::meta::progress::Progress;
+use crate::pipeline::cluster_clock::Trust;
 
 pub(super) const NOTHING: Expiry = Expiry::Limited(ExpiryLimits { now_ms: None, log_end: 0, log_start: 0 });
 
@@ -21,7 +22,7 @@ fn current(core: &Core) -> Expiry {
     match core.cluster_clock.as_deref().filter(|_| expiry == Expiry::OwnClock) {
         Some(clock) if clock.is_doubtful() => NOTHING,
         // The times of files come from the machine's clock, which may have been behind.
-        Some(clock) if clock.is_confirmed() => {
+        Some(clock) if clock.trust() == Trust::Confirmed => {
             Expiry::Limited(ExpiryLimits { now_ms: Some(core.clock.now_ms()), log_end: i64::MAX, log_start: 0 })
         }
         _ => expiry,

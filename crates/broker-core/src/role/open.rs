@@ -133,14 +133,18 @@ fn assemble(
     store.set_arrival_listener(Arc::new(move |arrivals| listener.note_arrivals(arrivals)));
     let deduplication = Deduplication::open(fs, clock.clone(), cluster_clock.clone(), store.clone(), &meta)?;
     let lite = Lite::open(fs, clock.clone(), store.clone(), meta.clone(), waiters.clone())?;
-    let writer =
-        Writer::new(clocks.clone(), store.clone(), meta.clone(), stats.clone(), waiters.clone(), (deduplication, lite));
+    let writer = Writer::new(
+        clocks.clone(),
+        cluster_clock.clone(),
+        store.clone(),
+        meta.clone(),
+        stats.clone(),
+        waiters.clone(),
+        (deduplication, lite),
+    );
     let writer = Arc::new(writer);
     runs.iter().for_each(|runs| waiters.set_confirmed(runs.confirmed_before().min(store.max_physical_offset())));
-    // A clock that has yet to be compared may be behind, and would make delays end early.
-    if cluster_clock.is_none() {
-        writer.store_times.observe(&store, &*clock);
-    }
+    writer.observe_store_times();
     replay::recover(&writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
     // The change log may have brought the first parent. The service repeats and reports a failure.
     let _ = writer.lite.activate();

@@ -59,7 +59,11 @@ pub(super) fn catch_up(writer: &Writer) -> Result<Named, Refusal> {
             };
             let is_progress = matches!(
                 change,
-                Change::Offset { .. } | Change::Lock { .. } | Change::Deletion { .. } | Change::Purge { .. }
+                Change::Offset { .. }
+                    | Change::Lock { .. }
+                    | Change::Deletion { .. }
+                    | Change::Purge { .. }
+                    | Change::Doubts(_)
             );
             if set.start < if is_progress { progress_at } else { tables_at } {
                 continue;
@@ -120,6 +124,10 @@ fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refus
             meta.topics.forget_queues(&topic);
         }
         Change::Purge { topic, position } => store.purge(&topic, position).map_err(store_error)?,
+        Change::Doubts(doubts) => {
+            store.set_doubts(doubts);
+            store.save_cutoffs().map_err(store_error)?;
+        }
         Change::User { name } => drop(named.users.insert(name)),
         Change::Cluster => named.has_shared_state = true,
         Change::Schedule { name, schedule, creator } => {

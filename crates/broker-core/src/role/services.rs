@@ -11,7 +11,7 @@ use crate::group::checkpoints::Reviver;
 use crate::group::{contested, stranded};
 use crate::ops::admin::{catalog_copier, delete};
 use crate::ops::{ack, lite, schedules};
-use crate::pipeline::cluster_clock::CLOCKS_DISAGREE;
+use crate::pipeline::cluster_clock::{CLOCKS_DISAGREE, ClusterClock, Trust};
 use crate::services::delay_levels;
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
@@ -82,15 +82,24 @@ fn on(core: &Arc<Core>, round: fn(&Arc<Core>, bool) -> Attempt<Duration>) -> Opt
     Some(Box::new(move |is_last| core.upgrade().map_or(IDLE, |core| round(&core, is_last))))
 }
 
-/// A service that acts when a time has come. It waits while the clock may have been wrong since the start.
+/// A service that acts when a time has come. It waits while the time is in doubt.
 fn by_clock(core: &Core, mut round: impl FnMut(bool) -> Attempt<Duration> + Send + 'static) -> Option<Round> {
     const RECHECK: Duration = Duration::from_millis(100);
-    let (clock, replicas) = (core.cluster_clock.clone(), Arc::clone(&core.writer.replicas));
-    Some(Box::new(move |is_last| match clock.as_deref().filter(|clock| !is_last && clock.is_doubtful()) {
-        Some(clock) if clock.is_disputed() => Err(CLOCKS_DISAGREE.into()),
-        // No consumer would get its messages before a slave is back, and that brings a second clock.
-        Some(_) if replicas.check_enough().is_err() => Ok(RECHECK),
-        _ => round(is_last),
+    let writer = Arc::clone(&core.writer);
+    Some(Box::new(move |is_last| {
+        if is_last {
+            return round(true);
+        }
+        // Before the review, so that a doubt that ends in between is not left open in this round.
+        let trust = writer.doubts.doubted_clock().map(ClusterClock::trust);
+        writer.doubts.review(|| writer.clock.now_ms())?;
+        match trust {
+            None => round(false),
+            // It is set up to work without slaves, and so has only its own clock to go by.
+            Some(Trust::Alone) if !writer.replicas.are_too_few() => round(false),
+            Some(Trust::Disputed) => Err(CLOCKS_DISAGREE.into()),
+            Some(_) => Ok(RECHECK),
+        }
     }))
 }
 

@@ -92,6 +92,7 @@ impl DerivedState for ChangeLog {
         progress.locks = meta.locks.held();
         (progress.deletions, progress.cutoffs) = (store.deletions(), Some(store.cutoffs()));
         progress.restored_ms = store.restored_ms();
+        progress.doubts = store.doubts();
         progress.backup_ms = meta.last_backup.lock().time_ms;
     }
 
@@ -106,6 +107,7 @@ impl DerivedState for ChangeLog {
         }
         store.continue_expired_queues(&progress.queue_ends)?;
         store.set_restored_ms(progress.restored_ms);
+        store.set_doubts(std::mem::take(&mut progress.doubts));
         meta.last_backup.lock().time_ms = progress.backup_ms;
         store.raise_cutoffs(&progress.cutoffs.take().unwrap_or_default())?;
         meta.offsets.replace(take(&mut progress.offsets));

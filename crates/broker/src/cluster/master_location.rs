@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use rocketmq_broker_core::pipeline::cluster_clock::Trust;
 use rocketmq_broker_core::role::CoreParts;
 use rocketmq_env::{Clock, Sleep, sleep};
 use tokio::sync::watch;
@@ -18,7 +19,7 @@ pub(crate) enum Place {
     Here,
     /// The master at this `host:port` accepts forwarded requests.
     At(Arc<str>),
-    /// The role is changing hands, and requests should wait.
+    /// The role is changing hands, or the master's time may be about to change, and requests should wait.
     Changing,
     /// There is no master, or none that accepts forwarded requests.
     Nowhere,
@@ -36,14 +37,16 @@ pub(crate) struct MasterLocation {
     settles_by: Deadline,
     /// Until then the controller is expected to elect another master.
     yields_until: Deadline,
+    /// Until then the controller is expected to have compared the clocks. It is 0 until a request has to wait for that.
+    compared_by: Deadline,
     /// Requests that this replica has forwarded, and whose responses are due.
     pub(crate) forwarded: AtomicUsize,
 }
 
 impl MasterLocation {
     pub(crate) fn new(core: CoreParts) -> Arc<Self> {
-        let (address, settles_by, yields_until, forwarded) = Default::default();
-        Arc::new(Self { core, address, settles_by, yields_until, forwarded })
+        let (address, settles_by, yields_until, compared_by, forwarded) = Default::default();
+        Arc::new(Self { core, address, settles_by, yields_until, compared_by, forwarded })
     }
 
     pub(crate) fn connection_clock(&self) -> &Arc<dyn Clock> {
@@ -65,13 +68,31 @@ impl MasterLocation {
     fn place_if_not_yielding(&self) -> Place {
         if self.core.meta.is_master() {
             let lacks_slaves = self.core.writer.replicas.are_too_few() && self.is_before(&self.settles_by);
-            return if lacks_slaves { Place::Changing } else { Place::Here };
+            return if lacks_slaves || self.awaits_clock() { Place::Changing } else { Place::Here };
         }
         match &*self.address.borrow() {
             Some(address) => Place::At(Arc::clone(address)),
             None if self.is_before(&self.settles_by) => Place::Changing,
             None => Place::Nowhere,
         }
+    }
+
+    /// After a step of the clock, a message must not get a time that is about to be given up.
+    #[inline]
+    fn awaits_clock(&self) -> bool {
+        if self.core.cluster_clock.as_ref().is_none_or(|clock| clock.trust() != Trust::Awaited) {
+            return false;
+        }
+        if self.compared_by.0.load(Ordering::Acquire) == 0 {
+            self.extend(&self.compared_by);
+            self.core.writer.replicas.review.notify_one();
+        }
+        self.is_before(&self.compared_by)
+    }
+
+    /// The controller has given its verdict on the clock.
+    pub(super) fn clock_compared(&self) {
+        self.compared_by.0.store(0, Ordering::Release);
     }
 
     pub(crate) fn pause(&self) -> Sleep {

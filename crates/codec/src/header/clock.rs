@@ -1,15 +1,15 @@
 //! How the replicas of a group compare their clocks, in CONTROLLER_GET_REPLICA_INFO (1004). Not Apache's.
 
-use std::fmt;
-use std::str::FromStr;
-
-use super::headers;
+use super::{EncodeHeader, headers};
+use crate::frame::FrameWriter;
 
 /// Clocks that differ by no more than this agree.
 pub const MAX_CLOCK_SKEW_MS: i64 = 5_000;
 
 /// The response's field with the [`ClockVerdict`]. It is absent if the controller compares no clocks, or the group has one replica.
-pub const CLOCK_VERDICT_FIELD: &str = "clockVerdict";
+const VERDICT_FIELD: &str = "clockVerdict";
+/// The number of a dispute has a field of its own, because earlier releases have to understand the verdict without it.
+const LEAD_FIELD: &str = "clockLeadMs";
 
 headers! {
     /// What a replica adds to the request.
@@ -26,38 +26,48 @@ headers! {
 /// How a [`ClockReading`] compares with those of the other replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockVerdict {
-    /// A majority agrees with it.
+    /// It agrees with the clock that counts: the middle one.
     Agreed,
-    /// It is this many milliseconds ahead of the majority; negative if it is behind.
+    /// It is this many milliseconds ahead of the clock that counts; negative if it is behind.
     Ahead(i64),
     /// More readings are expected shortly.
     Pending,
-    /// The clocks disagree, and none has a majority.
-    Disputed,
+    /// There are two middle clocks, and they disagree. It is this many milliseconds ahead of the one on the other side.
+    /// A controller of an earlier release does not tell.
+    Disputed(Option<i64>),
     /// No other replica is alive, or those that compare clocks have sent no reading yet.
     Alone,
     /// The other replicas send no readings: they are Apache's, or of an earlier release.
     Uncompared,
 }
 
-impl fmt::Display for ClockVerdict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Agreed => f.write_str("AGREED"),
-            Self::Ahead(ms) => write!(f, "{ms}"),
-            Self::Pending => f.write_str("PENDING"),
-            Self::Disputed => f.write_str("DISPUTED"),
-            Self::Alone => f.write_str("ALONE"),
-            Self::Uncompared => f.write_str("UNCOMPARED"),
-        }
+impl ClockVerdict {
+    /// Reads it from the fields of a response; `None` if that has none.
+    pub fn from_fields<'a>(field: impl Fn(&str) -> Option<&'a str>) -> Option<Self> {
+        Some(match field(VERDICT_FIELD)? {
+            "AGREED" => Self::Agreed,
+            "PENDING" => Self::Pending,
+            "DISPUTED" => Self::Disputed(field(LEAD_FIELD).and_then(|lead| lead.parse().ok())),
+            "ALONE" => Self::Alone,
+            "UNCOMPARED" => Self::Uncompared,
+            number => Self::Ahead(number.parse().ok()?),
+        })
     }
 }
 
-impl FromStr for ClockVerdict {
-    type Err = std::num::ParseIntError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let named = [Self::Agreed, Self::Pending, Self::Disputed, Self::Alone, Self::Uncompared];
-        named.into_iter().find(|it| it.to_string() == text).map_or_else(|| text.parse().map(Self::Ahead), Ok)
+impl EncodeHeader for ClockVerdict {
+    fn encode(&self, writer: &mut FrameWriter<'_>) {
+        let text = match self {
+            Self::Agreed => "AGREED",
+            Self::Ahead(ms) => &ms.to_string(),
+            Self::Pending => "PENDING",
+            Self::Disputed(_) => "DISPUTED",
+            Self::Alone => "ALONE",
+            Self::Uncompared => "UNCOMPARED",
+        };
+        writer.ext_str(VERDICT_FIELD, text);
+        if let Self::Disputed(Some(lead_ms)) = self {
+            writer.ext_str(LEAD_FIELD, &lead_ms.to_string());
+        }
     }
 }

@@ -7,7 +7,7 @@ use libc::{clockid_t, timespec};
 
 use super::scheduler::Wait;
 use super::threads::{block, preempt};
-use super::{Kernel, WALL_START, now, sleep, with};
+use super::{Kernel, now, sleep, with};
 
 /// What the monotonic clock shows when the run begins.
 const UPTIME_START: Duration = Duration::from_secs(1_000_000);
@@ -84,7 +84,7 @@ replace! {
             scheduler.now += CLOCK_READ;
             let error_ms = scheduler.clock_errors.get(&scheduler.host()).copied().unwrap_or_default();
             let error = Duration::from_millis(error_ms.unsigned_abs());
-            let wall_start = if error_ms < 0 { WALL_START - error } else { WALL_START + error };
+            let wall_start = if error_ms < 0 { scheduler.wall_start - error } else { scheduler.wall_start + error };
             let is_wall = matches!(clock, libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE);
             scheduler.now + if is_wall { wall_start } else { UPTIME_START }
         });

@@ -108,6 +108,11 @@ pub(crate) fn leap(time: Duration) {
     with(|kernel| kernel.scheduler.now += time);
 }
 
+/// Lets the true wall time and all wall clocks jump, but no monotonic clock.
+pub(crate) fn leap_wall_time(time: Duration) {
+    with(|kernel| kernel.scheduler.wall_start += time);
+}
+
 /// Steps a machine's wall clock.
 pub(crate) fn step_clock(host: Host, by_ms: i64) {
     with(|kernel| *kernel.scheduler.clock_errors.entry(host).or_default() += by_ms);
@@ -120,7 +125,7 @@ pub(crate) fn now() -> Duration {
 
 /// The true wall time.
 pub(crate) fn now_ms() -> i64 {
-    (WALL_START + now()).as_millis() as i64
+    with(|Kernel { scheduler, .. }| scheduler.wall_start + scheduler.now).as_millis() as i64
 }
 
 pub(crate) fn sleep(time: Duration) {

@@ -48,6 +48,8 @@ pub(super) struct Thread {
 pub(super) struct Scheduler {
     pub(super) now: Duration,
     pub(super) clock_errors: BTreeMap<Host, i64>,
+    /// The true wall time minus `now`.
+    pub(super) wall_start: Duration,
     pub(super) random: Rng,
     pub(super) processes: Vec<Process>,
     pub(super) threads: Vec<Thread>,
@@ -70,6 +72,7 @@ impl Scheduler {
             random,
             now: Duration::ZERO,
             clock_errors: BTreeMap::new(),
+            wall_start: super::WALL_START,
             processes: Vec::new(),
             threads: Vec::new(),
             current: 0,

@@ -1,6 +1,7 @@
 //! POP: a message returns until it is acknowledged, and not afterwards. An orderly consumer gets no message before its predecessors.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_codec::message::properties::{self, name};
@@ -12,6 +13,7 @@ use super::ledger::Ledger;
 use super::message::name_of;
 use super::{Workload, create_topic, set_group};
 use crate::client::{Attempt, Client, Fields, Frame};
+use crate::clocks::TIME_MAY_JUMP;
 use crate::kernel::{self, random};
 use crate::layout::Group;
 use crate::plan::MAX_CLOCK_ERROR;
@@ -51,7 +53,9 @@ impl Pop {
             ("order", &self.is_orderly),
         ];
         let response = client.ask(POP_MESSAGE, fields, &[POLLING_TIMEOUT, PULL_NOT_FOUND])?;
-        let (records, until_ms) = (response.records(), began_ms + invisible_ms - MAX_CLOCK_ERROR.as_millis() as i64);
+        let records = response.records();
+        let lease_ms = if TIME_MAY_JUMP.load(Ordering::Relaxed) { 0 } else { invisible_ms };
+        let until_ms = began_ms + lease_ms - MAX_CLOCK_ERROR.as_millis() as i64;
         records.iter().for_each(|record| self.note_delivery(record, until_ms));
         for record in &records {
             let (name, handle) = (name_of(record), handle_of(&response, record));

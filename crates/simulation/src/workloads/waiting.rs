@@ -32,6 +32,10 @@ impl Waiting {
         let (ledger, level, is_timer) = (&mut self.ledgers[0], random::index(DELAY_LEVELS_MS.len()), random::one_in(2));
         let due_ms = kernel::now_ms() + DELAY_LEVELS_MS[level];
         let (mut message, not_before_ms) = match is_timer {
+            true if random::one_in(2) => (
+                ledger.message().with(name::TIMER_DELAY_MS, DELAY_LEVELS_MS[level]),
+                due_ms - client.plan.timer_precision_ms,
+            ),
             true => (ledger.message().with(name::TIMER_DELIVER_MS, due_ms), due_ms - client.plan.timer_precision_ms),
             false => (ledger.message().with("DELAY", level + 1), due_ms),
         };

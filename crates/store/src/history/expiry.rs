@@ -50,10 +50,14 @@ fn start_ms(now_ms: i64, time: Duration) -> i64 {
 }
 
 impl History {
-    /// The first store timestamp that has not expired. Restored messages count as stored at the restore.
+    /// The first store timestamp that has not expired. Restored messages count as stored at the restore, and those
+    /// that were stored [in doubt](crate::Doubt) at the latest possible time.
     pub(crate) fn kept_from_ms(&self, now_ms: i64, time: Duration) -> i64 {
         let from_ms = start_ms(now_ms, time);
-        if Some(from_ms) <= self.cutoffs.restored_ms() { i64::MIN } else { from_ms }
+        if Some(from_ms) <= self.cutoffs.restored_ms() {
+            return i64::MIN;
+        }
+        self.cutoffs.doubts.read().iter().map(|doubt| doubt.stamped_before(from_ms)).min().unwrap_or(from_ms)
     }
 
     pub(super) fn rules(&self) -> RetentionRules {

@@ -22,7 +22,6 @@ use rocketmq_store::MessageStore;
 use tokio::sync::Notify;
 
 use super::acks::PendingAck;
-use super::cluster_clock::CLOCKS_DISAGREE;
 use super::waiters::QueueWaiters;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, ReplicationConfig};
@@ -85,8 +84,6 @@ pub struct Replicas {
     /// Incremented whenever this broker stops being the master.
     term: AtomicU32,
     are_too_few: AtomicBool,
-    /// No majority has confirmed this broker's clock, and another replica disagrees with it.
-    is_clock_disputed: AtomicBool,
     /// When the contact with the others began, and when they were last heard. Real time, because a jump of a virtual clock starts
     /// retention and would also end the contact.
     contact: Mutex<Option<(Instant, Instant)>>,
@@ -117,7 +114,7 @@ impl Replicas {
         if config.controller_mode {
             waiters.set_confirmed(0);
         }
-        let (changed, review, upstream, term, are_too_few, is_clock_disputed, contact, state) = Default::default();
+        let (changed, review, upstream, term, are_too_few, contact, state) = Default::default();
         Self {
             changed,
             review,
@@ -133,7 +130,6 @@ impl Replicas {
             waiters,
             term,
             are_too_few,
-            is_clock_disputed,
             contact,
             state,
         }
@@ -259,18 +255,8 @@ impl Replicas {
         self.are_too_few.load(Ordering::Acquire)
     }
 
-    /// Records whether the replicas' clocks disagree without a majority.
-    pub fn set_clock_disputed(&self, is_disputed: bool) {
-        self.is_clock_disputed.store(is_disputed, Ordering::Release);
-    }
-
-    /// Refuses a write unless enough replicas are in sync, and agree on the time. What is written by a wrong clock expires, is
-    /// delivered or loses its id at the wrong time, and no correction can undo that.
+    /// Refuses a write unless enough replicas are in sync.
     pub(crate) fn check_enough(&self) -> Result<(), Refusal> {
-        if self.is_clock_disputed.load(Ordering::Acquire) {
-            let remark = format!("broker {} cannot write: {CLOCKS_DISAGREE}", self.broker_name);
-            return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
-        }
         if !self.are_too_few() {
             return Ok(());
         }

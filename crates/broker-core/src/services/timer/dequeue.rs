@@ -15,7 +15,7 @@ use super::log::{DAMAGED_LOG, Unit, magic, unit_at};
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
-use crate::pipeline::routing::requested_ms;
+use crate::pipeline::routing::{requested_ms, slot_start_ms};
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 use crate::stats::timers::Counts;
@@ -71,7 +71,8 @@ impl Timers {
             let mut text = message.properties.to_string();
             properties::set(&mut text, name::TIMER_ENQUEUE_MS, &unit.written_ms.to_string());
             properties::set(&mut text, name::TIMER_DEQUEUE_MS, &now_ms.to_string());
-            if rolls {
+            let is_postponed = postpone_after_doubt(&writer, &message, &mut text, (!rolls).then_some(now_ms));
+            if rolls || is_postponed {
                 properties::set(&mut text, name::TIMER_ROLL_TIMES, &(roll_times(&message) + 1).to_string());
                 to = (names::TIMER_TOPIC, 0);
             }
@@ -159,6 +160,37 @@ pub(super) fn slot_end_ms(message: &MessageRecord<'_>) -> i64 {
 /// When a message may be delivered. The end of its slot bounds a delay that would be counted from the store time of a rolled copy.
 fn due_ms(message: &MessageRecord<'_>) -> i64 {
     requested_ms(&message.properties, message.store_timestamp).unwrap_or(i64::MAX).min(slot_end_ms(message))
+}
+
+/// The same for a message that was stored by a clock that turned out to be behind; `None` for all others.
+fn due_after_doubt(writer: &Writer, message: &MessageRecord<'_>) -> Option<i64> {
+    let doubt = writer.store.doubt_about(message.physical_offset)?;
+    let latest_ms = requested_ms(&message.properties, doubt.time_ms).ok()?;
+    Some(latest_ms.min(doubt.corrected(slot_end_ms(message))))
+}
+
+/// Turns a delay that a doubted clock has counted into the right delivery time, in `text`, the properties of the
+/// message's next copy. Returns whether that time is after `leaves_ms`, at which the message leaves its last slot, and
+/// gives it a new slot then. Until that moment it keeps its slot, because a recall looks for it there.
+fn postpone_after_doubt(
+    writer: &Writer,
+    message: &MessageRecord<'_>,
+    text: &mut String,
+    leaves_ms: Option<i64>,
+) -> bool {
+    if let Some(due_ms) = due_after_doubt(writer, message) {
+        properties::remove(text, name::TIMER_DELAY_SEC);
+        properties::remove(text, name::TIMER_DELAY_MS);
+        properties::set(text, name::TIMER_DELIVER_MS, &due_ms.to_string());
+    }
+    let Some(leaves_ms) = leaves_ms else { return false };
+    // Counted from the beginning of time, a delay has passed. So only a delivery time can be later.
+    let due_ms = requested_ms(text, i64::MIN).unwrap_or(i64::MIN);
+    if due_ms <= leaves_ms {
+        return false;
+    }
+    properties::set(text, name::TIMER_OUT_MS, &slot_start_ms(&writer.meta.config(), due_ms).to_string());
+    true
 }
 
 /// When a message of the timer topic is due, in milliseconds since the epoch; `None` if the service has passed that time.

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use rocketmq_broker_core::pipeline::cluster_clock::{ClusterClock, Reading};
-use rocketmq_codec::header::{CLOCK_VERDICT_FIELD, ClockReading, ClockVerdict, ReplicaGroupHeader};
+use rocketmq_broker_core::pipeline::cluster_clock::{CLOCKS_DISAGREE, ClusterClock, Reading, Trust};
+use rocketmq_codec::header::{ClockReading, ClockVerdict, ReplicaGroupHeader};
 use rocketmq_codec::{EncodeHeader, FrameWriter};
 use rocketmq_remoting::OwnedCommand;
 
-use crate::cluster::calls::parsed;
 use crate::cluster::node::Node;
 
 /// How soon a comparison that is not finished is repeated.
@@ -29,16 +28,23 @@ impl EncodeHeader for Poll<'_> {
     }
 }
 
+/// What the log says about the clock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Finding {
+    Right,
+    Wrong,
+    Disputed,
+}
+
 pub(super) struct ClockCheck<'a> {
     node: &'a Node,
     clock: Option<&'a ClusterClock>,
-    is_pending: bool,
-    is_reported: bool,
+    reported: Finding,
 }
 
 impl<'a> ClockCheck<'a> {
     pub(super) fn new(node: &'a Node) -> Self {
-        Self { node, clock: node.core.cluster_clock.as_deref(), is_pending: false, is_reported: false }
+        Self { node, clock: node.core.cluster_clock.as_deref(), reported: Finding::Right }
     }
 
     pub(super) fn poll<'h>(&self, group: ReplicaGroupHeader<'h>, id: i64) -> Poll<'h> {
@@ -48,38 +54,46 @@ impl<'a> ClockCheck<'a> {
     /// Follows the verdict in a successful response.
     pub(super) fn adopt(&mut self, poll: &Poll<'_>, response: &OwnedCommand) {
         let Some((clock, reading)) = self.clock.zip(poll.reading) else { return };
-        let verdict = parsed(response, CLOCK_VERDICT_FIELD);
-        clock.adopt(reading, verdict);
-        self.node.core.writer.replicas.set_clock_disputed(clock.is_disputed());
-        // A replica that is confirmed has no need to hurry when another one is wrong.
-        self.is_pending = verdict == Some(ClockVerdict::Pending) && !reading.is_confirmed;
+        let verdict = ClockVerdict::from_fields(|name| response.ext_field(name));
+        clock.adopt(reading, verdict, self.node.core.store.last_store_timestamp());
         let seconds = clock.error_ms() / 1_000;
-        if self.is_pending || std::mem::replace(&mut self.is_reported, seconds != 0) == (seconds != 0) {
-            return;
+        let finding = match clock.trust() {
+            Trust::Awaited => return,
+            Trust::Disputed => Finding::Disputed,
+            _ if seconds == 0 => Finding::Right,
+            _ => Finding::Wrong,
+        };
+        self.node.master.clock_compared();
+        if std::mem::replace(&mut self.reported, finding) != finding {
+            self.report(&poll.group.broker_name, seconds);
         }
-        if seconds == 0 {
-            return self.node.inform("this machine's clock agrees with the other replicas again".to_owned());
-        }
-        self.node.warn(format!(
-            "this machine's clock is {} s {} the time of the replicas of broker {}, which this broker keeps using; it leaves the \
-             master role to another replica if one can take it; synchronize the clock with NTP",
-            seconds.unsigned_abs(),
-            if seconds > 0 { "ahead of" } else { "behind" },
-            poll.group.broker_name,
-        ));
     }
 
-    /// Whether the broker has to wait before it writes, because its clock may have been wrong since its start.
+    fn report(&self, broker_name: &str, seconds: i64) {
+        match self.reported {
+            Finding::Right => self.node.inform("this machine's clock agrees with the other replicas again".to_owned()),
+            Finding::Disputed => self.node.warn(format!("broker {broker_name}: {CLOCKS_DISAGREE}")),
+            Finding::Wrong => self.node.warn(format!(
+                "this machine's clock is {} s {} the time of the replicas of broker {broker_name}, which this broker keeps \
+                 using; it leaves the master role to another replica if one can take it; synchronize the clock with NTP",
+                seconds.unsigned_abs(),
+                if seconds > 0 { "ahead of" } else { "behind" },
+            )),
+        }
+    }
+
+    /// Whether the broker has to wait before it becomes the master, because its clock is being compared.
     pub(super) fn is_awaited(&self) -> bool {
-        self.clock.is_some_and(ClusterClock::is_awaited)
+        self.clock.is_some_and(|clock| clock.trust() == Trust::Awaited)
     }
 
-    /// `interval`, or less while a comparison is not finished.
+    /// Whether every round should poll. A slave that arrives may end the doubt, and also lets sends in.
+    pub(super) fn is_doubtful(&self) -> bool {
+        self.clock.is_some_and(ClusterClock::is_doubtful)
+    }
+
+    /// `interval`, or less while the time is in doubt.
     pub(super) fn pause(&self, interval: Duration) -> Duration {
-        if self.is_pending || self.clock.is_some_and(ClusterClock::is_doubtful) {
-            interval.min(REPEAT_AFTER)
-        } else {
-            interval
-        }
+        if self.is_doubtful() { interval.min(REPEAT_AFTER) } else { interval }
     }
 }

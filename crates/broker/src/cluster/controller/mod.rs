@@ -140,7 +140,7 @@ impl Member<'_> {
             Some(id) if self.api.standing.lock().is_registered(self.run_id()) => *id,
             _ => self.register().await?,
         };
-        if core.connection_clock.uptime() >= self.poll_due {
+        if core.connection_clock.uptime() >= self.poll_due || self.clock.is_doubtful() {
             if !self.poll(id).await? {
                 // The first replica of a new group that asks becomes its master.
                 if config.is_learner {
@@ -151,7 +151,7 @@ impl Member<'_> {
                     return Err(format!("there is no master; start a member of the in-sync set ({refusal})").into());
                 }
             }
-            self.poll_due = core.connection_clock.uptime() + self.clock.pause(config.role_poll_interval);
+            self.poll_due = core.connection_clock.uptime() + config.role_poll_interval;
         }
         while let Some(proposal) = core.writer.replicas.propose() {
             self.alter_set(id, &proposal).await?;
