@@ -47,8 +47,13 @@ impl ClusterState {
     }
 
     pub(super) async fn join_or_report(self: &Arc<Self>, client: &Client) -> Attempt {
-        let joined = self.join(client).await;
-        joined.inspect_err(|cause| tracing::debug!(%cause, "this set keeps its own users, quotas and settings for now"))
+        let Err(cause) = self.join(client).await else { return Ok(()) };
+        let text = format!("this set keeps its own users, quotas and settings for now: {cause}");
+        let last = std::mem::replace(&mut *self.join_obstacle.lock(), text.clone());
+        if last != text {
+            self.core.config().events.emit(BrokerEvent::ReplicationChanged { text });
+        }
+        Err(cause)
     }
 
     pub(super) async fn join(self: &Arc<Self>, client: &Client) -> Attempt {

@@ -71,6 +71,8 @@ pub(crate) struct ClusterState {
     /// Held for writing while a set of an earlier release tells the keeper its own state, and for reading during a
     /// change of that.
     joining: RwLock<()>,
+    /// Why this set could not join last time, so that the log has each cause once.
+    join_obstacle: Mutex<String>,
     wake: Notify,
     rounds_started: AtomicU64,
     last_successful_round: AtomicU64,
@@ -105,6 +107,7 @@ impl ClusterState {
             relays: Mutex::default(),
             link: Mutex::default(),
             has_fetched: watch::Sender::new(false),
+            join_obstacle: Mutex::default(),
             joining: RwLock::default(),
             wake: Notify::new(),
             rounds_started: AtomicU64::new(0),
