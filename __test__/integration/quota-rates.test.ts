@@ -149,10 +149,76 @@ describe('a rate of sends', { concurrency: 3 }, () => {
     const { status } = await grpc.send(message('Orders', 'refused'))
     assert.equal(status.code, 'TOO_MANY_REQUESTS')
     assert.match(status.message, /^\[QUOTA sendBytesPerSecond\] User:shop/)
-    await assert.rejects(shop.send({ topic: 'Orders', body: 'refused' }), { quota: 'sendBytesPerSecond' })
+    await assert.rejects(shop.send({ topic: 'Orders', body: Buffer.alloc(3_000) }), { quota: 'sendBytesPerSecond' })
     await teams.admin.quotas.delete({ user: 'shop' })
     await shop.send({ topic: 'Orders', body: 'at once' })
     assert.equal((await teams.admin.topics.storage('Orders')).messages, 2)
+  })
+
+  it('lets a quiet sender pass beside a large batch, but no second batch on a new connection', async () => {
+    await using teams = await setUpTeams(['Orders'])
+    await teams.admin.quotas.set({ topic: 'Orders' }, { sendMessagesPerSecond: 20 })
+    const options = { retryTimesWhenSendFailed: 0, sendMsgTimeout: 20_000 }
+    const rows = numbered('row', 1_000).map(body => ({ topic: 'Orders', body }))
+    await using bulk = await teams.producer('shop', options)
+    await bulk.sendBatch(rows)
+    await assert.rejects(bulk.send({ topic: 'Orders', body: 'in debt' }), { quota: 'sendMessagesPerSecond' })
+    await using again = await teams.producer('shop', { ...options, ...teams.as('shop', 'again') })
+    await assert.rejects(again.sendBatch(rows), { quota: 'sendMessagesPerSecond' })
+    await using sameConnection = await teams.producer('shop', { ...options, producerGroup: 'web' })
+    await using bank = await teams.producer('bank', options)
+    for (const quiet of [again, sameConnection, bank]) await quiet.send({ topic: 'Orders', body: 'paid' })
+    await bank.sendOneway({ topic: 'Orders', body: 'paid' })
+    await until(
+      'the one-way send is stored',
+      async () => (await teams.admin.topics.storage('Orders')).messages === 1_004
+    )
+  })
+
+  it("does not count traces against the application's rate", async () => {
+    await using teams = await setUpTeams(['Orders', 'Traces'])
+    const tracing = { enableTrace: true, traceTopic: 'Traces', traceMsgBatchNum: 1 }
+    await teams.admin.quotas.set({ user: 'shop' }, { sendBytesPerSecond: 1 })
+    await using bank = await teams.producer('bank')
+    await bank.send({ topic: 'Orders', body: 'paid' })
+    await using _ = await TestConsumer.start(teams.server, { ...teams.as('shop'), ...tracing, topic: 'Orders' })
+    const usage = () => usageOf(teams.admin, 'shop', 'sendBytesPerSecond')
+    await until('the second trace is over the rate for traces', async () => (await usage()).refused > 0)
+    assert.equal((await teams.admin.topics.storage('Traces')).messages, 1)
+    assert.equal((await usage()).used, 0)
+    await using shop = await teams.producer('shop', { retryTimesWhenSendFailed: 0, sendMsgTimeout: 20_000 })
+    await shop.send({ topic: 'Orders', body: KIB })
+    await teams.admin.quotas.delete({ user: 'shop' })
+  })
+
+  it('slows the messages that are sent back to 100 a second, and loses none', async () => {
+    await using teams = await setUpTeams(['Orders'])
+    await teams.admin.quotas.set({ user: 'shop' }, { sendMessagesPerSecond: 1 })
+    await using bank = await teams.producer('bank')
+    await bank.send({ topic: 'Orders', body: 'paid' })
+    const errors: Error[] = []
+    const options = { ...teams.as('shop'), topic: 'Orders', onError: (error: Error) => errors.push(error) }
+    await using billing = await TestConsumer.start(teams.server, options)
+    await bank.sendBatch(numbered('m', 349).map(body => ({ topic: 'Orders', body })))
+    const received = await billing.untilReceived(350)
+    const tookMs = await durationOf(() => Promise.all(received.map(each => billing.consumer.sendMessageBack(each, -1))))
+    assert.ok(tookMs >= 2_400, `${tookMs} ms`)
+    assert.equal(await teams.admin.messages.countDeadLetters('consumers'), 350)
+    assert.deepEqual(errors, [])
+    const { used, slowed } = await usageOf(teams.admin, 'shop', 'sendMessagesPerSecond')
+    assert.deepEqual([used, slowed > 0], [0, true])
+  })
+
+  it('refuses a flood of a dead letter topic', async () => {
+    await using teams = await setUpTeams(['Orders'])
+    await teams.admin.quotas.set({ user: 'shop' }, { sendMessagesPerSecond: 1 })
+    await teams.admin.groups.create('billing')
+    await teams.admin.topics.create('%DLQ%billing')
+    await using shop = await teams.producer('shop', { retryTimesWhenSendFailed: 0, sendMsgTimeout: 20_000 })
+    await assert.rejects(
+      Promise.all(numbered('m', 1_000).map(body => shop.send({ topic: '%DLQ%billing', body }))),
+      /100 messages sent a second for retries and dead letters/
+    )
   })
 
   it('does not hold up the retries and dead letters of a user that is over it', async () => {
@@ -186,7 +252,7 @@ async function setUpBacklog() {
   const teams = await setUpTeams([], { grpcPort: 0 })
   await teams.admin.topics.create('Orders', { readQueueNums: 4, writeQueueNums: 4 })
   await using root = await teams.producer('root')
-  await Promise.all(Array.from({ length: 300 }, () => root.send({ topic: 'Orders', body: KIB })))
+  await Promise.all(Array.from({ length: 300 }, () => root.send({ topic: 'Orders', body: KIB, keys: 'order' })))
   await teams.admin.quotas.set({ user: 'shop' }, { readBytesPerSecond: 100 * 1024 })
   return teams
 }
@@ -219,8 +285,9 @@ describe('a rate of reads', { concurrency: true }, () => {
     simple.subscribe('Orders')
     await simple.start()
     const first = await simple.receive({ maxMessages: 5 })
-    assert.equal(first.length, 5)
+    assert.equal(first.length, 1)
     using grpc = new GrpcClient(teams.server.grpcAddress!, keyOf('shop'))
+    assert.equal((await grpc.receive('Orders', 'billing')).messages.length, 1)
     assert.equal((await grpc.receive('Orders', 'billing')).code, 'TOO_MANY_REQUESTS')
     assert.deepEqual(await simple.receive({ waitMs: 300 }), [])
     await using shop = new Admin(teams.as('shop'))
@@ -230,7 +297,8 @@ describe('a rate of reads', { concurrency: true }, () => {
       'it has asked again',
       async () => (await usageOf(teams.admin, 'shop', 'readBytesPerSecond')).refused > 2
     )
-    await assert.rejects(shop.messages.findByKey('Orders', 'any'), { quota: 'readBytesPerSecond' })
+    await shop.messages.findByKey('Orders', 'order')
+    await assert.rejects(shop.messages.findByKey('Orders', 'order'), { quota: 'readBytesPerSecond' })
     for (const each of first) await simple.ack(each)
     const waiting = grpc.receive('Orders', 'billing', { longPollingTimeout: { seconds: 20 } })
     await teams.admin.quotas.delete({ user: 'shop' })
@@ -238,15 +306,40 @@ describe('a rate of reads', { concurrency: true }, () => {
     assert.equal((await exported).length, 300)
   })
 
-  it('keeps the place in line of a reader that cannot wait long', async () => {
+  it('serves a quiet reader at once beside one that is in debt', async () => {
     await using teams = await setUpBacklog()
-    // Each message takes more than a second, so the pulls of the four queues are ahead of any request that starts anew.
+    await teams.admin.quotas.set({ user: 'shop' }, { readBytesPerSecond: 1 })
+    await using greedy = await TestConsumer.start(teams.server, { ...teams.as('shop'), topic: 'Orders' })
+    await greedy.untilReceived(1)
+    await using quiet = await TestConsumer.start(teams.server, {
+      ...teams.as('shop'),
+      topic: 'Orders',
+      consumerGroup: 'quiet'
+    })
+    await quiet.untilReceived(1)
+    assert.equal(greedy.received.length, 1)
+  })
+
+  it('keeps the place in line of a request that cannot wait long', async () => {
+    await using teams = await setUpBacklog()
+    await teams.admin.topics.create('Urgent')
+    // Each message takes more than a second, so the reader's four long polls are ahead of any request that starts anew.
     await teams.admin.quotas.set({ user: 'shop' }, { readBytesPerSecond: 1_000 })
-    await using busy = await TestConsumer.start(teams.server, { ...teams.as('shop'), topic: 'Orders' })
-    await until('every queue has had a turn', () => new Set(busy.received.map(each => each.queueId)).size === 4)
     using grpc = new GrpcClient(teams.server.grpcAddress!, keyOf('shop'))
-    const before = (await usageOf(teams.admin, 'shop', 'readBytesPerSecond')).refused
-    await until('it has its turn', async () => (await grpc.receive('Orders', 'urgent')).code !== 'TOO_MANY_REQUESTS')
-    assert.ok((await usageOf(teams.admin, 'shop', 'readBytesPerSecond')).refused > before)
+    const polling = new AbortController()
+    let received = 0
+    const poll = async () => {
+      while (!polling.signal.aborted) {
+        const { messages } = await grpc.receive('Orders', 'billing', { longPollingTimeout: { seconds: 20 } })
+        received += messages.length
+      }
+    }
+    const polls = Promise.all(Array.from({ length: 4 }, poll))
+    await until('they wait', () => received >= 2)
+    await until('it has its turn', async () => (await grpc.receive('Urgent', 'billing')).code !== 'TOO_MANY_REQUESTS')
+    assert.ok((await usageOf(teams.admin, 'shop', 'readBytesPerSecond')).refused > 0)
+    polling.abort()
+    await teams.admin.quotas.delete({ user: 'shop' })
+    await polls
   })
 })

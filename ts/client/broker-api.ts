@@ -1,6 +1,6 @@
 import Long from 'long'
 import { isCommitIgnored } from '../causes.js'
-import { BrokerError, ProtocolError } from '../errors.js'
+import { BrokerError, ProtocolError, isOverRate } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { MessageQueue } from '../message/message-queue.js'
 import type { LongLike } from '../message/record.js'
@@ -9,7 +9,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { isBefore5 } from '../remoting/version.js'
 import { PermName } from '../route/topic-route-data.js'
 import { parseFastJson } from '../route/fast-json.js'
-import { pause } from '../timers.js'
+import { pause, timers } from '../timers.js'
 import type { SubscriptionData } from './heartbeat.js'
 import { type Features, featuresIn } from './broker-features.js'
 import type { WaitOptions } from './name-server-api.js'
@@ -305,7 +305,10 @@ export class BrokerApi {
     return connectionSet.map(connection => String((connection as { clientId?: unknown } | null)?.clientId))
   }
 
-  /** CONSUMER_SEND_MSG_BACK (36): redelivers a message to the group later. Apache's broker ignores `failure`. */
+  /**
+   * CONSUMER_SEND_MSG_BACK (36): redelivers a message to the group later. Apache's broker ignores `failure`. A request that a
+   * rate refuses is repeated until its timeout has passed.
+   */
   async consumerSendMessageBack(
     address: string,
     group: string,
@@ -319,20 +322,23 @@ export class BrokerApi {
     },
     options: WaitOptions
   ): Promise<void> {
-    await this.invoke(
-      address,
-      RequestCode.CONSUMER_SEND_MSG_BACK,
-      {
-        group,
-        offset: message.commitLogOffset,
-        originMsgId: message.msgId,
-        originTopic: message.topic,
-        unitMode: false,
-        bname: message.brokerName,
-        ...retry
-      },
-      options
-    )
+    const fields = {
+      group,
+      offset: message.commitLogOffset,
+      originMsgId: message.msgId,
+      originTopic: message.topic,
+      unitMode: false,
+      bname: message.brokerName,
+      ...retry
+    }
+    const endMs = timers.now() + options.timeoutMs
+    for (;;) {
+      try {
+        return void (await this.invoke(address, RequestCode.CONSUMER_SEND_MSG_BACK, fields, options))
+      } catch (error) {
+        if (!isOverRate(error) || timers.now() >= endMs) throw error
+      }
+    }
   }
 
   /** END_TRANSACTION (37), oneway. `remark` says why the local transaction, or its check, failed. */

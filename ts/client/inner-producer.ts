@@ -22,8 +22,7 @@ const ATTEMPT_MS = 3_000
 const COMPRESS_FROM_BYTES = 4_096
 
 /** The defaults of Java's inner producer (`client/producer/DefaultMQProducer.java`), but each attempt has the whole timeout. */
-const SETTINGS: Omit<SendSettings, 'unitMode'> = {
-  producerGroup: CLIENT_INNER_PRODUCER_GROUP,
+const SETTINGS: Omit<SendSettings, 'producerGroup' | 'unitMode'> = {
   namespace: undefined,
   createTopicKey: DEFAULT_TOPIC,
   defaultTopicQueueNums: 4,
@@ -54,6 +53,8 @@ export interface InnerPlace extends Pick<SendPlan, 'mq'> {
   readonly brokerName?: string | undefined
   /** Whether its priority may be a field of the application's, which only a priority topic takes. */
   readonly checksPriority?: boolean
+  /** Another producer group than the inner producer's. A broker tells traces by theirs. */
+  readonly producerGroup?: string
 }
 
 /**
@@ -64,7 +65,9 @@ export interface InnerPlace extends Pick<SendPlan, 'mq'> {
 export class InnerProducer implements ProducerInner {
   readonly #instance: ClientInstance
   /** Created by the first send, which most clients never make. */
-  #sender: Sender | undefined
+  #table: PublishTable | undefined
+  /** By producer group. */
+  readonly #senders = new Map<string, Sender>()
   #priorities: PriorityTopics | undefined
 
   constructor(instance: ClientInstance) {
@@ -72,25 +75,25 @@ export class InnerProducer implements ProducerInner {
   }
 
   publishTopics(): Iterable<string> {
-    return this.#sender?.table.publishTopics() ?? []
+    return this.#table?.publishTopics() ?? []
   }
 
   /** A member has left, and may have been the only one to need a topic. The next send looks its topic up again. */
   forgetTopics(): void {
-    this.#sender?.table.forget()
+    this.#table?.forget()
   }
 
   isPublishTopicNeedUpdate(topic: string): boolean {
-    return this.#sender?.table.isPublishTopicNeedUpdate(topic) ?? false
+    return this.#table?.isPublishTopicNeedUpdate(topic) ?? false
   }
 
   updateTopicRoute(topic: string, route: TopicRouteData): void {
-    this.#sender?.table.updateTopicRoute(topic, route)
+    this.#table?.updateTopicRoute(topic, route)
   }
 
   /** Fails the sends that wait for an unavailable broker. */
   stop(): void {
-    void this.#sender?.drained()
+    for (const sender of this.#senders.values()) void sender.drained()
   }
 
   /**
@@ -102,9 +105,9 @@ export class InnerProducer implements ProducerInner {
   async send(
     topic: string,
     message: InnerMessage,
-    { mq, brokerName, checksPriority }: InnerPlace = {}
+    { mq, brokerName, checksPriority, producerGroup = CLIENT_INNER_PRODUCER_GROUP }: InnerPlace = {}
   ): Promise<string> {
-    const sender = (this.#sender ??= this.#newSender())
+    const sender = this.#senders.get(producerGroup) ?? this.#addSender(producerGroup)
     const { reconsumeTimes, maxReconsumeTimes, retryAgeMs, copyId } = message
     const content = contentOf(topic, message)
     const chooseFirst = (info: TopicPublishInfo) =>
@@ -122,9 +125,12 @@ export class InnerProducer implements ProducerInner {
     }
   }
 
-  #newSender(): Sender {
-    const settings = { ...SETTINGS, unitMode: this.#instance.config.unitMode }
-    return new Sender(this.#instance, settings, new PublishTable(this.#instance, settings), new BackPressure())
+  #addSender(producerGroup: string): Sender {
+    const settings = { ...SETTINGS, producerGroup, unitMode: this.#instance.config.unitMode }
+    this.#table ??= new PublishTable(this.#instance, settings)
+    const sender = new Sender(this.#instance, settings, this.#table, new BackPressure())
+    this.#senders.set(producerGroup, sender)
+    return sender
   }
 
   async #hasPriorities(sender: Sender, topic: string): Promise<boolean> {

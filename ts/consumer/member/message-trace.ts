@@ -5,11 +5,14 @@ import { MessageConst, encodeProperty } from '../../message/properties.js'
 import type { TraceDispatcherOptions, TraceSender } from '../../trace/async-trace-dispatcher.js'
 import { AsyncTraceDispatcher } from '../../trace/async-trace-dispatcher.js'
 import type { SubBeforeTraceContext } from '../../trace/trace-context.js'
-import { CONSUME_RETURN_TYPES } from '../../trace/trace-context.js'
+import { CONSUME_RETURN_TYPES, TRACE_GROUP_PREFIX } from '../../trace/trace-context.js'
 import type { GroupMember } from './group-member.js'
 import type { ConsumeMessageContext, ConsumeMessageHook, ConsumerHooks } from './hooks.js'
 
 export type TraceConfig = TraceDispatcherOptions & { readonly enableTrace: boolean }
+
+/** By this group the broker knows not to count the records against the application's quota. */
+const TRACE_GROUP = `${TRACE_GROUP_PREFIX}-CONSUME`
 
 /** Sends trace records through the client instance's producer; Java creates one per consumer. */
 class InnerTraceSender implements TraceSender {
@@ -31,7 +34,7 @@ class InnerTraceSender implements TraceSender {
       encodeProperty(MessageConst.UNIQ_KEY, createUniqueId(nowMs)) +
       encodeProperty(MessageConst.WAIT, 'true')
     const fields = { sysFlag: 0, flag: 0, bornTimestampMs: nowMs, properties, body, maxReconsumeTimes: 0 }
-    const sent = this.#producer.send(topic, fields).then(() => undefined)
+    const sent = this.#producer.send(topic, fields, { producerGroup: TRACE_GROUP }).then(() => undefined)
     this.#sending.add(sent)
     void Promise.allSettled([sent]).then(() => this.#sending.delete(sent))
     return sent

@@ -1,7 +1,7 @@
 //! A request that gets its response later: a pull, pop or notification, of a queue or of lite topics.
 //!
 //! It reads whenever it is woken, on another thread if that may wait for the disk, until it finds something or its deadline has passed.
-//! While its user is over the quota for reads, it waits for its turn first. It ends without a read if its client is congested or the broker stops, and is dropped if its channel closes.
+//! While its reader is in debt to the quota for reads, it waits for its turn first. It ends without a read if its client is congested or the broker stops, and is dropped if its channel closes.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use rocketmq_auth::Share;
 use rocketmq_codec::Refusal;
 
 use super::backlog::{overload, read_in_background, would_block};
-use super::quotas::reads;
+use super::quotas::reads::{self, Reader};
 use crate::context::Core;
 use crate::pipeline::throttle::MAX_WAIT;
 use crate::pipeline::waiters::{Interest, Waiter};
@@ -55,10 +55,8 @@ pub(super) trait Request: Send + Sized + 'static {
     /// Undoes what `enter` has noted outside the waiters. With `passes_turn` it will not take what it was woken for.
     fn leave(&self, _core: &Core, _passes_turn: bool) {}
 
-    /// Whether its response counts against the quota for reads.
-    fn returns_messages(&self) -> bool {
-        true
-    }
+    /// Who pays for its response, if that counts against a quota for reads.
+    fn reader(&self) -> Option<Reader<'_>>;
 
     /// Whether the next in its line may find something too.
     fn leaves_more(&self, _found: &Self::Found) -> bool {
@@ -100,7 +98,7 @@ impl<R: Request> Held<R> {
         self.enter(core, R::enter);
     }
 
-    /// Waits until its user may read again at `turn`, an uptime of the connection clock.
+    /// Waits until its reader may read again at `turn`, an uptime of the connection clock.
     pub(super) fn slow_down(mut self: Box<Self>, core: &Arc<Core>, turn: Duration) {
         let (now, channel) = (core.clock.uptime(), Arc::clone(&self.interest.channel));
         let Some(account) = channel.account() else { return self.wait(core) };
@@ -164,15 +162,16 @@ impl<R: Request> Held<R> {
     /// empty response for the end of the queue.
     fn finish_unread(self, core: &Arc<Core>) {
         let is_refused = self.slowed.is_some_and(|slowed| slowed.for_turn != slowed.for_messages);
-        let refusal =
-            self.interest.channel.account().filter(|_| is_refused).map(|account| reads::refuse(core, account));
-        self.finish(core, refusal.map_or(Ok(()), Err));
+        let outcome = match self.interest.channel.account() {
+            Some(account) if is_refused => Err(reads::refuse(core, account, self.request.reader())),
+            _ => Ok(()),
+        };
+        self.finish(core, outcome);
     }
 
     /// Returns whether the next in its line may find something.
     fn read(mut self: Box<Self>, core: &Arc<Core>, may_block: bool, records: &mut Vec<u8>) -> bool {
-        if let Some(turn) = reads::next_turn(core, self.interest.channel.account())
-            && self.request.returns_messages()
+        if let Some(turn) = reads::next_turn(core, self.request.reader())
             && self.interest.authorize().is_ok()
         {
             self.slow_down(core, turn);

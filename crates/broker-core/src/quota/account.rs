@@ -6,9 +6,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_codec::{Cause, Refusal, response_code};
 
-use super::meter::{Effect, Meter};
+use super::meter::{Effect, Meter, Purpose};
 use super::places::Places;
 use super::{Limit, Quota, Subject, WhenFull};
+
+/// A user that mostly consumes may have a low rate for sends, and yet many messages that fail.
+fn min_retry_rate(limit: Limit) -> u64 {
+    if limit == Limit::SendBytesPerSecond { 1024 * 1024 } else { 100 }
+}
 
 /// The limits that apply to a user or topic, with their use. It is in memory only.
 #[derive(Debug)]
@@ -27,7 +32,8 @@ pub struct Account {
 
 impl Account {
     pub(crate) fn new(subject: Subject) -> Self {
-        let (meters, connections, size, measuring, drops_oldest, readers) = Default::default();
+        let meters = Limit::ALL.map(|limit| Meter::new(min_retry_rate(limit)));
+        let (connections, size, measuring, drops_oldest, readers) = Default::default();
         Self { subject, meters, connections, size, measuring, drops_oldest, readers }
     }
 
@@ -83,10 +89,10 @@ impl Account {
     }
 
     /// Counts a refusal, and returns it. Clients find the quota's name in the prefix, also behind a proxy.
-    pub(crate) fn refuse(&self, limit: Limit, broker: &str, now: Duration) -> Refusal {
+    pub(crate) fn refuse(&self, limit: Limit, purpose: Purpose, broker: &str, now: Duration) -> Refusal {
         use response_code::{FLOW_CONTROL, NO_PERMISSION, SYSTEM_BUSY};
         self.note(limit, Effect::Refused, 1, now);
-        // Apache's producers retry after SYSTEM_BUSY, and its consumers back off after FLOW_CONTROL. Waiting frees no name.
+        // These are the codes of Apache's own flow control, which its clients know. Waiting frees no name.
         let (code, units, remedy) = match limit {
             Limit::SendMessagesPerSecond => (SYSTEM_BUSY, "messages sent a second", "send more slowly"),
             Limit::SendBytesPerSecond => (SYSTEM_BUSY, "bytes sent a second", "send more slowly"),
@@ -97,9 +103,15 @@ impl Account {
             Limit::MaxSchedules => (NO_PERMISSION, "schedules", "delete one that it has created"),
             Limit::MaxBytes => (SYSTEM_BUSY, "stored bytes", "purge the topic, shorten its retention"),
         };
-        let (subject, name, value) = (&self.subject, limit.name(), self.meter(limit).limit().unwrap_or_default());
+        let scope = match purpose {
+            Purpose::Application => "",
+            Purpose::Housekeeping => " for traces and probes",
+            Purpose::Retry => " for retries and dead letters",
+        };
+        let (subject, name) = (&self.subject, limit.name());
+        let value = self.meter(limit).limit_for(purpose).unwrap_or_default();
         let remark = format!(
-            "[QUOTA {name}] {subject} has reached its quota of {value} {units} on broker {broker}; {remedy}, or have the quota raised"
+            "[QUOTA {name}] {subject} has reached its quota of {value} {units}{scope} on broker {broker}; {remedy}, or have the quota raised"
         );
         Refusal::new(code, remark).because(Cause::Quota)
     }

@@ -28,17 +28,22 @@ pub(super) fn respond_with_when_written(connection: &Arc<Connection>, request: &
 }
 
 /// Responds SUCCESS, with whatever `fill` adds, when the ticket allows it.
-pub(super) fn acknowledge(
+pub(super) fn acknowledge(call: Call<'_>, ticket: Ticket, fill: impl FnOnce(&mut FrameWriter<'_>)) -> Handled {
+    acknowledge_at(call, (ticket, None), fill)
+}
+
+/// As [`acknowledge`], and not before a rate allows it.
+pub(super) fn acknowledge_at(
     Call { core, connection, request, out, .. }: Call<'_>,
-    ticket: Ticket,
+    (ticket, due): (Ticket, Option<Duration>),
     fill: impl FnOnce(&mut FrameWriter<'_>),
 ) -> Handled {
-    if ticket.is_ready() || request.is_oneway() {
+    if (ticket.is_ready() && due.is_none()) || request.is_oneway() {
         return succeed(request, out, fill);
     }
     let mut frame = Vec::new();
     succeed(request, &mut frame, fill)?;
-    send_when_acknowledged(core, connection, (ticket, None), frame);
+    send_when_acknowledged(core, connection, (ticket, due), frame);
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::names;
 use rocketmq_broker_core::ops::quotas::connections::account_of;
 use rocketmq_broker_core::ops::quotas::creations::{Kind, creating, using_groups};
-use rocketmq_broker_core::ops::quotas::reads;
+use rocketmq_broker_core::ops::quotas::reads::{self, Reader};
 use rocketmq_codec::request_code::*;
 use rocketmq_codec::{Command, Refusal};
 use rocketmq_remoting::reply::Handled;
@@ -110,8 +110,9 @@ fn named(core: &Core, request: &Command<'_>, row: &Row, kind: Kind) -> Result<Ve
 
 fn look_up(Call { front, core, connection, session, request, out, user }: Call<'_>, row: &Row) -> Handled {
     let (account, before) = (session.quotas.account.clone(), out.len());
-    reads::check_lookup(core, account.as_ref())?;
+    let reader = Reader::new(account.as_ref(), connection.peer(), "");
+    reads::check_lookup(core, reader)?;
     (row.handler)(Call { front, core, connection, session, request, out, user })?;
-    reads::charge(core, account.as_ref(), out.len() - before);
+    reads::charge(core, reader, out.len() - before);
     Ok(())
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use rocketmq_broker_core::metrics::clients::producer;
-use rocketmq_broker_core::ops::quotas::sends::SendQuotas;
+use rocketmq_broker_core::ops::quotas::sends::{Amounts, SendQuotas, Sender};
 use rocketmq_broker_core::ops::send::SendRequest;
 use rocketmq_codec::header::{ReplyMessageRequestHeader, SendMessageRequestHeaderV2, SendMessageResponseHeader};
 use rocketmq_codec::message::message_id::offset_id;
@@ -25,10 +25,13 @@ pub(super) fn send_reply_message(Call { front, core, connection, session, reques
     let header = send_header(request)?;
     let mut reply = send_request(&header, request.body, connection);
     reply.options.account = session.quotas.account.as_ref();
-    let quotas = SendQuotas::of(core, reply.options.account, reply.topic, None);
-    quotas.iter().try_for_each(|quotas| quotas.check(core))?;
+    let sender =
+        Sender { account: reply.options.account, peer: reply.peer, group: &header.producer_group, is_oneway: false };
+    let quotas = SendQuotas::of(core, &sender, reply.topic, None);
+    let amounts = Amounts { messages: 1, bytes: reply.body.len() + reply.properties.len() };
+    quotas.iter().try_for_each(|quotas| quotas.check(core, Some(amounts)))?;
     let (queue_id, stored) = session.batch.store_reply(core, &reply)?;
-    let due = quotas.and_then(|quotas| quotas.charge_for_response(1, reply.body.len() + reply.properties.len()));
+    let due = quotas.and_then(|quotas| quotas.charge(amounts));
     let pushed = push_reply(front, &header, &reply);
     let (responder, core, connection) = (Responder::of(connection, request), Arc::clone(core), Arc::clone(connection));
     // Requests are served on an event loop, so a runtime is available.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_broker_core::ops;
-use rocketmq_broker_core::ops::quotas::sends::SendQuotas;
+use rocketmq_broker_core::ops::quotas::sends::{Amounts, SendQuotas, Sender, delay};
 use rocketmq_broker_core::ops::send::back::send_back;
 use rocketmq_broker_core::ops::send::recall::{RecallRequest, recall_timer};
 use rocketmq_broker_core::ops::send::transaction::{EndRequest, Resolution};
@@ -18,11 +18,12 @@ use rocketmq_codec::header::{
 use rocketmq_codec::message::sys_flag;
 use rocketmq_codec::{Command, FrameWriter, Head, Refusal, request_code};
 use rocketmq_remoting::Connection;
-use rocketmq_remoting::reply::{Handled, answer, field, header};
+use rocketmq_remoting::reply::{Handled, Responder, answer, field, header};
 
 use super::context::{Call, Front, PendingSend, ReplyTo, Session};
-use super::deferred::{acknowledge, send_when_acknowledged};
+use super::deferred::{acknowledge, acknowledge_at, send_when_acknowledged};
 use super::send_reply::Replies;
+use super::session_quotas::amounts_of;
 
 /// From this version on the client may set maxReconsumeTimes itself (V3_4_9).
 const VERSION_MAX_RECONSUME_TIMES: i32 = 121;
@@ -90,19 +91,21 @@ pub(super) fn add_send(
     send.options.is_ordinary_user =
         front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super());
     let time_left = header.timeout.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs()));
-    let quotas = SendQuotas::of(core, session.quotas.account.as_ref(), send.topic, time_left);
-    if !request.is_oneway() {
-        session.quotas.admit_send(core, quotas.as_ref(), header.series)?;
+    let is_oneway = request.is_oneway();
+    let sender =
+        Sender { account: session.quotas.account.as_ref(), peer: send.peer, group: &header.producer_group, is_oneway };
+    let quotas = SendQuotas::of(core, &sender, send.topic, time_left);
+    if !is_oneway {
+        session.quotas.admit_send(core, quotas.as_ref(), &send, header.series)?;
     } else if let Some(quotas) = &quotas
-        && !session.quotas.admit_oneway(core, quotas, &front.slowed_oneways)?
+        && !session.quotas.admit_oneway(core, quotas, &send, &front.slowed_oneways)?
     {
         return Ok(());
     }
     send.options.account = session.quotas.account.as_ref();
     let added = session.batch.add(core, &send)?;
-    let amounts = (added.message_count(), send.body.len() + send.properties.len());
-    let due = quotas.and_then(|quotas| session.quotas.charge_send(&quotas, amounts, request.is_oneway()));
-    session.pending_sends.push(PendingSend { to, is_oneway: request.is_oneway(), added, due });
+    let due = quotas.and_then(|quotas| quotas.charge(amounts_of(&send)));
+    session.pending_sends.push(PendingSend { to, is_oneway, added, due });
     Ok(())
 }
 
@@ -154,8 +157,28 @@ pub(super) fn consumer_send_msg_back(call: Call<'_>) -> Handled {
         call.session.is_unfinished = true;
         return Ok(());
     }
-    let ticket = send_back(call.core, &back)?;
-    acknowledge(call, ticket, |_| {})
+    let account = call.session.quotas.account.as_ref();
+    let sender = Sender { account, peer: call.connection.peer(), group: &back.group, is_oneway: false };
+    let quotas = SendQuotas::of_retry(call.core, &sender, None);
+    if let Some(quotas) = &quotas
+        && let Err(refusal) = quotas.check(call.core, None)
+    {
+        return refuse_at(&call, quotas.refusal_due(), refusal);
+    }
+    let (ticket, bytes) = send_back(call.core, &back)?;
+    let due = quotas.and_then(|quotas| quotas.charge(Amounts { messages: 1, bytes }));
+    acknowledge_at(call, (ticket, due), |_| {})
+}
+
+/// Delays a refusal, because the client repeats its request at once.
+fn refuse_at(call: &Call<'_>, due: Duration, refusal: Refusal) -> Handled {
+    if call.request.is_oneway() {
+        return Err(refusal);
+    }
+    let Some(delay) = delay(call.core, Some(due)) else { return Err(refusal) };
+    let responder = Responder::of(call.connection, call.request);
+    delay.then(move || responder.refuse(&refusal));
+    Ok(())
 }
 
 pub(super) fn end_transaction(call: Call<'_>) -> Handled {

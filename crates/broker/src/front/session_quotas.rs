@@ -8,9 +8,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::quotas::connections::ConnectionUsers;
-use rocketmq_broker_core::ops::quotas::sends::SendQuotas;
+use rocketmq_broker_core::ops::quotas::sends::{Amounts, SendQuotas};
+use rocketmq_broker_core::ops::send::SendRequest;
 use rocketmq_broker_core::quota::Account;
 use rocketmq_codec::Refusal;
+use rocketmq_codec::message::batch;
 use rocketmq_env::{Clock, sleep};
 
 /// A paused connection looks again at least this often, because the quota may have been raised, or the broker may be stopping.
@@ -26,8 +28,6 @@ pub(super) struct SessionQuotas {
     pub(super) is_detached: bool,
     /// That of the current request's user.
     pub(super) account: Option<Arc<Account>>,
-    /// When the rates have caught up with the last one-way send.
-    oneway_due: Duration,
     /// The latest last. It is shared with the threads that serve this connection's sends.
     pub(super) refused_series: Arc<Mutex<VecDeque<(i32, Refusal)>>>,
     /// The current request comes again at this time, and nothing is read until then.
@@ -43,21 +43,23 @@ impl SessionQuotas {
         &mut self,
         core: &Core,
         quotas: Option<&SendQuotas>,
+        send: &SendRequest<'_>,
         series: Option<i32>,
     ) -> Result<(), Refusal> {
+        let check = || quotas.map_or(Ok(()), |quotas| quotas.check(core, Some(amounts_of(send))));
         let checked = match series {
-            Some(series) => self.check_in_series(core, quotas, series),
-            None => quotas.map_or(Ok(()), |quotas| quotas.check(core)),
+            Some(series) => self.check_in_series(series, check),
+            None => check(),
         };
         checked.inspect_err(|_| self.refusal_due = quotas.map(SendQuotas::refusal_due))
     }
 
-    fn check_in_series(&self, core: &Core, quotas: Option<&SendQuotas>, series: i32) -> Result<(), Refusal> {
+    fn check_in_series(&self, series: i32, check: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> {
         let mut refused = self.refused_series.lock();
         if let Some((_, refusal)) = refused.iter().rfind(|(each, _)| *each == series) {
             return Err(refusal.clone());
         }
-        quotas.map_or(Ok(()), |quotas| quotas.check(core)).inspect_err(|refusal| {
+        check().inspect_err(|refusal| {
             if refused.len() == MAX_REFUSED_SERIES {
                 refused.pop_front();
             }
@@ -71,29 +73,24 @@ impl SessionQuotas {
         &mut self,
         core: &Core,
         quotas: &SendQuotas,
+        send: &SendRequest<'_>,
         slowed: &SlowedOneways,
     ) -> Result<bool, Refusal> {
-        let now = quotas.now();
-        if now < self.oneway_due && quotas.is_over() && slowed.may_wait() {
-            self.pause = Some(self.oneway_due.min(now + RECHECK));
+        // A detached session cannot pause, and its send has had its turn in the connection's own.
+        if !self.is_detached
+            && let Some(turn) = quotas.next_turn(amounts_of(send))
+            && slowed.may_wait()
+        {
+            self.pause = Some(turn.min(quotas.now() + RECHECK));
             return Ok(false);
         }
         quotas.check_size(core).map(|()| true)
     }
+}
 
-    /// Counts an accepted send, and returns when to respond if that is not at once.
-    pub(super) fn charge_send(
-        &mut self,
-        quotas: &SendQuotas,
-        (messages, bytes): (usize, usize),
-        is_oneway: bool,
-    ) -> Option<Duration> {
-        if !is_oneway {
-            return quotas.charge_for_response(messages, bytes);
-        }
-        self.oneway_due = quotas.charge(messages, bytes).unwrap_or_default();
-        None
-    }
+pub(super) fn amounts_of(send: &SendRequest<'_>) -> Amounts {
+    let messages = if send.options.is_batch { batch::iter(send.body).count() } else { 1 };
+    Amounts { messages, bytes: send.body.len() + send.properties.len() }
 }
 
 /// Lets a broker that stops store the one-way sends that wait in its sockets.

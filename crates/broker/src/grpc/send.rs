@@ -1,10 +1,12 @@
 //! SendMessage and RecallMessage.
 
+use std::time::Duration;
+
 use bytes::{Buf, Bytes};
 use hyper::body::Incoming;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use rocketmq_auth::Actions;
-use rocketmq_broker_core::ops::quotas::sends::{SendQuotas, delay};
+use rocketmq_broker_core::ops::quotas::sends::{Amounts, SendQuotas, Sender, delay};
 use rocketmq_broker_core::ops::send::recall::{RecallRequest, broker_of_handle, recall_timer};
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch, SendOptions, SendRequest};
 use rocketmq_broker_core::ops::tickets::Ticket;
@@ -64,13 +66,11 @@ pub(super) async fn send(call: &Call, request: SendMessageRequest) -> Outcome<Se
         }
         None => {
             let in_order = call.connection.send_order.lock().await;
-            let quotas = SendQuotas::of(&grpc.core, call.account(), topic, call.time_left());
-            quotas.iter().try_for_each(|quotas| quotas.check(&grpc.core))?;
-            let Stored { entries, ticket, count, bytes } = blocking::run(call, &request.messages, |call, messages| {
+            let Stored { entries, ticket, due } = blocking::run(call, &request.messages, |call, messages| {
                 store(call, name_of(&messages[0].topic), messages, max_bytes(call))
             })
             .await?;
-            let delay = delay(&grpc.core, quotas.and_then(|quotas| quotas.charge_for_response(count, bytes)));
+            let delay = delay(&grpc.core, due);
             drop(in_order);
             drop(request);
             grpc.acknowledged(ticket).await?;
@@ -129,9 +129,8 @@ struct Stored {
     /// One for each message.
     entries: Vec<SendResultEntry>,
     ticket: Ticket,
-    /// The valid messages, and the size of their bodies and properties.
-    count: usize,
-    bytes: usize,
+    /// When a rate allows the response.
+    due: Option<Duration>,
 }
 
 /// Stores the valid messages with one append.
@@ -153,7 +152,13 @@ fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcom
         }
         added.push(outcome);
     }
+    // Only now is the size known, because bodies may arrive compressed.
+    let amounts = Amounts { messages: count, bytes: added_bytes };
+    let sender = Sender { account: call.account(), peer: call.peer, group: "", is_oneway: false };
+    let quotas = SendQuotas::of(&call.grpc.core, &sender, topic, call.time_left());
+    quotas.iter().try_for_each(|quotas| quotas.check(&call.grpc.core, Some(amounts)))?;
     let stored = if count > 0 { batch.store(&call.grpc.core)? } else { Ticket::default() };
+    let due = quotas.and_then(|quotas| quotas.charge(amounts));
     let ticket = added.iter().flatten().map(|(send, _)| send.ticket(stored)).max().unwrap_or_default();
     let entries = messages.iter().zip(added).map(|(message, added)| {
         let message_id = message.system_properties.as_ref().map(|system| system.message_id.clone()).unwrap_or_default();
@@ -177,7 +182,7 @@ fn store(call: &Call, topic: &str, messages: &[Message], limit: usize) -> Outcom
         batch.clear();
         *call.connection.batch.lock() = batch;
     }
-    Ok(Stored { entries, ticket, count, bytes: added_bytes })
+    Ok(Stored { entries, ticket, due })
 }
 
 fn add(call: &Call, batch: &mut SendBatch, topic: &str, checked: &Checked<'_>) -> Outcome<(AddedSend, MessageType)> {

@@ -20,8 +20,8 @@ pub use crate::meta::order_info::Pace;
 use crate::ops::backlog::recent_from;
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
-use crate::ops::pop::{MAX_BYTES, PopRequest, Popped, PoppedMessage, check_amounts, vouch_for};
-use crate::ops::quotas::reads;
+use crate::ops::pop::{PopRequest, Popped, PoppedMessage, check_amounts, vouch_for};
+use crate::ops::quotas::reads::{self, Reader};
 use crate::pipeline::lite::group::{Batch, Wildcard};
 use crate::pipeline::lite::reading::{Limits, Read, Stop};
 use crate::pipeline::lite::state::{Parent, State};
@@ -67,7 +67,7 @@ pub fn pop_or_hold(
         let (interest, number) = (pop.request.interest(core), core.waiters.next_number());
         Held::new(core, interest, HeldPop { pop, number, respond: later() })
     };
-    if let Some(turn) = reads::next_turn(core, pop.request.channel.account()) {
+    if let Some(turn) = reads::next_turn(core, pop.request.reader()) {
         hold(pop).slow_down(core, turn);
         core.waiters.wake_called(records);
         return Ok(None);
@@ -107,10 +107,11 @@ impl LitePop {
         };
         let (recent_from, mut names, mut missing) = ((!may_block).then(|| recent_from(core)), Vec::new(), 0);
         let mut outcome = Ok(Stop::Done);
+        let max_bytes = self.request.max_bytes();
         records.clear();
-        while popped.messages.len() < *max_messages && records.len() < MAX_BYTES && matches!(outcome, Ok(Stop::Done)) {
+        while popped.messages.len() < *max_messages && records.len() < max_bytes && matches!(outcome, Ok(Stop::Done)) {
             let Some((name, span, offset)) = lite.serve(|state| self.next_name(core, state, &names))? else { break };
-            let limits = Limits { count: max_messages - popped.messages.len(), bytes: MAX_BYTES, recent_from };
+            let limits = Limits { count: max_messages - popped.messages.len(), bytes: max_bytes, recent_from };
             let read = lite.reader(parent, &name, span).read(offset, limits, records);
             let (found, is_full) = read.as_ref().map_or((0, false), |it| (it.messages.len(), it.is_full));
             if let Some(count) = read.as_ref().ok().map(|read| read.missing).filter(|count| *count > 0) {
@@ -143,7 +144,7 @@ impl LitePop {
         let result =
             GetResult { status, next_begin_offset: 0, min_offset: 0, max_offset: 1, count, bytes, is_damaged: false };
         core.stats.got(reader.topic.stats(), group, 0, &result, pop_time);
-        reads::charge(core, self.request.channel.account(), bytes);
+        reads::charge(core, self.request.reader(), bytes);
         Ok(Outcome::Found(popped))
     }
 
@@ -270,6 +271,10 @@ impl Request for HeldPop {
 
     fn read(&mut self, core: &Core, turn: Turn, records: &mut Vec<u8>) -> Result<Outcome<Popped>, Refusal> {
         self.pop.once(core, turn.may_block, records)
+    }
+
+    fn reader(&self) -> Option<Reader<'_>> {
+        self.pop.request.reader()
     }
 
     fn respond(self, core: &Arc<Core>, result: Result<Option<Popped>, Refusal>, records: &[u8]) {

@@ -17,7 +17,7 @@ use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pull::check::{Permitted, check_pull};
 use crate::ops::pull::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_confirm};
 use crate::ops::pull::{OnPulled, PullRequest, Pulled, outcome};
-use crate::ops::quotas::reads;
+use crate::ops::quotas::reads::{self, Reader};
 use crate::pipeline::lite::reading::{Limits, Stop};
 use crate::pipeline::lite::topic::Span;
 
@@ -52,7 +52,7 @@ pub fn pull_or_hold(
         return Err(invalid("a pull of a lite topic names queue 0, and commits no offset".to_owned()));
     }
     let permitted = check(core, &request)?;
-    let turn = reads::next_turn(core, request.channel.account());
+    let turn = reads::next_turn(core, request.reader());
     let found = match turn {
         Some(_) => {
             let span = core.writer.lite.serve(|state| state.span(&request.header.topic, &name))?.unwrap_or_default();
@@ -114,6 +114,7 @@ fn read(
         (status, next_begin_offset) = (GetStatus::OffsetOverflowBadly, first);
     } else if offset < next {
         let bytes = of_event_loop.unwrap_or(usize::MAX).min(core.store.limits().max_transfer_bytes());
+        let bytes = bytes.min(reads::max_bytes(request.reader()));
         let recent_from = of_event_loop.map(|_| recent_from(core));
         let read =
             reader.read(offset, Limits { count: request.max_count(core).max(1), bytes, recent_from }, records)?;
@@ -155,7 +156,7 @@ fn read(
             began_ms,
         );
     }
-    reads::charge(core, request.channel.account(), records.len());
+    reads::charge(core, request.reader(), records.len());
     let header = permitted.header(next_begin_offset, result.min_offset, next);
     let (code, status) = outcome(&result, offset);
     Ok(ReadResult { pulled: Pulled { code, status, header, count, is_partial: false }, span: found, stop })
@@ -186,6 +187,10 @@ impl Request for HeldPull {
         }
         self.last = found;
         Ok(if self.last.stop == Stop::Old { Outcome::Old } else { Outcome::Nothing })
+    }
+
+    fn reader(&self) -> Option<Reader<'_>> {
+        self.request.reader()
     }
 
     fn respond(mut self, core: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {

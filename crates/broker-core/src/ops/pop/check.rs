@@ -16,9 +16,13 @@ use crate::meta::attributes;
 use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
 use crate::meta::topic::Topic;
+use crate::ops::quotas::reads::{self, Reader};
 use crate::pipeline::waiters::Interest;
 use crate::subscription::Subscription;
 use crate::{limits, names};
+
+/// Bytes of one pop, unless its first message is larger.
+const MAX_BYTES: usize = 4 * 1024 * 1024;
 
 /// Counts pops. Its hash stands in for a random number, and makes a simulation repeatable.
 static POPS: AtomicU64 = AtomicU64::new(0);
@@ -60,6 +64,16 @@ pub struct PopRequest {
 impl PopRequest {
     pub(crate) fn topic(&self) -> &str {
         &self.subscription.data.topic
+    }
+
+    #[inline]
+    pub(crate) fn reader(&self) -> Option<Reader<'_>> {
+        Reader::of(&*self.channel, &self.group)
+    }
+
+    /// How many bytes it may return, unless its first message is larger.
+    pub(crate) fn max_bytes(&self) -> usize {
+        MAX_BYTES.min(reads::max_bytes(self.reader()))
     }
 
     /// What it waits for if it is held from now on.

@@ -14,7 +14,7 @@ use crate::context::Core;
 use crate::group::{Fate, Returned, retries};
 use crate::ops::backlog::{check_may_block, is_old, is_topic_archived, recent_from};
 use crate::ops::held::{Held, Outcome, Request, Turn};
-use crate::ops::quotas::reads;
+use crate::ops::quotas::reads::{self, Reader};
 use crate::ops::verdict::check_empty;
 use crate::pipeline::store_error;
 use crate::pipeline::waiters::{LineKey, Recheck};
@@ -34,7 +34,7 @@ pub fn pop_or_hold(
     records: &mut Vec<u8>,
     later: impl FnOnce() -> OnPopped,
 ) -> Result<Option<Popped>, Refusal> {
-    if let Some(turn) = reads::next_turn(core, request.channel.account()) {
+    if let Some(turn) = reads::next_turn(core, request.reader()) {
         hold(core, request, Respond::Pop(later())).slow_down(core, turn);
         return Ok(None);
     }
@@ -298,8 +298,11 @@ impl Request for HeldPop {
         core.waiters.wait_in_line(&line_of(&pop, takes_messages), held, had_turn, look);
     }
 
-    fn returns_messages(&self) -> bool {
-        matches!(self.respond, Respond::Pop(_))
+    fn reader(&self) -> Option<Reader<'_>> {
+        match self.respond {
+            Respond::Pop(_) => self.pop.reader(),
+            Respond::Notification(_) => None,
+        }
     }
 
     fn leaves_more(&self, (popped, _): &Self::Found) -> bool {

@@ -36,8 +36,6 @@ pub const MAX_MESSAGES: usize = 32;
 /// The longest invisible time, in milliseconds: the default limit of Apache's timers, by which its broker redelivers. A message in
 /// flight holds back the offset of its queue.
 const MAX_INVISIBLE_MS: i64 = 3 * 24 * 3_600_000;
-/// Bytes of one pop, unless its first message is larger.
-pub(super) const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// Reads of one pop that may find nothing but messages that the filter skips. A held pop continues in the background.
 const MAX_EMPTY_READS: usize = 64;
 
@@ -192,7 +190,7 @@ pub(super) fn pop_once(core: &Core, request: &PopRequest, records: &mut Vec<u8>)
     for Batch { topic, queue_id, result, .. } in &batches {
         core.stats.got(topic.topic.stats(), &request.group, *queue_id, result, popped.pop_time);
     }
-    super::quotas::reads::charge(core, request.channel.account(), records.len());
+    super::quotas::reads::charge(core, request.reader(), records.len());
     Ok((popped, ticket))
 }
 
@@ -258,6 +256,7 @@ struct Reading<'a> {
     /// False for a peek.
     moves_offsets: bool,
     max_messages: usize,
+    max_bytes: usize,
     records: &'a mut Vec<u8>,
     popped: Popped,
     batches: Vec<Batch<'a>>,
@@ -286,6 +285,7 @@ impl<'a> Reading<'a> {
             checked,
             moves_offsets,
             max_messages,
+            max_bytes: request.max_bytes(),
             records,
             popped,
             batches: Vec::new(),
@@ -353,7 +353,7 @@ impl<'a> Reading<'a> {
         let (name, PopRequest { channel, group, subscription, .. }) = (topic.topic.name(), self.request);
         let read_filter = ReadFilter::of(store, (group, name), subscription, self.checked.current_filter.as_ref());
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
-        let (count, bytes) = (self.max_messages - first, MAX_BYTES.saturating_sub(at));
+        let (count, bytes) = (self.max_messages - first, self.max_bytes.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);
         let mut result = loop {
             let result = store
@@ -378,7 +378,7 @@ impl<'a> Reading<'a> {
             }
         };
         // A get returns its first message whatever its size.
-        if first > 0 && self.records.len() > MAX_BYTES {
+        if first > 0 && self.records.len() > self.max_bytes {
             self.records.truncate(at);
             return Ok(offset);
         }

@@ -12,7 +12,7 @@ use super::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use crate::context::Core;
 use crate::ops::backlog::{is_old, overload, read_in_background};
 use crate::ops::held::{COMMIT_TIME, Held, Outcome, Request, Turn};
-use crate::ops::quotas::reads;
+use crate::ops::quotas::reads::{self, Reader};
 use crate::pipeline::store_error;
 use crate::pipeline::waiters::{NotWaiting, Waiter};
 
@@ -27,7 +27,7 @@ pub fn pull_or_hold(
     let resets = core.waiters.resets();
     let accepted = accept(core, &request)?;
     let (fields, channel) = (&request.header, &Arc::clone(&request.channel));
-    if let Some(turn) = reads::next_turn(core, channel.account()).filter(|_| accepted.reset.is_none()) {
+    if let Some(turn) = reads::next_turn(core, request.reader()).filter(|_| accepted.reset.is_none()) {
         let permitted = &accepted.permitted;
         let (min, max) =
             core.store.offsets(&*permitted.topic.queue(&core.store, fields.queue_id).map_err(store_error)?);
@@ -147,6 +147,10 @@ impl Request for HeldPull {
         };
         self.pull.header.queue_offset = self.empty.header.next_begin_offset;
         Ok(Outcome::Nothing)
+    }
+
+    fn reader(&self) -> Option<Reader<'_>> {
+        self.pull.reader()
     }
 
     fn respond(mut self, core: &Arc<Core>, result: Result<Option<Pulled>, Refusal>, records: &[u8]) {

@@ -16,7 +16,7 @@ use smol_str::SmolStr;
 
 use self::check::{Permitted, check_pull};
 use super::forbidden_retries::screen;
-use super::quotas::reads;
+use super::quotas::reads::{self, Reader};
 use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
@@ -49,6 +49,12 @@ impl PullRequest<'_> {
     /// message that it has read.
     pub(super) fn is_probe(&self) -> bool {
         self.header.max_msg_bytes == Some(1)
+    }
+
+    #[inline]
+    pub(super) fn reader(&self) -> Option<Reader<'_>> {
+        let reader = Reader::of(&*self.channel, &self.header.consumer_group)?;
+        Some(if self.is_probe() { reader.probing() } else { reader })
     }
 
     /// What it waits for if it is held for `hold_ms` from `now`.
@@ -202,7 +208,7 @@ pub(super) fn read_queue(
     let (request, offsets) = (&pull.header, &core.meta.offsets);
     let (group, topic, queue_id, offset) =
         (&*request.consumer_group, &*request.topic, request.queue_id, request.queue_offset);
-    let (max_count, max_bytes) = (pull.max_count(core), max_bytes.min(reads::max_bytes(pull.channel.account())));
+    let (max_count, max_bytes) = (pull.max_count(core), max_bytes.min(reads::max_bytes(pull.reader())));
     let filter = ReadFilter::of(&core.store, (group, topic), &permitted.subscription, None);
     let filter = filter.as_ref().map(|filter| filter as _);
     let began_ms = core.clock.now_ms();
@@ -254,7 +260,7 @@ pub(super) fn read_queue(
         generation: reset.and_then(|reset| reset.generation),
         ..permitted.header(result.next_begin_offset, result.min_offset, result.max_offset)
     };
-    reads::charge(core, pull.channel.account(), records.len());
+    reads::charge(core, pull.reader(), records.len());
     Ok(Pulled { code, status, header, count: result.count, is_partial: false })
 }
 

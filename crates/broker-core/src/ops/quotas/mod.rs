@@ -10,13 +10,17 @@ use rocketmq_codec::Refusal;
 
 use crate::context::Core;
 use crate::names;
-use crate::quota::{Account, Limit};
+use crate::quota::{Account, Limit, Purpose};
 
-/// Whether a topic has the retries, dead letters or replays of a group that exists. No quota refuses those.
+/// Whether a topic has the retries, dead letters or replays of a group that exists.
 fn is_of_group(core: &Core, topic: &str) -> bool {
     names::group_of(topic).is_some_and(|group| core.meta.groups.get(group).is_some())
 }
 
 fn refuse(core: &Core, account: &Account, limit: Limit) -> Refusal {
-    account.refuse(limit, &core.config().broker_name, core.connection_clock().uptime())
+    refuse_for(core, account, limit, Purpose::Application)
+}
+
+fn refuse_for(core: &Core, account: &Account, limit: Limit, purpose: Purpose) -> Refusal {
+    account.refuse(limit, purpose, &core.config().broker_name, core.connection_clock().uptime())
 }

@@ -3,31 +3,81 @@
 //! A send over a rate is stored at once, and its response is delayed. That keeps the order, holds no body in memory, and lets the
 //! acknowledgements on the same connection pass. Times are uptimes of the connection clock.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rocketmq_codec::Refusal;
 
-use super::{is_of_group, refuse};
+use super::{is_of_group, refuse, refuse_for};
 use crate::context::Core;
+use crate::names;
 pub use crate::pipeline::throttle::Delay;
 use crate::pipeline::throttle::{MAX_WAIT, round_up};
-use crate::quota::{Account, Effect, Limit};
+use crate::quota::{Account, Debtor, Effect, Limit, Payer, Purpose};
 
 const RATES: [Limit; 2] = [Limit::SendMessagesPerSecond, Limit::SendBytesPerSecond];
 /// Responses are sent at multiples of this.
 const STEP: Duration = Duration::from_millis(1);
-/// Java's client retries at once. Two refusals and the longest wait still fit into its timeout.
+/// Java's client retries at once from 5.3 on. Two refusals and the longest wait still fit into its timeout.
 const REFUSAL_DELAY: Duration = Duration::from_millis(250);
 /// What a record has besides its body, topic and properties.
 const RECORD_OVERHEAD_BYTES: usize = 91;
+
+/// Who sends.
+#[derive(Debug, Clone, Copy)]
+pub struct Sender<'a> {
+    /// That of its user, if quotas can apply to that.
+    pub account: Option<&'a Arc<Account>>,
+    /// The client's address.
+    pub peer: SocketAddr,
+    /// The producers of a process share a connection, and are told apart by their groups.
+    pub group: &'a str,
+    /// One-way sends have a debt of their own, because waiting for it holds up their whole connection.
+    pub is_oneway: bool,
+}
+
+impl<'a> Sender<'a> {
+    #[inline]
+    fn limited_account(&self) -> Option<&'a Arc<Account>> {
+        self.account.filter(|user| RATES.iter().any(|rate| user.meter(*rate).limit().is_some()))
+    }
+
+    /// A user's rate is shared by its machines.
+    fn under_user(&self, purpose: Purpose) -> Payer {
+        Payer { purpose, debtor: Debtor::new(self.peer.ip(), (self.peer.port(), self.group, self.is_oneway)) }
+    }
+
+    /// A topic's rate is shared by its users, and limits whatever they send there.
+    fn under_topic(&self) -> Payer {
+        let party = self.account.map(|user| user.name()).ok_or(self.peer.ip());
+        Payer { purpose: Purpose::Application, debtor: Debtor::new(party, (self.peer, self.group, self.is_oneway)) }
+    }
+}
+
+/// How large a send is.
+#[derive(Debug, Clone, Copy)]
+pub struct Amounts {
+    /// Also those in a batch.
+    pub messages: usize,
+    /// Of bodies and properties.
+    pub bytes: usize,
+}
+
+impl Amounts {
+    fn of(self, rate: Limit) -> usize {
+        if rate == Limit::SendMessagesPerSecond { self.messages } else { self.bytes }
+    }
+}
 
 /// The accounts that a send counts for.
 #[derive(Debug)]
 pub struct SendQuotas {
     user: Option<Arc<Account>>,
     topic: Option<Arc<Account>>,
+    /// Who pays the user's account, and who the topic's.
+    payers: [Payer; 2],
     now: Duration,
     patience: Duration,
 }
@@ -35,31 +85,63 @@ pub struct SendQuotas {
 impl SendQuotas {
     /// `None` if no quota applies. `time_left` is until the client's deadline, if that is known.
     #[inline]
-    pub fn of(core: &Core, user: Option<&Arc<Account>>, topic: &str, time_left: Option<Duration>) -> Option<Self> {
-        let user = user.filter(|user| RATES.iter().any(|rate| user.meter(*rate).limit().is_some()));
+    pub fn of(core: &Core, sender: &Sender<'_>, topic: &str, time_left: Option<Duration>) -> Option<Self> {
         let of_topic = core.meta.quotas.topic(topic);
-        ((user.is_some() || of_topic.is_some()) && !is_of_group(core, topic)).then(|| Self {
-            user: user.cloned(),
-            topic: of_topic,
+        if of_topic.is_none() && sender.limited_account().is_none() {
+            return None;
+        }
+        if is_of_group(core, topic) {
+            return Self::of_retry(core, sender, time_left);
+        }
+        let is_trace = sender.group.starts_with(names::TRACE_GROUP_PREFIX) || topic == names::TRACE_TOPIC;
+        let purpose = if is_trace { Purpose::Housekeeping } else { Purpose::Application };
+        Some(Self::new(core, sender, purpose, of_topic, time_left))
+    }
+
+    /// For a retry or a dead letter, which no topic's quota holds up.
+    pub fn of_retry(core: &Core, sender: &Sender<'_>, time_left: Option<Duration>) -> Option<Self> {
+        sender.limited_account().map(|_| Self::new(core, sender, Purpose::Retry, None, time_left))
+    }
+
+    fn new(
+        core: &Core,
+        sender: &Sender<'_>,
+        purpose: Purpose,
+        topic: Option<Arc<Account>>,
+        time_left: Option<Duration>,
+    ) -> Self {
+        Self {
+            user: sender.limited_account().cloned(),
+            topic,
+            payers: [sender.under_user(purpose), sender.under_topic()],
             now: core.connection_clock().uptime(),
             patience: time_left.map_or(MAX_WAIT, |left| MAX_WAIT.min(left * 2 / 3)),
-        })
+        }
     }
 
-    fn rates(&self) -> impl Iterator<Item = (&Account, Limit)> {
-        self.user.iter().chain(&self.topic).flat_map(|account| RATES.map(|rate| (&**account, rate)))
+    fn rates(&self) -> impl Iterator<Item = (&Account, Limit, Payer)> {
+        let accounts = [self.user.as_deref(), self.topic.as_deref()].into_iter().zip(self.payers);
+        let accounts = accounts.filter_map(|(account, payer)| Some((account?, payer)));
+        accounts.flat_map(|(account, payer)| RATES.map(|rate| (account, rate, payer)))
     }
 
-    /// Whether it is over a rate.
-    pub fn is_over(&self) -> bool {
-        self.rates().any(|(account, rate)| !account.meter(rate).wait(self.now).is_zero())
+    /// If a one-way send has to wait for its turn, when to ask again.
+    pub fn next_turn(&self, amounts: Amounts) -> Option<Duration> {
+        let waits = self.rates().map(|(account, rate, payer)| {
+            account.meter(rate).until_turn(payer, Some(amounts.of(rate)), self.patience, self.now)
+        });
+        waits.max().filter(|wait| !wait.is_zero()).map(|wait| round_up(self.now + wait, STEP))
     }
 
-    /// Refuses a send whose response would come too late, or whose topic is full.
-    pub fn check(&self, core: &Core) -> Result<(), Refusal> {
+    /// Refuses a send whose response would come too late, or whose topic is full. Its amounts may be unknown.
+    pub fn check(&self, core: &Core, amounts: Option<Amounts>) -> Result<(), Refusal> {
         self.check_size(core)?;
-        let over = self.rates().find(|(account, rate)| account.meter(*rate).wait(self.now) > self.patience);
-        over.map_or(Ok(()), |(account, rate)| Err(refuse(core, account, rate)))
+        for (account, rate, payer) in self.rates() {
+            if !account.meter(rate).admits(payer, amounts.map(|it| it.of(rate)), self.patience, self.now) {
+                return Err(refuse_for(core, account, rate, payer.purpose));
+            }
+        }
+        Ok(())
     }
 
     /// Refuses a send whose topic is full.
@@ -80,24 +162,19 @@ impl SendQuotas {
         round_up(self.now + REFUSAL_DELAY.min(self.patience), STEP)
     }
 
-    /// Counts an accepted send. If that is over a rate, returns when the rate has caught up.
-    pub fn charge(&self, messages: usize, bytes: usize) -> Option<Duration> {
+    /// Counts an accepted send. If that is over a rate, returns when to respond.
+    pub fn charge(&self, amounts: Amounts) -> Option<Duration> {
+        let Amounts { messages, bytes } = amounts;
         if let Some(topic) = &self.topic {
             let stored = bytes + messages * (RECORD_OVERHEAD_BYTES + topic.name().len());
             topic.size.fetch_add(stored as u64, Ordering::Relaxed);
         }
-        let waits = self.rates().map(|(account, rate)| {
-            let amount = if rate == Limit::SendMessagesPerSecond { messages } else { bytes };
-            (account.meter(rate).charge(amount, self.now), account, rate)
+        let waits = self.rates().map(|(account, rate, payer)| {
+            (account.meter(rate).charge(payer, amounts.of(rate), self.now), account, rate)
         });
         let (wait, account, rate) = waits.max_by_key(|(wait, ..)| *wait).filter(|(wait, ..)| !wait.is_zero())?;
         account.note(rate, Effect::Slowed, 1, self.now);
-        Some(round_up(self.now + wait, STEP))
-    }
-
-    /// As [`charge`](Self::charge), and returns when to respond if that is not at once.
-    pub fn charge_for_response(&self, messages: usize, bytes: usize) -> Option<Duration> {
-        self.charge(messages, bytes).map(|due| due.min(self.now + self.patience))
+        Some(round_up(self.now + wait, STEP).min(self.now + self.patience))
     }
 }
 

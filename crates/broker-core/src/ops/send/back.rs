@@ -25,12 +25,13 @@ use crate::pipeline::writer::Ticket;
 /// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).
 const FIRST_RETRY_LEVEL: i32 = 3;
 
-/// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left.
-pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<Ticket, Refusal> {
+/// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left. Also returns the
+/// size of the copy in bytes.
+pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<(Ticket, usize), Refusal> {
     store_copy(core, back).inspect(|_| core.waiters.wake_arrived(&mut Vec::new()))
 }
 
-fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<Ticket, Refusal> {
+fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<(Ticket, usize), Refusal> {
     let meta = &core.meta;
     let group = meta.groups.find(&back.group).ok_or_else(|| no_such_group(&back.group))?;
     if meta.config().broker_permission & perm::WRITE == 0 {
@@ -106,7 +107,7 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         };
     // It is there already, and the group would read each copy again.
     if !is_retried && origin == dlq {
-        return Ok(Ticket::default());
+        return Ok((Ticket::default(), 0));
     }
     let topic =
         if is_retried { Arc::clone(&retry_topic) } else { meta.topics.ensure(&dlq, names::DLQ_QUEUES, false, 0)? };
@@ -118,16 +119,11 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         meta.topics.inherit_retention(&retry_topic, origin);
     }
     let ticket = delivery.store()?.and(meta.topics.wait_of(&topic).into());
+    let bytes = delivery.batch.records.byte_len();
     if delivery.batch.duplicates.is_empty() {
-        count_send_back(
-            core,
-            &back.group,
-            origin,
-            if is_retried { level } else { 0 },
-            delivery.batch.records.byte_len(),
-        );
+        count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, bytes);
     }
-    Ok(ticket)
+    Ok((ticket, bytes))
 }
 
 /// Makes the message at a commit log offset a dead letter of a group. It wakes no waiter, because a pop calls it under its locks.
@@ -144,7 +140,7 @@ pub(crate) fn to_dead_letters(core: &Core, group: &str, offset: i64, failure: Op
         retry_age: None,
         copy_id: None,
     };
-    store_copy(core, &back)
+    store_copy(core, &back).map(|(ticket, _)| ticket)
 }
 
 /// Counts a message that a group sent back to a delay level or as a dead letter. The delay queue's counter is updated
