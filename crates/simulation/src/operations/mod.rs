@@ -22,6 +22,7 @@ use crate::faults::Faults;
 use crate::kernel::{self, random};
 use crate::node::Node;
 use crate::plan::Plan;
+use crate::workloads::quotas::check_readers_take_turns;
 
 /// Longer than an election takes.
 const REVOCATION_PATIENCE: Duration = Duration::from_secs(5);
@@ -46,6 +47,7 @@ pub(crate) fn run(plan: Plan, fault: Option<&str>) {
         cluster = sites::move_back(cluster, &access);
         administrator.check(&mut cluster);
     }
+    check_readers_take_turns(&cluster);
     cluster.nodes.iter().for_each(Node::stop);
     cluster.nodes.iter().for_each(Node::verify);
 }
