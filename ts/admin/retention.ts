@@ -31,6 +31,11 @@ export interface BrokerStorage extends StoredMessages {
   readonly retentionSource: 'topic' | 'deadLetters' | 'retries' | 'log'
   /** The size of the topic's files in the archive, which holds the messages that outlive the commit log. */
   readonly archivedBytes: number
+  /**
+   * The size of the topic's delayed messages and open transactions, which is not part of `bytes`. Only a topic with the
+   * quota `maxBytes` has it.
+   */
+  readonly waitingBytes?: number
 }
 
 /** What all brokers hold of a topic. */
@@ -100,7 +105,8 @@ async function storageOn(
       return {
         brokerName: broker.brokerName,
         retentionSource: body.text('retentionSource') as BrokerStorage['retentionSource'],
-        ...body.numbers(['retentionMs', 'archivedBytes', ...COUNTS])
+        ...body.numbers(['retentionMs', 'archivedBytes', ...COUNTS]),
+        ...(body.text('waitingBytes') !== '' && body.numbers(['waitingBytes']))
       }
     })
   )

@@ -21,6 +21,7 @@ use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::throttle::Throttle;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
+use crate::services::ledger::Ledger;
 use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
@@ -58,6 +59,7 @@ pub struct Core {
     pub(crate) awaits_cluster_state: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
+    pub(crate) ledger: Ledger,
     pub(crate) scheduler: Scheduler,
     pub(crate) groups: Groups,
     pub(crate) backlog_readers: Arc<BacklogReaders>,

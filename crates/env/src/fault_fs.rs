@@ -105,6 +105,9 @@ pub struct Fault {
 }
 
 impl FaultFs {
+    /// The size of the default disk.
+    pub const DISK_BYTES: u64 = 1 << 40;
+
     /// An empty file system that does not fail.
     pub fn new() -> Self {
         Self::default()
@@ -195,6 +198,11 @@ impl FaultFs {
     /// [`set_free_bytes`](FaultFs::set_free_bytes), it does not limit writes.
     pub fn set_disk_space(&self, space: Option<DiskSpace>) {
         self.world.lock().disk_space = space;
+    }
+
+    /// The directories whose files take space from the default disk of [`Fs::disk_space`]. That does not limit writes.
+    pub fn set_measured_dirs(&self, directories: Vec<PathBuf>) {
+        self.world.lock().measured_dirs = directories;
     }
 
     /// Sets the clock for modification times; without one they are 0.

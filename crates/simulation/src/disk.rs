@@ -44,6 +44,7 @@ impl Disk {
         files.set_clock(Arc::new(SystemClock::new()));
         // The record format cannot detect every sector that is torn in the middle (internals/storage.md).
         files.set_whole_sectors(true);
+        files.set_measured_dirs(["commitlog", "archive"].map(|name| Path::new(STORE).join(name)).into());
         Self { files, behavior: Arc::default(), beyond_repair: Arc::default() }
     }
 

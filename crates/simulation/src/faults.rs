@@ -77,9 +77,9 @@ const KINDS: [Kind; 26] = [
     ("a hand-over", Plan::is_cluster, hand_over),
     ("a drain", Plan::is_plain_cluster, drain),
     (WRONG_CLOCK, Plan::is_cluster, |faults, host| faults.clocks.step_one(faults.cluster.plan, host)),
-    ("drifted clocks", Plan::is_plain_cluster, drift_clocks),
+    ("drifted clocks", can_serve, drift_clocks),
     ("a step of all clocks", Plan::is_plain, |faults, _| faults.clocks.step_together()),
-    ("only a majority", Plan::is_plain_cluster, leave_majority),
+    ("only a majority", can_serve, leave_majority),
     ("flipped bits", Plan::is_plain_cluster, flip_bits),
 ];
 
@@ -493,6 +493,11 @@ fn leave_one_link(faults: &mut Faults<'_>, host: Host) {
     for other in faults.cluster.hosts().into_iter().filter(|other| ![host, neighbor].contains(other)) {
         kernel::with(|kernel| kernel.cut(host, other));
     }
+}
+
+/// A flood on a small disk is a reason to refuse sends.
+fn can_serve(plan: Plan) -> bool {
+    plan.is_plain_cluster() && !plan.has_small_disk
 }
 
 fn drift_clocks(faults: &mut Faults<'_>, _: Host) {

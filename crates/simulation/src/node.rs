@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rocketmq_broker::{BrokerConfig, BrokerConfigFile, BrokerEvent, EventSink, Placement};
-use rocketmq_env::Fs;
+use rocketmq_env::{FaultFs, Fs};
 use rocketmq_log::with_causes;
 use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServerConfig};
 use rocketmq_remoting::PoolLimits;
@@ -18,7 +18,7 @@ use crate::disk::Disk;
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, Pid, random};
 use crate::layout::{Group, Set};
-use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, MAX_CONNECTIONS, MAX_LOG_BYTES, Plan};
+use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, MAX_CONNECTIONS, MAX_LOG_BYTES, Plan, SMALL_DISK_BYTES};
 use crate::process::Process;
 
 pub(crate) const CONTROLLER_DIRECTORY: &str = "/controller";
@@ -235,7 +235,9 @@ impl Node {
         }
         let mut config = BrokerConfigFile::parse(&text).unwrap().config;
         config.placement = self.placement(group);
-        if self.plan.is_flooded {
+        if self.plan.has_small_disk {
+            config.store.retention.min_free_bytes = Some(FaultFs::DISK_BYTES - SMALL_DISK_BYTES);
+        } else if self.plan.is_flooded {
             config.store.retention.max_log_bytes = Some(MAX_LOG_BYTES);
         } else if self.plan.expires {
             config.store.retention.file_reserved_time = Duration::from_secs(2);

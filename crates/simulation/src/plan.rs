@@ -9,6 +9,8 @@ use crate::layout::{Layout, NODES_PER_SET, Set};
 /// How far a node's wall clock may be ahead.
 pub(crate) const MAX_CLOCK_ERROR: Duration = Duration::from_millis(200);
 pub(crate) const MAX_LOG_BYTES: u64 = 256 << 10;
+/// What log and archive may take of a small disk before that counts as full.
+pub(crate) const SMALL_DISK_BYTES: u64 = 384 << 10;
 /// Of each broker and name server.
 pub(crate) const MAX_CONNECTIONS: usize = 64;
 pub(crate) const DELAY_LEVELS_MS: [i64; 3] = [1_000, 2_000, 4_000];
@@ -19,10 +21,12 @@ pub(crate) struct Plan {
     /// Of each set.
     pub(crate) nodes: Host,
     pub(crate) sync_flush: bool,
-    /// Log files are deleted, so messages move to the archive. No disk gets full then, because that may drop them.
+    /// Log files are deleted, so messages move to the archive. No write fails for space then, because that may drop them.
     pub(crate) expires: bool,
     /// They are deleted because a topic floods a log of [`MAX_LOG_BYTES`], and not after two seconds.
     pub(crate) is_flooded: bool,
+    /// The flood fills a disk of [`SMALL_DISK_BYTES`] instead.
+    pub(crate) has_small_disk: bool,
     pub(crate) log_file_bytes: u64,
     /// How often log, queues and offsets are saved.
     pub(crate) save_ms: u64,
@@ -32,12 +36,14 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) fn choose() -> Self {
         let (nodes, sync_flush, expires) = (pick(&[1, NODES_PER_SET]), one_in(3), one_in(2));
+        let is_flooded = expires && one_in(3);
         Self {
             layout: Layout::PLAIN,
             nodes,
             sync_flush,
             expires,
-            is_flooded: expires && one_in(3),
+            is_flooded,
+            has_small_disk: is_flooded && one_in(2),
             log_file_bytes: pick(&[8, 16, 64]) << 10,
             save_ms: pick(&[300, 1_000, 5_000]),
             timer_precision_ms: pick(&[200, 1_000]),
@@ -46,7 +52,14 @@ impl Plan {
 
     /// Nothing expires in such a run, and its other choices are as in any.
     pub(crate) fn choose_with_layout() -> Self {
-        Self { layout: Layout::choose(), nodes: NODES_PER_SET, expires: false, is_flooded: false, ..Self::choose() }
+        Self {
+            layout: Layout::choose(),
+            nodes: NODES_PER_SET,
+            expires: false,
+            is_flooded: false,
+            has_small_disk: false,
+            ..Self::choose()
+        }
     }
 
     pub(crate) fn is_plain(self) -> bool {

@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::operations;
 use crate::plan::Plan;
 use crate::serving;
-use crate::workloads::{FLOOD, WORKLOADS, Workload};
+use crate::workloads::{FLOOD, SIZES, WORKLOADS, Workload};
 
 static IS_OVER: AtomicBool = AtomicBool::new(false);
 
@@ -40,7 +40,9 @@ fn run_workloads(plan: Plan, fault: Option<&str>) {
     until(|| serving::set_up(&mut client));
 
     let (sure, (finished, results)) = (random::pick(&WORKLOADS).0, mpsc::channel());
-    let chosen = WORKLOADS.into_iter().filter(|(name, _)| *name == sure || random::one_in(2));
+    // Any other workload could become the largest topic of a full disk.
+    let is_chosen = |name: &str| if plan.has_small_disk { name == SIZES.0 } else { name == sure || random::one_in(2) };
+    let chosen = WORKLOADS.into_iter().filter(|(name, _)| is_chosen(name));
     for (name, set_up) in chosen.chain(plan.is_flooded.then_some(FLOOD)) {
         trace!("WORKLOAD {name}");
         let (workload, finished) = (until(|| set_up(&mut client)), finished.clone());

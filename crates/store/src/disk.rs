@@ -119,6 +119,12 @@ impl Disk {
         usage.percent() > self.thresholds.lock().clean_forcibly_percent
     }
 
+    /// Whether the use is at most halfway from where files are deleted whatever their age to where writes are refused.
+    pub(crate) fn has_half_reserve(&self, usage: &DiskUsage) -> bool {
+        let Thresholds { clean_forcibly_percent, full_percent, .. } = *self.thresholds.lock();
+        usage.percent() <= clean_forcibly_percent.midpoint(full_percent).min(full_percent)
+    }
+
     /// How much has to be freed before writes are accepted again; 0 while they are.
     pub(crate) fn bytes_until_writable(&self) -> Result<u64, StoreError> {
         if self.health.with(|reasons| reasons.too_full.is_none()) {

@@ -67,7 +67,7 @@ pub use doubts::{Doubt, DoubtEnd};
 pub use epochs::{Epoch, EpochFile, begin_epoch, common_end};
 pub use error::{PutError, StoreError};
 pub use get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, TagFilter};
-pub use history::{Expiry, ExpiryLimits, Keep, ReadOffsets, RemovalCause, RetentionRules, TopicUsage};
+pub use history::{Expiry, ExpiryLimits, Keep, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage};
 pub use index::QueryResult;
 pub use inspect::{Fault, VerifyReport, rebuild, verify};
 pub use integrity::{Damage, DamageCounts, Fingerprint, Scrub};

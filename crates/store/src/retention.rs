@@ -13,7 +13,7 @@ use rocketmq_log::with_causes;
 use crate::background::{Background, LOG_FLUSH_TIMEOUT};
 use crate::disk::DiskUsage;
 use crate::error::ignore_disk_full;
-use crate::history::{Archiving, Deletion, Expiry, ExpiryLimits, Progress, ReadOffsets, RemovalCause, Shortage};
+use crate::history::{Archiving, Deletion, Expiry, ExpiryLimits, Progress, Shares, Shortage};
 use crate::queue::Queue;
 use crate::{RetentionConfig, StoreError};
 
@@ -25,10 +25,6 @@ pub(crate) const MANUAL_ROUNDS: u32 = 20;
 
 /// Queues checked in one step.
 const QUEUES_PER_STEP: usize = 256;
-
-/// When space is short, what is this many times smaller than the log is spared, because it would free little. That holds for the
-/// small topics with unread messages together, and again for the rest of the archive.
-const SPARED_PART: u64 = 10;
 
 /// Store timestamps that are further ahead come from a clock that was wrong, and do not tell a file's age.
 const MAX_STAMP_LEAD_MS: i64 = 60_000;
@@ -121,7 +117,7 @@ impl Retention {
         if let Err(error) = store.history.archive.tidy() {
             self.failure = Some(with_causes(&error));
         }
-        self.archiving.begin_round();
+        self.archiving.try_again();
         let manual = &store.manual_rounds;
         let is_manual = manual.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok();
         let max_used = u32::from(config.disk_max_used_space_ratio.clamp(10, 95));
@@ -141,20 +137,37 @@ impl Retention {
         let segment_bytes = store.commit_log.log.files().segment_bytes();
         if self.archiving.is_copying() {
             // If a truncation has ended the copy, the next round starts over.
-            return self.archive_first(store, now, &usage, Work::Log { expired, files_left }).map(drop);
+            return self.archive_first(store, now, &usage, None, Work::Log { expired, files_left }).map(drop);
         }
         let reason = reason_to_delete_first(store, &usage, expired, files_left)?;
         let next_step_at = now + store.retention.read().delete_commit_log_files_interval;
-        if files_left > 0 && shrink_archive(store, &usage, reason.is_some())? {
-            self.round = Some((next_step_at, Work::Log { expired, files_left: files_left - 1 }));
-            return Ok(());
+        let files_left_then = if reason == Some(Reason::Bytes) { files_left } else { files_left.saturating_sub(1) };
+        let next_step = (next_step_at, Work::Log { expired, files_left: files_left_then });
+        let of_log = store.retention.read().file_reserved_time;
+        let mut shares = None;
+        if let Some(shortage) = self.shortage(store, &usage, reason, files_left)? {
+            shares = store.history.share_out(shortage, of_log)?;
+            if shares.is_none() {
+                self.archiving.try_again();
+                self.round = Some(next_step);
+                return Ok(());
+            }
         }
-        let Some(reason) = reason else { return self.begin_queues(store, now) };
+        if reason.is_none() {
+            return self.begin_queues(store, now);
+        }
         let end = store.commit_log.log.files().first_offset().unwrap_or_default() + segment_bytes;
         if let Some(is_needed) = &*store.retention_guard.is_needed.read() {
             let is_needed = is_needed(end as i64)?;
             if is_needed {
-                store.retention_guard.wanted_log_start.fetch_max(end as i64, Ordering::AcqRel);
+                let was_wanted = store.retention_guard.wanted_log_start.fetch_max(end as i64, Ordering::AcqRel);
+                // A replica may have to keep the file for long. Its writes must not be refused for all that time.
+                let needed = if was_wanted >= end as i64 { store.disk.bytes_until_writable()? } else { 0 };
+                let shortage = Shortage::OnlyArchiveLeft { needs: [0, needed] };
+                if needed > 0 && store.history.share_out(shortage, of_log)?.is_none() {
+                    self.round = Some(next_step);
+                    return Ok(());
+                }
             }
             // The copies that made the file's messages obsolete must be on disk before it is deleted.
             if is_needed || store.flusher.wait_flushed(store.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_err() {
@@ -169,7 +182,7 @@ impl Retention {
         if end > store.safe_log_start() && !is_out_of_space {
             return self.begin_queues(store, now);
         }
-        if !self.archive_first(store, now, &usage, Work::Log { expired, files_left })? {
+        if !self.archive_first(store, now, &usage, shares.as_ref(), Work::Log { expired, files_left })? {
             return Ok(());
         }
         let _move = rocketmq_env::event_loop::Move::begin();
@@ -182,9 +195,32 @@ impl Retention {
         if is_out_of_space {
             ignore_disk_full(store.sync_queues())?;
         }
-        let files_left = if reason == Reason::Bytes { files_left } else { files_left.saturating_sub(1) };
-        self.round = Some((next_step_at, Work::Log { expired, files_left }));
+        self.round = Some(next_step);
         Ok(())
+    }
+
+    /// `None` unless messages have to go before they have expired. `reason` is that to delete the log's first file.
+    fn shortage(
+        &self,
+        store: &Background,
+        usage: &DiskUsage,
+        reason: Option<Reason>,
+        files_left: usize,
+    ) -> Result<Option<Shortage>, StoreError> {
+        let (config, is_disk_full) = (store.retention.read().clone(), store.lacks_space(usage));
+        if reason.is_none() {
+            if !is_disk_full || files_left == 0 || !store.history.archive.has_objects() {
+                return Ok(None);
+            }
+            let below_min_free = config.min_free_bytes.unwrap_or(0).saturating_sub(usage.available_bytes);
+            return Ok(Some(Shortage::OnlyArchiveLeft { needs: [below_min_free, store.disk.bytes_until_writable()?] }));
+        }
+        let shortage = match config.max_log_bytes {
+            _ if is_disk_full => Shortage::DiskFull { has_refused_copy: self.archiving.has_no_room() },
+            Some(max_bytes) if store.log_bytes() > max_bytes => Shortage::LogTooLarge { max_bytes },
+            _ => return Ok(None),
+        };
+        Ok((!is_first_old(store, &config)?).then_some(shortage))
     }
 
     /// Takes a step in copying the messages that outlive the first file. Returns whether the file may be deleted now; if not, the
@@ -194,14 +230,14 @@ impl Retention {
         store: &Background,
         now: Duration,
         usage: &DiskUsage,
+        shares: Option<&Shares>,
         work: Work,
     ) -> Result<bool, StoreError> {
         let config = store.retention.read().clone();
         let (now_ms, log_end) = store.history.expiry().time(&*store.clock);
         let now_ms = if store.first_file_end() <= log_end { now_ms } else { i64::MIN };
         let is_disk_full = store.lacks_space(usage);
-        let shortage = shortage(store, &config, is_disk_full)?;
-        let deletion = Deletion { now_ms, of_log: config.file_reserved_time, is_disk_full, shortage };
+        let deletion = Deletion { now_ms, of_log: config.file_reserved_time, is_disk_full, shares };
         match self.archiving.step(&store.history, deletion) {
             Ok(Progress::Done) => return Ok(true),
             Ok(Progress::Copying) => self.round = Some((now, work)),
@@ -287,44 +323,6 @@ fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, St
     let closed_ms = next.unwrap_or_else(|| store.commit_log.last_store_timestamp());
     let has_expired = closed_ms < store.history.kept_from_ms(now_ms, config.file_reserved_time);
     Ok(has_expired || closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS))
-}
-
-/// `None` unless the log's first file is deleted for its space before it has expired.
-fn shortage(store: &Background, config: &RetentionConfig, is_disk_full: bool) -> Result<Option<Shortage>, StoreError> {
-    let (log_bytes, max_bytes) = (store.log_bytes(), config.max_log_bytes.unwrap_or(u64::MAX));
-    if !is_disk_full && log_bytes <= max_bytes || is_first_old(store, config)? {
-        return Ok(None);
-    }
-    let cause = if is_disk_full { RemovalCause::DiskFull } else { RemovalCause::LogTooLarge };
-    let left = log_bytes.saturating_sub(store.commit_log.log.files().segment_bytes());
-    Ok(Some(Shortage { cause, budget: left.min(max_bytes) / SPARED_PART }))
-}
-
-/// Removes about a log file's size from the archive if that makes room before the log does, and returns whether it does. Its messages
-/// are the oldest, but an expired log file costs none.
-fn shrink_archive(store: &Background, usage: &DiskUsage, can_log_shrink: bool) -> Result<bool, StoreError> {
-    let (history, config) = (&store.history, store.retention.read().clone());
-    if !history.archive.has_objects() || !store.lacks_space(usage) || can_log_shrink && is_first_old(store, &config)? {
-        return Ok(false);
-    }
-    // The deletion of a log file cuts these down to their shares.
-    let spared = match can_log_shrink {
-        true => history.sharing_topics(config.file_reserved_time, RemovalCause::DiskFull),
-        false => ReadOffsets::new(),
-    };
-    let topics = history.archived_except(&spared);
-    let archived: u64 = topics.iter().map(|(bytes, _)| bytes).sum();
-    let mut excess = archived.saturating_sub(store.log_bytes() / SPARED_PART);
-    if !can_log_shrink {
-        // The rest goes only if that helps: other programs may have filled the disk.
-        let below_min_free = config.min_free_bytes.unwrap_or(0).saturating_sub(usage.available_bytes);
-        let needs = [below_min_free, store.disk.bytes_until_writable()?];
-        excess = needs.into_iter().filter(|bytes| *bytes <= archived).fold(excess, u64::max);
-    }
-    if excess > 0 {
-        history.shrink_archive(topics, excess.min(store.commit_log.log.files().segment_bytes()))?;
-    }
-    Ok(excess > 0)
 }
 
 /// Whether it is one of the hours of `delete_when` in local time. (`UtilAll#isItTimeToDo`)

@@ -43,7 +43,7 @@ pub fn usage(core: &Core) -> Vec<Usage> {
         let limit = meter.limit()?;
         let mut reading = meter.read(level(core, account, quota), now);
         if quota == Limit::MaxBytes {
-            reading.is_refusing = account.is_full();
+            reading.is_refusing = account.is_full() || account.waiting.load(Ordering::Relaxed) >= limit;
         }
         Some(Usage { subject: subject.clone(), quota, limit, reading })
     };
@@ -80,6 +80,14 @@ pub(super) fn write_quotas(core: &Core, page: &mut Page) {
         let mut metric = page.metric(name, kind, help);
         for usage in &all {
             metric.add(&[("subject", &usage.subject.to_string()), ("quota", usage.quota.name())], value(usage) as f64);
+        }
+    }
+    let help = "The bytes of a topic with a size quota: live in the commit log, archived, or waiting";
+    let mut metric = page.metric("rocketmq_topic_bytes", Kind::Gauge, help);
+    for (topic, bytes) in core.ledger.last_counts().iter().filter(|(topic, _)| core.meta.topics.contains(topic)) {
+        let parts = [("live", bytes.stored.live), ("archived", bytes.stored.archived), ("waiting", bytes.waiting)];
+        for (state, bytes) in parts {
+            metric.add(&[("topic", topic), ("state", state)], bytes as f64);
         }
     }
 }

@@ -60,6 +60,11 @@ pub(crate) fn origin(half: &MessageRecord<'_>) -> i64 {
     first.and_then(|offset| offset.parse().ok()).filter(|offset| *offset >= 0).unwrap_or(half.queue_offset)
 }
 
+/// The offsets of the half messages that an op message ends.
+pub(crate) fn ended_by(op: &MessageRecord<'_>) -> Vec<i64> {
+    String::from_utf8_lossy(op.body).split(',').filter_map(|offset| offset.parse().ok()).collect()
+}
+
 /// How many times the transaction was checked.
 pub(crate) fn checks(half: &MessageRecord<'_>) -> i32 {
     properties::get(&half.properties, name::TRANSACTION_CHECK_TIMES).and_then(|checks| checks.parse().ok()).unwrap_or(0)

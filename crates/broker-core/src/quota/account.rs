@@ -24,6 +24,8 @@ pub struct Account {
     pub(crate) connections: AtomicU64,
     /// A topic's size when it was last measured, and what was sent since.
     pub(crate) size: AtomicU64,
+    /// The part of that which waits.
+    pub(crate) waiting: AtomicU64,
     /// Each measurement corrects the size by a difference, which two at once would both apply.
     pub(crate) measuring: Mutex<()>,
     drops_oldest: AtomicBool,
@@ -33,8 +35,8 @@ pub struct Account {
 impl Account {
     pub(crate) fn new(subject: Subject) -> Self {
         let meters = Limit::ALL.map(|limit| Meter::new(min_retry_rate(limit)));
-        let (connections, size, measuring, drops_oldest, readers) = Default::default();
-        Self { subject, meters, connections, size, measuring, drops_oldest, readers }
+        let (connections, size, waiting, measuring, drops_oldest, readers) = Default::default();
+        Self { subject, meters, connections, size, waiting, measuring, drops_oldest, readers }
     }
 
     /// The name of its user or topic.
@@ -101,6 +103,11 @@ impl Account {
             Limit::MaxTopics => (NO_PERMISSION, "topics", "delete one that it has created"),
             Limit::MaxGroups => (NO_PERMISSION, "consumer groups", "delete one that it has created"),
             Limit::MaxSchedules => (NO_PERMISSION, "schedules", "delete one that it has created"),
+            Limit::MaxBytes if self.waiting.load(Ordering::Relaxed) > 0 => (
+                SYSTEM_BUSY,
+                "stored and waiting bytes",
+                "recall delayed messages, purge the topic with its waiting ones",
+            ),
             Limit::MaxBytes => (SYSTEM_BUSY, "stored bytes", "purge the topic, shorten its retention"),
         };
         let scope = match purpose {

@@ -130,7 +130,9 @@ impl Driver {
     pub(super) fn reconcile(&self, occasion: Occasion) -> Result<(), BrokerError> {
         debug_assert!(!self.core.writer.replicas.is_leading(), "records may be written during a {occasion:?}");
         self.has_foreign_progress.store(true, Ordering::Release);
-        states(&self.core).try_for_each(|(_, state)| state.reconcile(&self.core.writer, occasion))
+        let outcome = states(&self.core).try_for_each(|(_, state)| state.reconcile(&self.core.writer, occasion));
+        self.core.ledger.outdate();
+        outcome
     }
 
     pub(super) fn adopt(&self, mut progress: Progress) -> Attempt {

@@ -33,6 +33,7 @@ use crate::pipeline::throttle::Throttle;
 use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
 use crate::services::housekeeping::persist_tables;
+use crate::services::ledger::Ledger;
 use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
@@ -155,6 +156,7 @@ fn assemble(
     let groups = Groups::new(&writer, &clients, filters);
     let loader = std::process::id().cast_signed() ^ (started_ms & 0x7FFF_FFFF) as i32;
     let scheduler = Scheduler::new(Firings::open(fs, Arc::clone(&writer))?);
+    let ledger = Ledger::new(Arc::clone(&writer), timers.clone());
     let core = Core {
         epochs: epochs.map(Arc::new),
         runs: runs.map(Arc::new),
@@ -171,6 +173,7 @@ fn assemble(
         awaits_cluster_state: false.into(),
         stopping: AtomicBool::new(false),
         timers,
+        ledger,
         scheduler,
         groups,
         backlog_readers: Arc::default(),

@@ -2,6 +2,7 @@
 
 pub(crate) mod delay_levels;
 pub(crate) mod housekeeping;
+pub(crate) mod ledger;
 pub(crate) mod retention;
 pub(crate) mod runner;
 pub(crate) mod scheduler;

@@ -25,7 +25,7 @@ use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before, read_record};
 use crate::pipeline::derived::{DerivedState, Occasion};
 use crate::pipeline::destination::destination;
-use crate::pipeline::half_message::{checks, immunity_ms, origin};
+use crate::pipeline::half_message::{checks, ended_by, immunity_ms, origin};
 use crate::pipeline::transaction_age::prepared_ms;
 use crate::pipeline::writer::Writer;
 
@@ -234,7 +234,7 @@ impl Ops {
             let mut unread = records.as_slice();
             while let Ok((op, size)) = decode_record(unread, false) {
                 let mut last = -1;
-                for offset in String::from_utf8_lossy(op.body).split(',').filter_map(|offset| offset.parse().ok()) {
+                for offset in ended_by(&op) {
                     ops.ended.insert(offset);
                     last = last.max(offset);
                 }

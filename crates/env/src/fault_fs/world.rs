@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::handle::Handle;
-use super::{Fault, Operation};
+use super::{Fault, FaultFs, Operation};
 use crate::Clock;
 use crate::fs::{DirEntry, DiskSpace, DriveId, Metadata, OpenMode, WriteMap};
 
 const SECTOR: usize = 512;
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
-const DISK_BYTES: u64 = 1 << 40;
 
 #[derive(Debug, Clone)]
 pub(super) struct World {
@@ -40,6 +39,7 @@ pub(super) struct World {
     pub(super) has_drive_cache: bool,
     pub(super) free_bytes: Option<u64>,
     pub(super) disk_space: Option<DiskSpace>,
+    pub(super) measured_dirs: Vec<PathBuf>,
     pub(super) clock: Option<Arc<dyn Clock>>,
 }
 
@@ -128,6 +128,7 @@ impl Default for World {
             has_drive_cache: false,
             free_bytes: None,
             disk_space: None,
+            measured_dirs: Vec::new(),
             clock: None,
         }
     }
@@ -338,8 +339,16 @@ impl World {
         if !self.entries.contains_key(path) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let empty = DiskSpace { total_bytes: DISK_BYTES, free_bytes: DISK_BYTES, available_bytes: DISK_BYTES };
-        Ok(self.disk_space.unwrap_or(empty))
+        let mut free_bytes = FaultFs::DISK_BYTES;
+        for (path, entry) in &self.entries {
+            if let Entry::File(inode) = entry
+                && self.measured_dirs.iter().any(|directory| path.starts_with(directory))
+            {
+                free_bytes -= self.inodes.get(inode).map_or(0, |inode| inode.live.len() as u64);
+            }
+        }
+        let measured = DiskSpace { total_bytes: FaultFs::DISK_BYTES, free_bytes, available_bytes: free_bytes };
+        Ok(self.disk_space.unwrap_or(measured))
     }
 
     fn now_ms(&self) -> i64 {

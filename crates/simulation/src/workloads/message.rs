@@ -66,6 +66,10 @@ impl Message {
         self
     }
 
+    pub(super) fn body_bytes(&self) -> u64 {
+        self.body.len() as u64
+    }
+
     /// Its name is its deduplication id.
     pub(super) fn with_id(self) -> Self {
         let id = self.name.clone();

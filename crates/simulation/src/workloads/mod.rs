@@ -10,6 +10,7 @@ mod pop;
 pub(crate) mod quotas;
 mod schedules;
 mod sends;
+mod sizes;
 mod transactions;
 mod waiting;
 
@@ -28,19 +29,22 @@ pub(crate) trait Workload: Send {
 
 type SetUp = fn(&mut Client) -> Attempt<Box<dyn Workload>>;
 
-pub(crate) const WORKLOADS: [(&str, SetUp); 9] = [
+pub(crate) const WORKLOADS: [(&str, SetUp); 10] = [
     ("sends", sends::set_up),
     ("waiting", waiting::set_up),
     ("transactions", transactions::set_up),
     ("pop", pop::set_up),
     ("quotas", quotas::set_up),
+    SIZES,
     ("lite", lite::set_up),
     ("schedules", schedules::set_up),
     ("hoarding", hoarding::set_up),
     ("admin", administration::set_up),
 ];
 
-/// Only for a run whose log has a size limit.
+pub(crate) const SIZES: (&str, SetUp) = ("sizes", sizes::set_up);
+
+/// Only for a run whose log or disk has a size limit.
 pub(crate) const FLOOD: (&str, SetUp) = ("flood", flood::set_up);
 
 /// Its messages outlive the run, in the archive if need be. Each of `attributes` begins with a comma.

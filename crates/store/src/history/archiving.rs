@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::shares::{Claim, Shortage};
-use super::{History, RemovalCause};
+use super::{History, RemovalCause, Shares};
 use crate::StoreError;
 use crate::archive::{LogFileCopy, Portion};
 use crate::get::Boundary;
@@ -20,21 +19,21 @@ pub(crate) struct Archiving {
     done: BTreeSet<String>,
     /// Messages that are lost once it is deleted.
     damaged: BTreeMap<String, i64>,
-    given_up: Vec<(String, RemovalCause, i64)>,
+    given_up: BTreeMap<String, (RemovalCause, i64)>,
     /// The last copy failed on a full disk.
     has_no_room: bool,
 }
 
 /// The circumstances of the deletion of the log's first file.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Deletion {
+pub(crate) struct Deletion<'a> {
     /// The time by which messages have expired.
     pub(crate) now_ms: i64,
     /// The log's retention.
     pub(crate) of_log: Duration,
     pub(crate) is_disk_full: bool,
     /// `None` if the file has expired.
-    pub(crate) shortage: Option<Shortage>,
+    pub(crate) shares: Option<&'a Shares>,
 }
 
 /// The result of [`Archiving::step`].
@@ -47,8 +46,8 @@ pub(crate) enum Progress {
 }
 
 impl Archiving {
-    /// Works on the log's first file. On a full disk it gives up what it cannot copy.
-    pub(crate) fn step(&mut self, history: &History, deletion: Deletion) -> Result<Progress, StoreError> {
+    /// Works on the log's first file. On a full disk it gives up what it cannot copy, unless that waits for a repair.
+    pub(crate) fn step(&mut self, history: &History, deletion: Deletion<'_>) -> Result<Progress, StoreError> {
         let of = (history.log_start(), history.state.lock().truncations);
         if self.of != of {
             self.abandon(history);
@@ -65,14 +64,21 @@ impl Archiving {
             self.copy = Some(LogFileCopy::new(of.0, wanted));
         }
         match self.copy_on(history) {
+            // It is no lack of room, and one damaged record must not cost all topics that have yet to be copied.
+            Err(error @ StoreError::Repairing { .. }) => return Err(error),
             Err(error) if deletion.is_disk_full || error.is_storage_full() => self.has_no_room = true,
             outcome => outcome?,
         }
         Ok(Progress::Copying)
     }
 
+    /// Whether a full disk has refused the last copy, whose messages the next step gives up.
+    pub(crate) fn has_no_room(&self) -> bool {
+        self.has_no_room
+    }
+
     /// Lets the next step try again what a full disk has refused.
-    pub(crate) fn begin_round(&mut self) {
+    pub(crate) fn try_again(&mut self) {
         self.has_no_room = false;
     }
 
@@ -102,35 +108,30 @@ impl Archiving {
     }
 
     /// Returns what is to be copied, and notes what is lost with the file.
-    fn choose(&mut self, history: &History, deletion: Deletion) -> Result<Vec<Portion>, StoreError> {
-        let Deletion { now_ms, of_log, is_disk_full, shortage } = deletion;
-        let sharing = shortage.map(|shortage| history.sharing_topics(of_log, shortage.cause)).unwrap_or_default();
-        let (rules, mut wanted, mut claims) = (history.rules(), Vec::new(), Vec::new());
-        self.given_up.clear();
-        for (topic, keep) in rules.iter().filter(|(topic, _)| !sharing.contains_key(*topic)) {
-            match self.portion(history, topic, history.kept_from_ms(now_ms, keep.time(of_log)))? {
-                Some(portion) if is_disk_full && keep.time(of_log) <= of_log => self.give_up(portion),
-                portion => wanted.extend(portion),
-            }
+    fn choose(&mut self, history: &History, deletion: Deletion<'_>) -> Result<Vec<Portion>, StoreError> {
+        let Deletion { now_ms, of_log, shares, .. } = deletion;
+        let (rules, mut wanted) = (history.rules(), Vec::new());
+        let kept_from_ms =
+            |topic: &str| history.kept_from_ms(now_ms, rules.get(topic).map_or(of_log, |keep| keep.time(of_log)));
+        // What a finished copy has left out stays lost.
+        self.given_up.retain(|topic, _| self.done.contains(topic));
+        let claimed: BTreeSet<_> = shares.iter().flat_map(|shares| &shares.claims).map(|claim| &claim.topic).collect();
+        for topic in rules.keys().filter(|topic| !claimed.contains(topic)) {
+            wanted.extend(self.portion(history, topic, kept_from_ms(topic))?);
         }
-        let Some(shortage) = shortage else { return Ok(wanted) };
-        for (topic, read) in &sharing {
-            let time = rules.get(topic).map_or(of_log, |keep| keep.time(of_log));
-            claims.push(Claim {
-                topic,
-                read,
-                portion: self.portion(history, topic, history.kept_from_ms(now_ms, time))?,
-            });
+        let Some(Shares { cause, claims }) = shares else { return Ok(wanted) };
+        for claim in claims {
+            let Some(portion) = self.portion(history, &claim.topic, kept_from_ms(&claim.topic))? else { continue };
+            let (kept, lost) = claim.divide(portion, *cause);
+            wanted.extend(kept);
+            self.given_up.insert(claim.topic.clone(), (*cause, lost));
         }
-        let mut shares = history.share_out(claims, shortage)?;
-        self.given_up.extend(shares.lost.into_iter().map(|(topic, count)| (topic, shortage.cause, count)));
-        wanted.append(&mut shares.kept);
         Ok(wanted)
     }
 
     fn give_up(&mut self, portion: Portion) {
-        let count = portion.count();
-        self.given_up.push((portion.topic, RemovalCause::DiskFull, count));
+        let lost = portion.count() + self.given_up.get(&portion.topic).map_or(0, |(_, count)| *count);
+        self.given_up.insert(portion.topic, (RemovalCause::DiskFull, lost));
     }
 
     /// A topic's messages in the file, unless they have a copy or were all stored before a time.
@@ -171,6 +172,6 @@ impl Archiving {
     pub(crate) fn file_deleted(&mut self, history: &History) {
         let Self { damaged, given_up, .. } = std::mem::take(self);
         damaged.iter().for_each(|(topic, count)| history.note_removal(topic, RemovalCause::Damaged, *count));
-        given_up.iter().for_each(|(topic, cause, count)| history.note_removal(topic, *cause, *count));
+        given_up.iter().for_each(|(topic, (cause, count))| history.note_removal(topic, *cause, *count));
     }
 }

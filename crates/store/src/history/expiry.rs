@@ -60,7 +60,7 @@ impl History {
         self.cutoffs.doubts.read().iter().map(|doubt| doubt.stamped_before(from_ms)).min().unwrap_or(from_ms)
     }
 
-    pub(super) fn rules(&self) -> RetentionRules {
+    pub(crate) fn rules(&self) -> RetentionRules {
         self.rules.read().as_ref().map(|source| source()).unwrap_or_default()
     }
 

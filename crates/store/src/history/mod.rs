@@ -2,9 +2,9 @@
 
 mod archiving;
 mod expiry;
+mod ledger;
 mod read;
 mod shares;
-mod sizes;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
@@ -25,10 +25,11 @@ use crate::queue::Queue;
 use crate::queues::Queues;
 pub(crate) use archiving::{Archiving, Deletion, Progress};
 pub use expiry::{Expiry, ExpiryLimits};
+use ledger::Ledger;
+pub use ledger::TopicSize;
 pub use read::TopicUsage;
 pub use shares::ReadOffsets;
-pub(crate) use shares::Shortage;
-use sizes::Sizes;
+pub(crate) use shares::{Shares, Shortage};
 
 /// How long a topic's messages are kept after they were stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +98,7 @@ pub(crate) struct History {
     pub(crate) removals: Mutex<BTreeMap<(String, RemovalCause), i64>>,
     /// The topics with objects that no manifest listed at the start.
     pub(crate) rescued: BTreeSet<String>,
-    pub(crate) sizes: Sizes,
+    pub(crate) ledger: Ledger,
 }
 
 #[derive(Debug, Default)]
@@ -129,7 +130,7 @@ impl History {
         let log = integrity.log.clone();
         let cutoffs = Arc::new(Cutoffs::load(Arc::clone(fs), root, log.end() as i64)?);
         let (archive, mut findings) = Archive::load(fs, root, &log, &queues)?;
-        let (state, rules, expiry, read_offsets, removals, rescued, sizes) = Default::default();
+        let (state, rules, expiry, read_offsets, removals, rescued, ledger) = Default::default();
         let mut history = Self {
             log,
             integrity,
@@ -143,7 +144,7 @@ impl History {
             read_offsets,
             removals,
             rescued,
-            sizes,
+            ledger,
         };
         strays.append(&mut findings.strays);
         strays.append(&mut findings.damaged);
@@ -312,14 +313,14 @@ impl History {
         let (state, topic) = (&mut *self.state.lock(), listed.description.topic.clone());
         self.commit(state, listed.description.log_file, vec![listed])?;
         // It may fill a gap, which no offset of its queues shows.
-        self.refresh(&topic).map(|()| self.sizes.forget(&topic))
+        self.refresh(&topic).map(|()| self.ledger.forget(&topic))
     }
 
     /// Follows the deletion of a topic.
     pub(crate) fn forget_deleted(&self, topic: &str) -> Result<(), StoreError> {
         let _changing = self.state.lock();
         self.archive.remove_while(topic, |description| self.is_obsolete(description));
-        self.sizes.forget(topic);
+        self.ledger.forget(topic);
         self.refresh_archived(topic)?;
         // Retention repeats and reports a failure, and the next start finds the objects obsolete.
         let _ = self.archive.tidy();
@@ -349,7 +350,7 @@ impl History {
     /// Durably follows a truncation of the log and its queues.
     pub(crate) fn after_cut(&self) -> Result<(), StoreError> {
         let (_changing, end) = (self.state.lock(), self.log.end() as i64);
-        self.sizes.forget_all();
+        self.ledger.forget_all();
         for (topic, _) in self.cutoffs.all().into_iter().filter(|(_, position)| *position > end) {
             self.set_cutoff(&topic, end)?;
         }

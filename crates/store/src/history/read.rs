@@ -1,7 +1,5 @@
 //! Reads across the archive and the log.
 
-use std::ops::Range;
-
 use rocketmq_codec::message::RecordParts;
 
 use super::History;
@@ -12,10 +10,6 @@ use crate::queue::Queue;
 use crate::read::{self, Get};
 use crate::{SizeLimits, StoreError};
 
-/// A size is exact up to this many messages in a queue, and estimated from that many above.
-const SAMPLES: i64 = 16;
-const SAMPLE_MESSAGES: i64 = 64;
-
 /// How many damaged messages in a row a search for the nearest intact one passes.
 const MAX_DAMAGED: usize = 1_024;
 
@@ -24,7 +18,7 @@ const MAX_DAMAGED: usize = 1_024;
 pub struct TopicUsage {
     /// Readable messages.
     pub messages: i64,
-    /// The size of their records; an estimate for queues with more than 1,024.
+    /// The size of their records; an estimate for queues with more than 1,024, unless the topic has a tally.
     pub bytes: u64,
     /// Store timestamp of the oldest.
     pub oldest_ms: Option<i64>,
@@ -167,30 +161,11 @@ impl History {
         for queue in self.queues.of_topic(topic) {
             let (min, max) = queue.readable();
             let end = self.first_offset_from(&queue, position)?.clamp(min, max);
-            let within = |from: i64, to: i64| (to.min(end) - from.max(min)).max(0);
-            let archived: i64 = {
-                let catalog = self.archive.catalog();
-                let runs = catalog.runs_from(topic, queue.queue_id(), min);
-                runs.map(|(_, run)| within(run.first_offset, run.end_offset())).sum()
-            };
-            let messages = archived + within(queue.offsets().0.max(queue.archive_end()), max);
-            usage.messages += messages;
-            usage.bytes += self.estimate_bytes(&queue, min..end, messages)?;
+            let amount = self.amount(&queue, min..end)?;
+            usage.messages += amount.messages;
+            usage.bytes += amount.bytes;
         }
         Ok(TopicUsage { oldest_ms: self.oldest_ms(topic)?.filter(|_| usage.messages > 0), ..usage })
-    }
-
-    /// The size of the `messages` that a queue has at some offsets, from samples.
-    pub(super) fn estimate_bytes(&self, queue: &Queue, offsets: Range<i64>, messages: i64) -> Result<u64, StoreError> {
-        let (mut count, mut bytes, end) = (0, 0, offsets.end);
-        let stride = ((end - offsets.start + SAMPLES - 1) / SAMPLES).max(SAMPLE_MESSAGES);
-        for from in offsets.step_by(stride as usize) {
-            let entries = self.entries(queue, from, SAMPLE_MESSAGES as usize)?;
-            for entry in entries.iter().filter(|entry| entry.queue_offset < end.min(from + stride)) {
-                (count, bytes) = (count + 1, bytes + u128::from(entry.size.unsigned_abs()));
-            }
-        }
-        Ok((bytes * messages as u128).checked_div(count).unwrap_or(0) as u64)
     }
 
     /// Whether a record has expired or was purged.

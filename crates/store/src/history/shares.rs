@@ -1,13 +1,22 @@
-//! Who loses messages when space is short. All topics share the log, so a file that one has pushed out holds messages of the others.
-//! Those of the smallest topics move to the archive if they are unread, within one budget, so that the store still shrinks.
+//! Who loses messages when space is short: first the expired ones go, then those that all readers have finished, and
+//! last the oldest of the largest topic.
+//!
+//! All topics share the log, which shrinks only at its start. So whatever is not to go yet moves from its first file to
+//! the archive.
 
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::ops::Range;
 use std::time::Duration;
 
 use super::{History, RemovalCause};
 use crate::StoreError;
 use crate::archive::{Description, Portion};
+use crate::light::is_light;
+use crate::queue::Queue;
+
+/// What is this many times smaller than the log frees too little. So the smallest topics may keep that much together,
+/// and the log is not copied to the archive to gain less.
+const SMALL_PART: u64 = 10;
 
 /// About what an object's index takes for a message with one key.
 const INDEX_BYTES: u64 = 52;
@@ -19,43 +28,74 @@ const OBJECTS_PER_FILE: u64 = 64 * 1024;
 /// The topics of the store's users. Each has, by queue id, the offset before which all its readers have finished; 0 without an entry.
 pub type ReadOffsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
-/// Why a log file is deleted before it has expired.
+/// Why messages have to go before they have expired.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Shortage {
-    /// [`RemovalCause::DiskFull`] or [`RemovalCause::LogTooLarge`].
-    pub(crate) cause: RemovalCause,
-    /// How many bytes the small topics may keep together, in the log and the archive.
-    pub(crate) budget: u64,
+pub(crate) enum Shortage {
+    /// The log's first file is deleted because the log is larger than `max_bytes`.
+    LogTooLarge { max_bytes: u64 },
+    /// It is deleted for a full disk, which may have refused the last copy.
+    DiskFull { has_refused_copy: bool },
+    /// The disk is full, and no log file can be deleted. Freeing one of these amounts would end a part of the trouble.
+    OnlyArchiveLeft { needs: [u64; 2] },
 }
 
-/// A topic that nothing but its share keeps in the archive.
-pub(super) struct Claim<'a> {
-    pub(super) topic: &'a str,
-    pub(super) read: &'a BTreeMap<i32, i64>,
-    /// What it has in the log's first file, unless that is copied already.
-    pub(super) portion: Option<Portion>,
+/// What a topic keeps of its messages in the log's first file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Share {
+    All,
+    /// All, unless all are read. Those that are read would free little.
+    AllOrNothing,
+    Unread,
+    Nothing,
 }
 
-/// What becomes of the claims' portions.
-#[derive(Default)]
-pub(super) struct Shares {
-    pub(super) kept: Vec<Portion>,
-    /// By topic: how many messages to report once the file is deleted.
-    pub(super) lost: Vec<(String, i64)>,
+/// A topic that competes for the space. Its sizes are what the messages take in the archive, or would take there.
+#[derive(Debug)]
+pub(super) struct Claim {
+    pub(super) topic: String,
+    read: BTreeMap<i32, i64>,
+    archived: u64,
+    /// The whole log counts, because the first file does not tell who has filled the others.
+    unread_in_log: u64,
+    read_in_log: u64,
+    share: Share,
 }
 
-impl Claim<'_> {
-    fn count_unread(&self, queue_id: i32, offsets: Range<i64>) -> i64 {
-        (offsets.end - offsets.start.max(self.read.get(&queue_id).copied().unwrap_or(0))).max(0)
+/// What becomes of the log's first file.
+#[derive(Debug)]
+pub(crate) struct Shares {
+    pub(super) cause: RemovalCause,
+    pub(super) claims: Vec<Claim>,
+}
+
+impl Claim {
+    fn size(&self) -> u64 {
+        self.archived + self.unread_in_log
     }
 
-    fn unread_in_file(&self) -> i64 {
-        let queues = self.portion.iter().flat_map(|portion| &portion.queues);
-        queues.map(|(queue, offsets)| self.count_unread(queue.queue_id(), offsets.clone())).sum()
+    fn unread_of(&self, queue_id: i32, offsets: &Range<i64>) -> Range<i64> {
+        self.read.get(&queue_id).map_or(0, |read| *read).clamp(offsets.start, offsets.end)..offsets.end
     }
 
     fn unread_in(&self, history: &History, object: &Description) -> i64 {
-        history.readable_runs(object).map(|(queue_id, offsets)| self.count_unread(queue_id, offsets)).sum()
+        let unread = history.readable_runs(object).map(|(queue_id, offsets)| self.unread_of(queue_id, &offsets));
+        unread.map(|offsets| offsets.end - offsets.start).sum()
+    }
+
+    /// Returns what is copied of the topic's portion, and how many of the other messages are reported as removed.
+    pub(super) fn divide(&self, portion: Portion, cause: RemovalCause) -> (Option<Portion>, i64) {
+        let unread = portion.queues.iter().map(|(queue, all)| (queue.clone(), self.unread_of(queue.queue_id(), all)));
+        let queues = unread.filter(|(_, offsets)| !offsets.is_empty()).collect();
+        let unread = Portion { topic: portion.topic.clone(), queues };
+        match self.share {
+            Share::All => (Some(portion), 0),
+            Share::AllOrNothing if unread.count() > 0 => (Some(portion), 0),
+            Share::Unread if unread.count() > 0 => {
+                let read = portion.count() - unread.count();
+                (Some(unread), cause.reported(read, 0))
+            }
+            _ => (None, cause.reported(portion.count(), unread.count())),
+        }
     }
 }
 
@@ -67,116 +107,182 @@ impl RemovalCause {
 }
 
 impl History {
-    /// The topics that depend on a share: all of the users', except those that are copied for a retention of their own. On a full
-    /// disk only one that is longer than the log's counts.
-    pub(crate) fn sharing_topics(&self, of_log: Duration, cause: RemovalCause) -> ReadOffsets {
-        let mut topics = self.read_offsets.read().as_ref().map(|source| source()).unwrap_or_default();
-        let rules = self.rules();
-        topics.retain(|topic, _| {
-            rules.get(topic).is_none_or(|keep| cause == RemovalCause::DiskFull && keep.time(of_log) <= of_log)
-        });
-        topics
+    /// Decides who pays for the next space. If that is the archive, it removes up to about a log file's size from there,
+    /// and returns `None`: the disk has to be measured again. `of_log` is the log's retention.
+    pub(crate) fn share_out(&self, shortage: Shortage, of_log: Duration) -> Result<Option<Shares>, StoreError> {
+        let is_limit = matches!(shortage, Shortage::LogTooLarge { .. });
+        let cause = if is_limit { RemovalCause::LogTooLarge } else { RemovalCause::DiskFull };
+        let mut shares = Shares { cause, claims: self.claims(cause, of_log)? };
+        let file_bytes = self.log.files().segment_bytes();
+        let other_files = (self.log.files().segments().len() as u64).saturating_sub(1) * file_bytes;
+        let claimed: u64 = shares.claims.iter().map(Claim::size).sum();
+        let mut spared = other_files / SMALL_PART;
+        let excess = match shortage {
+            Shortage::LogTooLarge { max_bytes } => {
+                spared = spared.min(max_bytes / SMALL_PART);
+                claimed.saturating_sub(spared)
+            }
+            Shortage::DiskFull { has_refused_copy } => {
+                let used = self.log.end().saturating_sub(self.log.start());
+                let needed = self.unclaimed_in_log(&shares.claims)? + shares.sum(|claim| claim.unread_in_log);
+                // Messages that were read are copied too, but only if that frees at least as much as it copies.
+                if !has_refused_copy && needed + shares.sum(|claim| claim.read_in_log) <= used / 2 {
+                    shares.claims.iter_mut().for_each(|claim| claim.share = Share::All);
+                    return Ok(Some(shares));
+                }
+                let excess = (needed + used / SMALL_PART).saturating_sub(used);
+                // After a refusal one object goes at a time, until the copy fits.
+                excess.max(has_refused_copy.into()).min(claimed.saturating_sub(spared))
+            }
+            Shortage::OnlyArchiveLeft { needs } => {
+                shares.claims.iter_mut().for_each(|claim| claim.unread_in_log = 0);
+                let archived = shares.sum(|claim| claim.archived);
+                // A small archive goes only if that helps: other programs may have filled the disk.
+                let helpful = needs.into_iter().filter(|bytes| *bytes <= archived);
+                let excess = helpful.fold(archived.saturating_sub((other_files + file_bytes) / SMALL_PART), u64::max);
+                if excess == 0 {
+                    return Ok(Some(shares));
+                }
+                excess
+            }
+        };
+        if self.remove_read(&shares)? || self.take_from_largest(&mut shares, excess)? {
+            self.archive.tidy()?;
+            return Ok(None);
+        }
+        shares.spare_smallest(spared);
+        Ok(Some(shares))
     }
 
-    /// Divides the budget, smallest topic first, and removes the objects that exceed a share. A topic loses its oldest messages
-    /// first, so its queues get no gap, of which their groups would not be notified.
-    pub(super) fn share_out(&self, claims: Vec<Claim<'_>>, shortage: Shortage) -> Result<Shares, StoreError> {
-        let (Shortage { cause, mut budget }, mut shares) = (shortage, Shares::default());
-        let mut give_up = |claim: &Claim<'_>| {
-            let count = cause.reported(claim.portion.as_ref().map_or(0, Portion::count), claim.unread_in_file());
-            shares.lost.push((claim.topic.to_owned(), count));
-        };
-        let mut unread = Vec::new();
-        for claim in claims {
-            self.remove_oldest(&claim, cause, |object| claim.unread_in(self, object) == 0)?;
-            let archived = self.archive_cost(claim.topic);
-            if archived == 0 && claim.unread_in_file() == 0 {
-                give_up(&claim);
-            } else {
-                let in_log = self.log_cost(&claim)?;
-                unread.push((archived + in_log, in_log, claim));
+    /// The topics of the users and of the archive. Under a size limit of the log, those with a retention of their own
+    /// need no share. On a full disk, a longer one keeps messages that were read as if they were unread.
+    fn claims(&self, cause: RemovalCause, of_log: Duration) -> Result<Vec<Claim>, StoreError> {
+        let mut topics = self.read_offsets.read().as_ref().map(|source| source()).unwrap_or_default();
+        let rules = self.rules();
+        if cause == RemovalCause::DiskFull {
+            for topic in self.archived_topics().into_iter().chain(rules.keys().cloned()) {
+                let is_longer = rules.get(&topic).is_some_and(|keep| keep.time(of_log) > of_log);
+                let read = topics.entry(topic).or_default();
+                if is_longer {
+                    read.clear();
+                }
             }
+        } else {
+            topics.retain(|topic, _| !rules.contains_key(topic));
         }
-        unread.sort_by_key(|(cost, ..)| *cost);
-        for (mut cost, in_log, claim) in unread {
-            self.remove_oldest(&claim, cause, |object| {
-                let is_too_much = cost > budget;
-                cost = cost.saturating_sub(if is_too_much { self.object_cost(object.bytes) } else { 0 });
-                is_too_much
-            })?;
-            if in_log > budget {
-                give_up(&claim);
-            } else {
-                budget = budget.saturating_sub(cost);
-                shares.kept.extend(claim.portion);
-            }
+        topics.into_iter().map(|(topic, read)| self.claim(topic, read)).collect()
+    }
+
+    fn claim(&self, topic: String, read: BTreeMap<i32, i64>) -> Result<Claim, StoreError> {
+        let archived = self.archive.catalog().objects_of(&topic).map(|it| self.object_cost(it.description.bytes)).sum();
+        let mut claim = Claim { topic, read, archived, unread_in_log: 0, read_in_log: 0, share: Share::Unread };
+        for queue in self.queues.of_topic(&claim.topic) {
+            let offsets = self.only_in_log(&queue)?;
+            let unread = claim.unread_of(queue.queue_id(), &offsets);
+            claim.read_in_log += self.copy_cost(&queue, offsets.start..unread.start)?;
+            claim.unread_in_log += self.copy_cost(&queue, unread)?;
         }
-        // This makes room for the copy. Retention repeats and reports a failure.
-        let _ = self.archive.tidy();
-        Ok(shares)
+        if claim.unread_in_log > 0 {
+            claim.unread_in_log = self.object_cost(claim.unread_in_log);
+        }
+        Ok(claim)
+    }
+
+    /// The bytes of all other topics. They count as needed, because the store's owner carries their waiting messages
+    /// forward to the end of the log.
+    fn unclaimed_in_log(&self, claims: &[Claim]) -> Result<u64, StoreError> {
+        let claimed: BTreeSet<_> = claims.iter().map(|claim| claim.topic.as_str()).collect();
+        let mut others = self.queues.all();
+        others.retain(|queue| !claimed.contains(queue.topic()) && !is_light(queue.topic()));
+        others.iter().map(|queue| Ok(self.amount(queue, self.only_in_log(queue)?)?.bytes)).sum()
+    }
+
+    /// The offsets of a queue's readable messages that have no copy in the archive.
+    fn only_in_log(&self, queue: &Queue) -> Result<Range<i64>, StoreError> {
+        let (min, max) = queue.offsets();
+        let from = min.max(queue.readable().0).max(queue.archive_end()).min(max);
+        Ok(queue.first_at_or_behind(self.log_start(), from, max)?..max)
+    }
+
+    fn copy_cost(&self, queue: &Queue, offsets: Range<i64>) -> Result<u64, StoreError> {
+        let amount = self.amount(queue, offsets)?;
+        Ok(amount.bytes + INDEX_BYTES * amount.messages.unsigned_abs())
     }
 
     fn object_cost(&self, bytes: u64) -> u64 {
         bytes + self.log.files().segment_bytes() / OBJECTS_PER_FILE
     }
 
-    fn archive_cost(&self, topic: &str) -> u64 {
-        self.archive.catalog().objects_of(topic).map(|object| self.object_cost(object.description.bytes)).sum()
-    }
-
-    /// An estimate of what the topic's messages that are only in the log would take in the archive. The whole log counts, because
-    /// the first file does not tell who has filled the others.
-    fn log_cost(&self, claim: &Claim<'_>) -> Result<u64, StoreError> {
-        let mut bytes = 0;
-        for queue in self.queues.of_topic(claim.topic) {
-            let (min, max) = queue.offsets();
-            let from = min.max(queue.readable().0).max(queue.archive_end()).min(max);
-            let from = queue.first_at_or_behind(self.log_start(), from, max)?;
-            bytes += self.estimate_bytes(&queue, from..max, max - from)? + INDEX_BYTES * (max - from) as u64;
+    /// Removes objects whose messages are all read, and returns whether there were any.
+    fn remove_read(&self, shares: &Shares) -> Result<bool, StoreError> {
+        let mut freed = 0;
+        for claim in shares.claims.iter().filter(|claim| claim.archived > 0) {
+            while freed < self.log.files().segment_bytes()
+                && let Some(cost) = self.remove_oldest(claim, shares.cause, |unread| unread == 0)?
+            {
+                freed += cost;
+            }
         }
-        Ok(if claim.portion.is_some() { self.object_cost(bytes) } else { bytes })
+        Ok(freed > 0)
     }
 
-    /// Removes a topic's oldest objects while they are `is_spent`, unless the log still has their file.
+    /// Takes `excess` bytes from whichever topic is the largest at each step, and returns whether it has removed objects.
+    /// A topic loses its oldest messages first. So its unread ones get no gap, of which its groups would not be notified.
+    fn take_from_largest(&self, shares: &mut Shares, mut excess: u64) -> Result<bool, StoreError> {
+        let mut largest: BinaryHeap<_> = shares.claims.iter().map(Claim::size).zip(0_usize..).collect();
+        let mut freed = 0;
+        while excess > 0
+            && freed < self.log.files().segment_bytes()
+            && let Some((size, index)) = largest.pop()
+        {
+            let claim = &mut shares.claims[index];
+            if let Some(cost) = self.remove_oldest(claim, shares.cause, |_| true)? {
+                freed += cost;
+                excess = excess.saturating_sub(cost);
+                largest.push((size.saturating_sub(cost), index));
+            } else {
+                claim.share = Share::Nothing;
+                excess = excess.saturating_sub(claim.unread_in_log);
+            }
+        }
+        Ok(freed > 0)
+    }
+
+    /// Removes a topic's oldest object if it `may_go` with so many unread messages, unless the log still has its file.
+    /// Returns what it has cost.
     fn remove_oldest(
         &self,
-        claim: &Claim<'_>,
+        claim: &Claim,
         cause: RemovalCause,
-        mut is_spent: impl FnMut(&Description) -> bool,
-    ) -> Result<(), StoreError> {
-        if self.archive.catalog().bytes_of(claim.topic) == 0 {
-            return Ok(());
-        }
+        may_go: impl Fn(i64) -> bool,
+    ) -> Result<Option<u64>, StoreError> {
         let _changing = self.state.lock();
-        self.archive.remove_while(claim.topic, |object| {
-            let is_removed = object.log_file < self.log_start() && is_spent(object);
-            if is_removed {
-                let count = cause.reported(self.count_readable(object), claim.unread_in(self, object));
-                self.note_removal(claim.topic, cause, count);
-            }
-            is_removed
-        });
-        self.refresh_archived(claim.topic)
-    }
-
-    /// The topics in the archive that are not `spared`, each with its bytes there.
-    pub(crate) fn archived_except(&self, spared: &ReadOffsets) -> Vec<(u64, String)> {
-        let catalog = self.archive.catalog();
-        let others = catalog.topics().filter(|(topic, _)| !spared.contains_key(*topic));
-        others.map(|(topic, bytes)| (bytes, topic.to_owned())).collect()
-    }
-
-    /// Removes the oldest object of whichever of these topics has the most bytes, until about `bytes` are freed.
-    pub(crate) fn shrink_archive(&self, topics: Vec<(u64, String)>, bytes: u64) -> Result<(), StoreError> {
-        let (_changing, mut largest, mut freed) = (self.state.lock(), BinaryHeap::from(topics), 0);
-        while let Some((_, topic)) = largest.pop().filter(|_| freed < bytes) {
-            let Some(oldest) = self.archive.catalog().objects_of(&topic).next().cloned() else { continue };
-            self.note_removal(&topic, RemovalCause::DiskFull, self.count_readable(&oldest.description));
-            self.archive.remove(&topic, oldest.description.log_file);
-            self.refresh_archived(&topic)?;
-            freed += oldest.description.bytes;
-            largest.push((self.archive.catalog().bytes_of(&topic), topic));
+        let Some(oldest) = self.archive.catalog().objects_of(&claim.topic).next().cloned() else { return Ok(None) };
+        let (object, unread) = (&oldest.description, claim.unread_in(self, &oldest.description));
+        if object.log_file >= self.log_start() || !may_go(unread) {
+            return Ok(None);
         }
-        self.archive.tidy()
+        self.note_removal(&claim.topic, cause, cause.reported(self.count_readable(object), unread));
+        self.archive.remove(&claim.topic, object.log_file);
+        self.refresh_archived(&claim.topic)?;
+        Ok(Some(self.object_cost(object.bytes)))
+    }
+}
+
+impl Shares {
+    fn sum(&self, bytes_of: fn(&Claim) -> u64) -> u64 {
+        self.claims.iter().map(bytes_of).sum()
+    }
+
+    /// Lets the smallest topics keep read messages beside their unread ones, as long as all that fits into `bytes`.
+    fn spare_smallest(&mut self, mut bytes: u64) {
+        self.claims.sort_by_key(Claim::size);
+        for claim in self.claims.iter_mut().filter(|claim| claim.share == Share::Unread && claim.size() > 0) {
+            if claim.size() + claim.read_in_log <= bytes {
+                claim.share = Share::AllOrNothing;
+                bytes -= claim.read_in_log;
+            }
+            bytes = bytes.saturating_sub(claim.size());
+        }
     }
 }

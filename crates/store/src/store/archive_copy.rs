@@ -96,6 +96,15 @@ impl MessageStore {
         Ok(self.background.lacks_space(&self.disk_usage()?))
     }
 
+    /// Whether an object may be received. A disk that retention is clearing takes it as long as half of the reserve is
+    /// left: that of a replica is often as full as its master's, and retention knows better what should go.
+    pub fn has_room_for_objects(&self) -> Result<bool, StoreError> {
+        let usage = self.disk_usage()?;
+        let min_free_bytes = self.background.retention.read().min_free_bytes.unwrap_or(0);
+        let has_reserve = usage.available_bytes >= min_free_bytes / 2 && self.background.disk.has_half_reserve(&usage);
+        Ok(has_reserve || !self.background.lacks_space(&usage))
+    }
+
     /// Whether the archive may lack objects from before the start of this log, as when that began as a copy of the later part of another.
     pub fn is_archive_incomplete(&self) -> bool {
         self.history.archive.is_incomplete()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::MessageStore;
 use crate::StoreError;
-use crate::history::{Expiry, History, ReadOffsets, RemovalCause, RetentionRules, TopicUsage};
+use crate::history::{Expiry, History, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage};
 
 impl MessageStore {
     /// Sets where the topics' own retention comes from. Before a log file is deleted, the messages in it that have not expired by
@@ -15,9 +15,10 @@ impl MessageStore {
         *self.history.rules.write() = Some(Box::new(rules));
     }
 
-    /// Sets where the readers' progress comes from. Before a log file is deleted for its space, the smallest of these topics with
-    /// unread messages in it are copied to the archive, and what the others lose is [counted](Self::take_removals). The copies
-    /// leave by [`expire_messages`](Self::expire_messages). `offsets` is called on the housekeeping thread.
+    /// Sets where the readers' progress comes from. When space is short, the messages of these topics that are read go
+    /// first, and then the oldest of the largest topic; both are [counted](Self::take_removals). The others are copied
+    /// to the archive before their log file is deleted, and leave by [`expire_messages`](Self::expire_messages).
+    /// `offsets` is called on the housekeeping thread.
     pub fn set_read_offsets(&self, offsets: impl Fn() -> ReadOffsets + Send + Sync + 'static) {
         *self.history.read_offsets.write() = Some(Box::new(offsets));
     }
@@ -47,23 +48,32 @@ impl MessageStore {
         self.while_open(|| self.history.usage(topic, position))
     }
 
-    /// The bytes of a topic's readable records, in the log and the archive. The first call for a topic reads all its queue entries,
-    /// and later ones only what has changed, until it is deleted or [forgotten](Self::forget_topic_size). Blocks.
-    pub fn topic_size(&self, topic: &str) -> Result<u64, StoreError> {
+    /// The bytes of a topic's readable records whose retention has not ended. The first call for a topic reads all its
+    /// queue entries, and later ones only what has changed, until it is deleted or
+    /// [forgotten](Self::forget_topic_size). Blocks.
+    pub fn topic_size(&self, topic: &str) -> Result<TopicSize, StoreError> {
         self.dispatcher.catch_up();
-        self.while_open(|| self.history.size(topic))
+        self.while_open(|| self.history.size(topic, self.counted_from_ms(topic)))
     }
 
-    /// Frees what [`topic_size`](Self::topic_size) keeps for a topic: 24 bytes for every 512 messages.
+    /// Frees what [`topic_size`](Self::topic_size) keeps for a topic: 32 bytes for every 512 messages.
     pub fn forget_topic_size(&self, topic: &str) {
-        self.history.sizes.forget(topic);
+        self.history.ledger.forget(topic);
     }
 
     /// The position for [`purge`](Self::purge) that leaves the newest messages of a topic, as many as fit into `bytes`; 0 if all do.
     /// It calls [`topic_size`](Self::topic_size), and reads the queue entries of the others. Blocks.
     pub fn position_keeping(&self, topic: &str, bytes: u64) -> Result<i64, StoreError> {
         self.dispatcher.catch_up();
-        self.while_open(|| self.history.position_keeping(topic, bytes))
+        self.while_open(|| self.history.position_keeping(topic, self.counted_from_ms(topic), bytes))
+    }
+
+    /// The first store timestamp whose retention has not ended. The store's own clock decides that, even while it may
+    /// not let anything expire: a message that merely does not count stays readable.
+    fn counted_from_ms(&self, topic: &str) -> i64 {
+        let of_log = self.background.retention.read().file_reserved_time;
+        let time = self.history.rules().get(topic).map_or(of_log, |keep| keep.time(of_log));
+        self.history.kept_from_ms(self.background.clock.now_ms(), time)
     }
 
     /// Durably drops the messages of a topic before a position of the commit log. After a failure it can be repeated.

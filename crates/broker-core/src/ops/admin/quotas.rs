@@ -78,5 +78,5 @@ pub fn when_in_force(core: &Arc<Core>, subject: &Subject, then: Written) {
         Ok(()) => when_saved(&measured, then),
         failed => then(failed),
     });
-    in_background(core, move |core| Ok(measure(core, &name)?), then);
+    in_background(core, move |core| measure(core, &name), then);
 }

@@ -46,6 +46,9 @@ pub struct TopicStorage {
     #[serde(flatten)]
     messages: Messages,
     archived_bytes: u64,
+    /// Only of a topic with a size quota.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    waiting_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting: Option<WaitingCopies>,
 }
@@ -72,6 +75,7 @@ pub fn storage(core: &Core, topic: &str, before_ms: Option<i64>) -> Result<Topic
         },
         messages: store.topic_usage(topic, position).map_err(store_error)?.into(),
         archived_bytes: store.archived_bytes(topic),
+        waiting_bytes: core.ledger.last_count(topic).map(|bytes| bytes.waiting),
         waiting: None,
     })
 }

@@ -1,6 +1,6 @@
-//! Measures the topics whose size is limited, and drops the oldest messages of those that ask for it.
+//! Holds topics to their size by the ledger: refuses what would wait beyond it, and drops the oldest messages of the
+//! topics that ask for that.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use rocketmq_store::StoreError;
 
 use rocketmq_codec::Refusal;
 
+use super::refuse;
 use crate::context::Core;
 use crate::error::Attempt;
 use crate::meta::journal::Key;
@@ -20,14 +21,49 @@ use crate::quota::{Account, Effect, Limit};
 /// Each drop writes a file on every replica.
 const INTERVAL: Duration = Duration::from_millis(250);
 
+/// However much waits, a topic that drops its oldest messages keeps this part of its quota for the others. Otherwise
+/// each message would be dropped as soon as it has arrived, before a consumer could read it.
+const STORED_PART: u64 = 10;
+
 /// Brings the size of a topic up to date, if it has a quota for that. Blocks.
-pub(crate) fn measure(core: &Core, topic: &str) -> Result<(), StoreError> {
-    let Some(account) = core.meta.quotas.topic(topic).filter(|it| max_bytes(it).is_some()) else { return Ok(()) };
+pub(crate) fn measure(core: &Core, topic: &str) -> Attempt {
+    let account = core.meta.quotas.topic(topic).filter(|it| max_bytes(it).is_some());
+    account.map_or(Ok(()), |account| measure_all(core, &[account]))
+}
+
+fn measure_all(core: &Core, accounts: &[Arc<Account>]) -> Attempt {
+    // What cannot be read must not leave the other topics without their quota.
+    let mut outcome = core.ledger.follow(&names_of(accounts));
+    for account in accounts {
+        outcome = outcome.and(correct(core, account));
+    }
+    outcome
+}
+
+/// Replaces what the sends to a topic have added to its account by the ledger's count.
+fn correct(core: &Core, account: &Account) -> Attempt {
     let _lock = account.measuring.lock();
-    let before = account.size.load(Ordering::Relaxed);
-    let measured = core.store.topic_size(topic)?;
+    let [size, waiting] = [&account.size, &account.waiting].map(|figure| figure.load(Ordering::Relaxed));
+    let bytes = core.ledger.count(account.name())?;
     // What was sent meanwhile stays counted.
-    account.size.fetch_add(measured.wrapping_sub(before), Ordering::Relaxed);
+    account.size.fetch_add(bytes.total().wrapping_sub(size), Ordering::Relaxed);
+    account.waiting.fetch_add(bytes.waiting.wrapping_sub(waiting), Ordering::Relaxed);
+    Ok(())
+}
+
+fn names_of(accounts: &[Arc<Account>]) -> Vec<&str> {
+    accounts.iter().map(|account| account.name()).collect()
+}
+
+/// Counts a send of about so many bytes that is going to wait. Nothing drops waiting messages, so it is refused if
+/// those alone fill the topic's quota.
+pub(crate) fn admit_waiting(core: &Core, topic: &str, bytes: usize) -> Result<(), Refusal> {
+    let Some(account) = core.meta.quotas.topic(topic) else { return Ok(()) };
+    let Some(max) = max_bytes(&account) else { return Ok(()) };
+    if account.waiting.load(Ordering::Relaxed) >= max {
+        return Err(refuse(core, &account, Limit::MaxBytes));
+    }
+    account.waiting.fetch_add(bytes as u64, Ordering::Relaxed);
     Ok(())
 }
 
@@ -40,9 +76,14 @@ fn max_bytes(account: &Account) -> Option<u64> {
     account.meter(Limit::MaxBytes).limit()
 }
 
-/// The size to which a topic has to be cut now.
-fn target(account: &Account) -> Option<u64> {
-    max_bytes(account).filter(|max| account.drops_oldest() && account.size.load(Ordering::Relaxed) > *max)
+/// The size to which a topic's stored messages have to be cut now. Blocks.
+fn target(core: &Core, account: &Account) -> Option<u64> {
+    let (max, bytes) = (max_bytes(account)?, core.ledger.last_count(account.name())?);
+    if !account.drops_oldest() || bytes.total() <= max {
+        return None;
+    }
+    let room = max.saturating_sub(core.ledger.not_due(account.name())).max(max / STORED_PART);
+    (bytes.stored.total() > room).then_some(room)
 }
 
 /// A drop cannot be undone, so it waits until the replicas have confirmed the master's role and its quotas.
@@ -59,17 +100,15 @@ enum Permission {
 pub(crate) fn service(core: &Arc<Core>, wake: Unparker) -> impl FnMut(bool) -> Attempt<Duration> + Send + use<> {
     core.meta.quotas.set_measurer(wake.clone());
     let (core, permission) = (Arc::downgrade(core), Arc::new(Mutex::new(Permission::None)));
-    let mut measured = BTreeSet::<String>::new();
     move |is_last| {
         let Some(core) = core.upgrade().filter(|core| !is_last && !core.is_stopping()) else {
             return Ok(Duration::MAX);
         };
         let mut topics = core.meta.quotas.topics();
         topics.retain(|topic| max_bytes(topic).is_some());
-        let before = std::mem::replace(&mut measured, topics.iter().map(|topic| topic.name().to_owned()).collect());
-        before.difference(&measured).for_each(|topic| core.store.forget_topic_size(topic));
-        // One topic that cannot be read must not leave the others without their quota.
-        let outcomes: Vec<_> = topics.iter().map(|topic| measure(&core, topic.name())).collect();
+        core.ledger.keep_only(&names_of(&topics));
+        let outcome = measure_all(&core, &topics);
+        let is_over = topics.iter().any(|topic| target(&core, topic).is_some());
         let mut state = permission.lock();
         match std::mem::take(&mut *state) {
             Permission::Granted(role, generation) if generation == core.meta.quotas.generation() => {
@@ -77,14 +116,14 @@ pub(crate) fn service(core: &Arc<Core>, wake: Unparker) -> impl FnMut(bool) -> A
                 topics.iter().try_for_each(|topic| drop_oldest(&core, topic, (&role, generation)))?;
             }
             Permission::Requested => *state = Permission::Requested,
-            _ if topics.iter().any(|topic| target(topic).is_some()) && core.writer.check_confirmable().is_ok() => {
+            _ if is_over && core.writer.check_confirmable().is_ok() => {
                 *state = Permission::Requested;
                 drop(state);
                 request(&core, Arc::clone(&permission), wake.clone());
             }
             _ => {}
         }
-        outcomes.into_iter().collect::<Result<(), _>>()?;
+        outcome?;
         Ok(if topics.is_empty() { Duration::MAX } else { INTERVAL })
     }
 }
@@ -103,7 +142,7 @@ fn request(core: &Core, permission: Arc<Mutex<Permission>>, wake: Unparker) {
 
 fn drop_oldest(core: &Core, account: &Account, (role, generation): (&Confirmation, u64)) -> Attempt {
     let (Core { store, meta, writer, .. }, topic) = (core, account.name());
-    let Some(bytes) = target(account).filter(|_| meta.quotas.generation() == generation) else { return Ok(()) };
+    let Some(bytes) = target(core, account).filter(|_| meta.quotas.generation() == generation) else { return Ok(()) };
     // What a failover may still truncate must not push out messages that the next master keeps.
     let unconfirmed = (store.max_physical_offset().saturating_sub(core.waiters.confirmed())).max(0).unsigned_abs();
     let position = store.position_keeping(topic, bytes + unconfirmed)?;
@@ -117,5 +156,5 @@ fn drop_oldest(core: &Core, account: &Account, (role, generation): (&Confirmatio
     if count > 0 && writer.in_same_role(role, cut_off).map_or(Ok(false), |done| done.map(|()| true))? {
         account.note(Limit::MaxBytes, Effect::Dropped, count, core.connection_clock().uptime());
     }
-    Ok(measure(core, topic)?)
+    correct(core, account)
 }

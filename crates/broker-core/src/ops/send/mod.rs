@@ -24,6 +24,7 @@ use crate::context::Core;
 use crate::group::retries;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
+use crate::ops::quotas::sizes;
 use crate::pipeline::batch::{Batch, make_fit};
 use crate::pipeline::blocking::would_block;
 use crate::pipeline::deduplication::marks::{Marker, mark_failed, may_be_marked};
@@ -313,6 +314,9 @@ impl SendBatch {
             }
         }
         let waits_in = queue_of_sent(core, &parsed, request, topic.name(), queue_id, &mut self.properties)?;
+        if waits_in.is_some() {
+            sizes::admit_waiting(core, topic.name(), request.body.len() + self.properties.len())?;
+        }
         if request.options.retry_age_ms.is_some() {
             // Its original had no mark, and may be stored.
             make_fit(&mut self.properties);

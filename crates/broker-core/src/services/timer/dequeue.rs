@@ -143,15 +143,19 @@ impl Timers {
     }
 }
 
-/// What a marker recalls, as `topic+id`: only a message of its own topic, whatever `appendTopicForTimerDeleteKey` was.
+/// What a marker recalls, as `topic+id`.
 fn recalled_by(marker: &MessageRecord<'_>) -> Option<String> {
+    Some(format!("{}+{}", properties::get(&marker.properties, name::REAL_TOPIC)?, recalled_id(marker)?))
+}
+
+/// The id that a marker recalls: only a message of its own topic, whatever `appendTopicForTimerDeleteKey` was.
+pub(crate) fn recalled_id<'m>(marker: &'m MessageRecord<'_>) -> Option<&'m str> {
     let [topic, key] = properties::get_each(&marker.properties, [name::REAL_TOPIC, name::TIMER_DEL_UNIQKEY]);
-    let prefix = format!("{}+", topic?);
-    Some(format!("{prefix}{}", key?.trim_start_matches(&prefix)))
+    Some(key?.trim_start_matches(&format!("{}+", topic?)))
 }
 
 /// The latest end that the slot can have had when the message was sent.
-pub(super) fn slot_end_ms(message: &MessageRecord<'_>) -> i64 {
+pub(crate) fn slot_end_ms(message: &MessageRecord<'_>) -> i64 {
     let out_ms: i64 =
         properties::get(&message.properties, name::TIMER_OUT_MS).and_then(|ms| ms.parse().ok()).unwrap_or(0);
     out_ms.saturating_add(PRECISIONS_MS.into_iter().find(|precision| out_ms % precision == 0).unwrap_or(0))
@@ -200,7 +204,7 @@ pub(crate) fn pending_until(writer: &Writer, message: &MessageRecord<'_>) -> Opt
         .filter(|due_ms| *due_ms > progress.delivered_ms || message.queue_offset >= progress.queue_offset)
 }
 
-pub(super) fn roll_times(message: &MessageRecord<'_>) -> i64 {
+pub(crate) fn roll_times(message: &MessageRecord<'_>) -> i64 {
     let times =
         properties::get(&message.properties, name::TIMER_ROLL_TIMES).and_then(|times| times.parse::<i32>().ok());
     times.map_or(0, i64::from)

@@ -29,7 +29,7 @@ use crate::pipeline::derived::{DerivedState, Occasion, Presence};
 use crate::pipeline::writer::Writer;
 use checkpoint::{CheckpointFile, TimerCheckpoint};
 use dequeue::OpenSlot;
-pub(crate) use dequeue::pending_until;
+pub(crate) use dequeue::{pending_until, recalled_id, roll_times, slot_end_ms};
 use log::{TimerLog, unit_at};
 use wheel::Wheel;
 

@@ -114,7 +114,7 @@ pub(in crate::cluster) async fn copy_objects<F: Future<Output = Attempt<Vec<u8>>
         let Some(last) = page.objects.last() else { break };
         from = last.log_file + 1;
         for name in page.objects.iter().filter(|name| store.lacks_object(name)) {
-            if store.lacks_space()? {
+            if !store.has_room_for_objects()? {
                 skipped += 1;
             // An object that is gone meanwhile has expired there.
             } else if let Some(object) = receive_object(store, name, |_| true, &request).await? {

@@ -165,6 +165,113 @@ fn a_flood_with_a_long_retention_makes_room_in_the_archive_before_a_small_topic_
     assert_eq!((world.numbers(), world.losses(RemovalCause::DiskFull)), (range(0..30), vec![world.flood_losses()]));
 }
 
+/// Lets retention take so many steps on a disk that stays full, and returns what they have cost.
+fn losses_after(world: &World, steps: usize) -> Vec<(String, i64)> {
+    let retention = RetentionConfig { max_log_bytes: None, delete_file_batch_max: steps, ..config().retention };
+    world.store().set_retention(retention);
+    world.fill_disk(88);
+    world.clean();
+    world.losses(RemovalCause::DiskFull)
+}
+
+/// 400 messages of `Audit` in the first files or, with `is_archived`, in the archive. They take 11 files.
+fn with_audit(is_archived: bool) -> World {
+    let world = open(&FaultFs::new(), is_archived.then_some(1));
+    world.keep(&[("Audit", LONG)]);
+    world.send(0..400);
+    world.flood(1);
+    world.clean();
+    assert_eq!(world.store().has_archive(), is_archived);
+    world.store().take_removals();
+    world
+}
+
+impl World {
+    /// The readers of `Audit` have finished all, and those of `Plain` this many messages.
+    fn read_flood_up_to(&self, offset: i64) {
+        let offsets = [("Audit", [(0, 200), (1, 200)].into()), ("Plain", [(0, offset)].into())];
+        let offsets: ReadOffsets = offsets.map(|(topic, offsets)| (topic.to_owned(), offsets)).into();
+        self.store().set_read_offsets(move || offsets.clone());
+    }
+}
+
+#[test]
+fn a_flood_that_was_read_goes_before_a_larger_topic_with_a_long_retention_wherever_that_is() {
+    for is_archived in [false, true] {
+        let world = with_audit(is_archived);
+        world.flood(8);
+        world.read_flood_up_to(18);
+        let losses = losses_after(&world, if is_archived { 4 } else { 14 });
+        assert!(losses.len() == 1 && losses[0].0 == "Plain", "{is_archived}: {losses:?}");
+        assert_eq!(world.numbers(), range(0..400));
+    }
+}
+
+#[test]
+fn among_unread_topics_the_largest_loses_its_oldest_messages_wherever_they_are() {
+    for (is_archived, flood_files, loser) in
+        [(true, 30, "Plain"), (false, 30, "Plain"), (true, 4, "Audit"), (false, 4, "Audit")]
+    {
+        let world = with_audit(is_archived);
+        world.flood(flood_files);
+        let losses = losses_after(&world, if loser == "Plain" { 14 } else { 2 });
+        assert!(losses.len() == 1 && losses[0].0 == loser, "{is_archived}, {flood_files}: {losses:?}");
+        let lost = if loser == "Audit" { losses[0].1 as usize } else { 0 };
+        assert_eq!(world.numbers(), range(lost..400));
+    }
+}
+
+#[test]
+fn expired_messages_go_before_those_that_were_read() {
+    let world = open(&FaultFs::new(), None);
+    world.keep(&[("Plain", Keep::Exactly(SECOND))]);
+    world.send(0..100);
+    world.read_up_to(50);
+    world.flood(20);
+    world.jump(SECOND);
+    world.expire();
+    assert_eq!((losses_after(&world, 10), world.numbers()), (vec![], range(0..100)));
+    assert!(world.store().min_physical_offset() >= 10 * FILE_BYTES as i64);
+}
+
+#[test]
+fn a_queue_that_lags_does_not_keep_the_read_messages_of_the_others() {
+    let world = open(&FaultFs::new(), None);
+    world.send(0..400);
+    world.store().set_read_offsets(|| [("Audit".to_owned(), [(0, 200)].into())].into());
+    world.flood(1);
+    let losses = losses_after(&world, 4);
+    let [read, unread] = [0, 1].map(|queue_id| world.store().min_offset("Audit", queue_id).unwrap());
+    assert!(read > 0 && unread == 0, "{read}, {unread}");
+    assert_eq!((losses, read_all(world.store(), "Audit", 1).len()), (vec![("Audit".to_owned(), read)], 200));
+}
+
+#[test]
+fn a_log_file_that_its_owner_keeps_costs_the_archive_only_while_writes_are_refused() {
+    let world = with_audit(true);
+    world.store().set_retention_guard(|_| Ok(true));
+    world.flood(8);
+    world.read_flood_up_to(18);
+    assert_eq!(losses_after(&world, 4), []);
+    world.fill_disk(95);
+    world.clean();
+    assert_eq!(world.losses(RemovalCause::DiskFull).len(), 1);
+}
+
+#[test]
+fn a_message_that_waits_for_its_repair_does_not_cost_the_others_of_its_file() {
+    let world = flooded();
+    world.store().attend_to_damage(Some(Box::new(|| ())));
+    let (file, first_body) = (Path::new("/store/commitlog/00000000000000000000"), 90);
+    world.fs.corrupt(file, first_body, 1).unwrap();
+    world.clean();
+    assert_eq!((world.store().min_physical_offset(), world.store().take_removals().len()), (0, 0));
+
+    world.fs.corrupt(file, first_body, 1).unwrap();
+    world.clean();
+    assert_eq!((world.numbers(), world.losses(RemovalCause::DiskFull)), (range(0..10), vec![world.flood_losses()]));
+}
+
 #[test]
 fn without_room_for_the_copy_the_log_shrinks_and_the_loss_is_reported() {
     let world = flooded();

@@ -20,7 +20,7 @@ fn stored(world: &World) -> Vec<(i64, u64)> {
 
 #[track_caller]
 fn checked_size(world: &World) -> u64 {
-    let size = world.store().topic_size("Audit").unwrap();
+    let size = world.store().topic_size("Audit").unwrap().total();
     assert_eq!(size, stored(world).iter().map(|(_, size)| size).sum::<u64>());
     size
 }
@@ -69,6 +69,51 @@ fn the_size_follows_the_deletion_of_log_files_in_long_queues() {
 }
 
 #[test]
+fn the_size_tells_archived_messages_from_live_ones() {
+    let world = World::open(&FaultFs::new());
+    world.fill(0..20);
+    assert_eq!(world.store().topic_size("Audit").unwrap().archived, 0);
+    world.clean();
+    let log_start = world.store().min_physical_offset();
+    let archived = stored(&world).iter().filter(|(position, _)| *position < log_start).map(|(_, size)| size).sum();
+    let size = world.store().topic_size("Audit").unwrap();
+    assert_eq!((size.archived, size.live), (archived, checked_size(&world) - archived));
+}
+
+#[test]
+fn a_message_stops_counting_when_its_retention_ends_and_stays_readable_with_its_file() {
+    let world = World::open_at(&FaultFs::new(), small("/store"), START_MS);
+    world.keep(&[]);
+    let size = || world.store().topic_size("Audit").unwrap().total();
+    put_many(&world, 4, 10);
+    let older = checked_size(&world);
+    world.jump(DAY);
+    put_many(&world, 6, 10);
+    let whole = checked_size(&world);
+    world.jump(2 * DAY - SECOND);
+    assert_eq!(size(), whole);
+    world.jump(SECOND);
+    assert_eq!((size(), stored(&world).len()), (whole - older, 10));
+
+    world.keep(&[("Audit", LONG)]);
+    assert_eq!(size(), whole);
+    world.keep(&[]);
+    world.store().purge("Audit", world.store().position_keeping("Audit", whole - older - 1).unwrap()).unwrap();
+    assert_eq!(stored(&world).len(), 5);
+    world.jump(DAY);
+    assert_eq!(size(), 0);
+}
+
+#[test]
+fn the_usage_of_a_topic_with_a_tally_is_exact_in_long_queues() {
+    let world = World::open(&FaultFs::new());
+    for number in 0..3_000 {
+        put(world.store(), "Audit", 0, &vec![b'x'; if number % 500 == 100 { 2_000 } else { 1 }]).unwrap();
+    }
+    assert_eq!(checked_size(&world), world.store().topic_usage("Audit", i64::MAX).unwrap().bytes);
+}
+
+#[test]
 fn other_messages_at_the_same_offsets_are_counted_again() {
     let world = World::open(&FaultFs::new());
     put_many(&world, 4, 10);
@@ -110,11 +155,11 @@ fn only_the_first_request_reads_the_whole_topic() {
         request(world.store());
         world.fs.calls_of(Operation::Read) - before
     };
-    let measure = |store: &MessageStore| assert!(store.topic_size("Audit").unwrap() > 0);
+    let measure = |store: &MessageStore| assert!(store.topic_size("Audit").unwrap().total() > 0);
     let first = reads_of(&measure);
     assert!(first >= 600 && reads_of(&measure) == 0, "{first}");
     let trim = reads_of(&|store| {
-        let limit = store.topic_size("Audit").unwrap() - 1_000;
+        let limit = store.topic_size("Audit").unwrap().total() - 1_000;
         store.purge("Audit", store.position_keeping("Audit", limit).unwrap()).unwrap();
         measure(store);
     });
