@@ -11,6 +11,7 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { Cli, cli } from './helpers/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from './helpers/clients.js'
+import { flipBit } from './helpers/damage.js'
 import { bodies, take } from './helpers/lite-topics.js'
 import {
   DAY_MS,
@@ -183,6 +184,30 @@ describe('a backup', { concurrency: 2 }, () => {
     await succeeds(['restore', at.backup, '--data', at.data])
     await using restored = await open({ dataDir: at.data })
     assert.deepEqual(await bodiesOf(restored.admin, topic), ['first', 'the last one'])
+  })
+
+  it('warns of a damaged archive, and verifies the files of older snapshots too', async () => {
+    using at = paths()
+    const clock = new VirtualClock()
+    await using source = await open({ clock, config: SHORT_LOG })
+    await createTopic(source.admin, topic, DAY_MS)
+    await sendTexts(source.producer, topic, ['the archived one'])
+    await fillLogFile(source.producer)
+    await until('the first log file is gone', () => {
+      clock.advance('11s')
+      return filesIn(source.server.dataDir, 'commitlog').every(name => Number(name) > 0)
+    })
+    flipBit(join(source.server.dataDir, 'archive'), 'the archived one')
+    assert.match((await source.backUp(at.backup)).stderr, /archive of broker \S+ is damaged/)
+    const olderState = [...filesOf(at.backup).keys()].find(name => name.includes('state'))!
+    await createTopic(source.admin, 'Another')
+    assert.match((await source.backUp(at.backup)).stderr, /archive of broker \S+ is damaged/)
+
+    rmSync(join(at.backup, olderState))
+    const verify = cli('restore', at.backup, '--verify')
+    assert.equal(await verify.exited(), 1)
+    assert.match(verify.stderr, /archive of broker \S+ was damaged[^]*is missing/)
+    await succeeds(['restore', at.backup, '--verify', '--snapshot', '0000002'])
   })
 
   it('keeps a broker that is down until it is forgotten, and is ordered whatever the clocks say', async () => {

@@ -3,11 +3,13 @@ import { createHash } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { strictest } from '../data-directory/record.js'
 import { openFile } from '../durable-files.js'
+import { bodyCrc } from '../message/compression.js'
 import { unsealUsers } from '../native.js'
 import {
   type BackupDirectory,
   type BackupFile,
   type BrokerBackup,
+  DAMAGED,
   type LogFile,
   folderOf,
   stemOf
@@ -16,6 +18,8 @@ import { type ArchivedObject, OutdatedState, type Source } from './source.js'
 
 /** A killed backup repeats at most this much. */
 const FILE_BYTES = 64 * 1024 * 1024
+/** `bodyCrc` leaves out the top bit of a CRC-32. */
+const BODY_CRC_BITS = 0x7fff_ffff
 const NEWLINE = Buffer.from('\n')
 
 /** Receives the bytes that are done, and whether they were copied or already there. */
@@ -121,7 +125,7 @@ export class BrokerCopy {
     return { ...(await this.directory.add(folder, stem, pages)), start, end }
   }
 
-  /** An object is known by its description, which has the checksum of its bytes. */
+  /** An object is known by its description, which has the checksum of its bytes. A damaged copy is never reused. */
   async #archive(objects: readonly ArchivedObject[]): Promise<BackupFile[]> {
     const [folder, files] = [folderOf(this.source.summary.brokerName, 'archive'), new Array<BackupFile>()]
     const known = new Map((await this.directory.list(folder)).map(name => [stemOf(name), name]))
@@ -133,13 +137,26 @@ export class BrokerCopy {
         files.push({ name, bytes })
         continue
       }
-      const content = [object.description, NEWLINE]
-      for await (const page of this.source.content(object)) {
-        content.push(page)
-        this.onBytes(page.length, true)
-      }
-      files.push(await this.directory.add(folder, stem, content))
+      const content = await this.#content(object)
+      const isIntact = bodyCrc(content) === (object.crc & BODY_CRC_BITS)
+      if (!isIntact)
+        this.onWarning(
+          `the archive of broker ${this.source.summary.brokerName} is damaged, so this backup lacks some messages of topic ${object.name.topic}; run "doctor"`
+        )
+      files.push(
+        await this.directory.add(folder, isIntact ? stem : stem + DAMAGED, [object.description, NEWLINE, content])
+      )
     }
     return files
+  }
+
+  async #content(object: ArchivedObject): Promise<Buffer> {
+    const content = Buffer.alloc(object.bytes)
+    let filled = 0
+    for await (const page of this.source.content(object)) {
+      filled += page.copy(content, filled)
+      this.onBytes(page.length, true)
+    }
+    return content
   }
 }

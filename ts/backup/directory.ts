@@ -19,6 +19,9 @@ const SNAPSHOTS = 'snapshots'
 const BROKERS = 'brokers'
 const NAME = /^(?:[\w%-]+\/)*([\w-]+)\.([\da-f]{64})$/
 
+/** Ends the stem of an object that was already damaged in the broker's archive. */
+export const DAMAGED = '-damaged'
+
 /** A file, by its path in the directory with `/` between the parts. */
 export interface BackupFile {
   readonly name: string

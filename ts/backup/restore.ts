@@ -11,7 +11,9 @@ import { restoreStore, tryLock } from '../native.js'
 import { brokerConf } from '../server/broker.js'
 import {
   type BackupDirectory,
+  type BackupFile,
   type BrokerBackup,
+  DAMAGED,
   type Snapshot,
   bytesOf,
   filesOf,
@@ -61,14 +63,37 @@ export function protectionOf(brokers: readonly BrokerBackup[]): Protection {
   return strictest([{ users: hasUsers, tls: false }, ...brokers.map(({ protection }) => protection)])
 }
 
-/** Reads every file of these brokers. @throws Error if one is missing or damaged */
+/** The files of all snapshots, each once, or only those of some brokers. A damaged snapshot stands for its files. */
+export async function filesOfAllSnapshots(
+  directory: BackupDirectory,
+  brokerNames: readonly string[] | undefined
+): Promise<BackupFile[]> {
+  const files = new Map<string, BackupFile>()
+  for (const name of await directory.snapshots()) {
+    if ((await directory.check(name)) !== undefined) {
+      files.set(name, { name, bytes: 0 })
+      continue
+    }
+    const { brokers } = await directory.readSnapshot(name)
+    const wanted = brokers.filter(({ brokerName }) => brokerNames?.includes(brokerName) ?? true)
+    for (const file of filesOf(wanted)) files.set(file.name, file)
+  }
+  return [...files.values()]
+}
+
+/** Whether an object of this broker's archive was damaged when it was copied. */
+export function hasDamagedArchive({ archive }: BrokerBackup): boolean {
+  return archive.some(({ name }) => stemOf(name).endsWith(DAMAGED))
+}
+
+/** Reads each of these files. @throws Error if one is missing or damaged */
 export async function verifyBackup(
   directory: BackupDirectory,
-  brokers: readonly BrokerBackup[],
+  files: readonly BackupFile[],
   onProgress: Progress,
   onFault: (fault: string) => void
 ): Promise<void> {
-  const [files, faults] = [filesOf(brokers), new Array<string>()]
+  const faults: string[] = []
   const total = bytesOf(files)
   let done = 0
   for (const { name } of files) {

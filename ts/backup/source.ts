@@ -37,10 +37,12 @@ export interface LogPage {
 
 /** An object of the archive. */
 export interface ArchivedObject {
-  readonly name: { readonly logFile: number }
+  readonly name: { readonly topic: string; readonly logFile: number }
   /** One line of JSON. */
   readonly description: Buffer
   readonly bytes: number
+  /** The CRC-32 of those bytes when they were written. */
+  readonly crc: number
 }
 
 /** The master has changed so much since its state was read that the backup needs a new one. */
@@ -86,9 +88,9 @@ export class Source {
       if (names.length === 0) return objects
       for (const name of names) {
         const description = await this.#read('archive', { describe: name })
-        const described = JSON.parse(description.toString()) as { bytes: number } | null
+        const described = JSON.parse(description.toString()) as { bytes: number; crc: number } | null
         if (described === null) throw new OutdatedState('retention has changed the archive')
-        objects.push({ name, description, bytes: described.bytes })
+        objects.push({ name, description, bytes: described.bytes, crc: described.crc })
       }
     }
   }

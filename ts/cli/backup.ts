@@ -61,7 +61,7 @@ export function restoreCommand(): Command {
     .option('--data <dir>', 'the data directory to fill; it must be empty', directoryPath)
     .option('--snapshot <time>', 'the last one whose name or time starts so, such as 2026-03-01 (default: the latest)')
     .option('-b, --broker <name>', 'only this broker, with the further replica groups of its node')
-    .option('--verify', 'only check the files of the backup')
+    .option('--verify', 'only check the files of all snapshots, or of the one in --snapshot')
     .addHelpText('after', RESTORE_NOTES)
     .action(restore)
 }
@@ -103,8 +103,16 @@ async function restore(path: string, { data, snapshot: wanted, broker, verify }:
   exitOnOutputError()
   if ((data === undefined) === (verify === undefined)) throw new Error('restore needs either --data or --verify')
   const { bytesOf, filesOf } = await import('../backup/directory.js')
-  const { checkEmpty, chooseNode, findSnapshot, protectionOf, restoreNode, verifyBackup } =
-    await import('../backup/restore.js')
+  const {
+    checkEmpty,
+    chooseNode,
+    filesOfAllSnapshots,
+    findSnapshot,
+    hasDamagedArchive,
+    protectionOf,
+    restoreNode,
+    verifyBackup
+  } = await import('../backup/restore.js')
   const { flagsFor } = await import('../server/recorded-start.js')
   const directory = await open(path)
   const snapshot = await findSnapshot(directory, wanted)
@@ -116,8 +124,15 @@ async function restore(path: string, { data, snapshot: wanted, broker, verify }:
   for (const { brokerName } of brokers) lacking.delete(brokerName)
   for (const name of lacking)
     printErrorWrapped(`warning: this backup lacks broker ${name}, which ran on the same nodes`)
-  done(`verifying ${what}`)
-  await withBar(onProgress => verifyBackup(directory, brokers, onProgress, done))
+  for (const { brokerName } of brokers.filter(hasDamagedArchive))
+    printErrorWrapped(
+      `warning: the archive of broker ${brokerName} was damaged, so this backup lacks some of its messages`
+    )
+  const isWholeBackup = verify === true && wanted === undefined
+  const chosenNames = broker === undefined ? undefined : brokers.map(({ brokerName }) => brokerName)
+  const files = isWholeBackup ? await filesOfAllSnapshots(directory, chosenNames) : filesOf(brokers)
+  done(`verifying ${what}${isWholeBackup ? ', and all older snapshots' : ''}`)
+  await withBar(onProgress => verifyBackup(directory, files, onProgress, done))
   if (data === undefined) return print('all files of the backup are intact')
   done(`restoring into ${data}`)
   await withBar(onProgress => restoreNode(directory, { ...snapshot, brokers }, data, onProgress))
