@@ -1,7 +1,7 @@
 /** A bit flips on disk: with good copies on other replicas, with none, and on a single broker. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import type { Cluster, ClusterNode, Server } from '../../ts/index.js'
@@ -10,9 +10,9 @@ import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { TestConsumer, sendTexts, startProducer } from './helpers/clients.js'
-import { flipBit } from './helpers/damage.js'
+import { flipBit, hasText } from './helpers/damage.js'
 import { makeMaster } from './helpers/masters.js'
-import { createTopic } from './helpers/retention.js'
+import { SMALL_FILES, bodiesOf, createTopic } from './helpers/retention.js'
 
 const [topic, onError] = ['Payments', (): void => undefined]
 const [before, victim, after] = ['pay 1049', 'pay 1050', 'pay 1051']
@@ -101,6 +101,38 @@ describe('a flipped bit', () => {
       /state="lost"\} 1$/
     )
     assert.match(await doctor(server), /FAULT .* not repaired; last: .*message 1 in queue 0 of topic Payments/)
+  })
+
+  it('after a crash of a single broker costs that message, which the start names and whose offset stays used', async () => {
+    using directory = new TemporaryDirectory()
+    const [running, dataDir] = [join(directory.path, 'running'), join(directory.path, 'crashed')]
+    {
+      await using server = await startServer({ dataDir: running, config: { ...config, ...SMALL_FILES } })
+      await using _ = await fill(server)
+      cpSync(running, dataDir, { recursive: true, filter: path => !/(index|timerwheel|\.tmp)$/.test(path) })
+    }
+    for (const text of ['DE-1234', after]) flipBit(join(dataDir, 'commitlog'), text)
+    const events: string[] = []
+    await using server = await startServer({ dataDir, config: SMALL_FILES, onEvent: line => events.push(line) })
+    await until('it is reported', () =>
+      events.some(line => /no good copy .*\(messages 1 to 2 in queue 0 of topic Payments\)/.test(line))
+    )
+    await using producer = await startProducer(server, { onError })
+    assert.equal(Number((await producer.send({ topic, body: 'new' })).queueOffset), 3)
+  })
+
+  it('in the logs that all nodes recover, each in another message, is repaired from the others', async () => {
+    await using cluster = await startCluster({ config })
+    await using admin = await fill(cluster)
+    await until('all have the messages', () => cluster.nodes.every(node => hasText(logOf(node), after)))
+    await Promise.all(cluster.nodes.map(node => node.stop()))
+    const areRepaired = cluster.nodes.map((node, index) => {
+      rmSync(join(node.dataDir, 'consumequeue'), { recursive: true })
+      return flipBit(logOf(node), [before, victim, after][index]!)
+    })
+    await Promise.all(cluster.nodes.map(node => node.restart()))
+    await until('all are repaired', () => areRepaired.every(isRepaired => isRepaired()))
+    await until('all messages are served', async () => (await bodiesOf(admin, topic)).length === 3)
   })
 
   it('in the indexes of ids and of lite topics is repaired from the log', async () => {

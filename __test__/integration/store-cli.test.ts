@@ -110,8 +110,12 @@ describe('rocketmq-native store', () => {
     const report = JSON.parse(damaged.lines[0]!) as { faults: { file: string; offset: number; what: string }[] }
     assert.deepEqual([report.faults[0]!.file, report.faults[0]!.offset], [log, 0])
     assert.match(report.faults[0]!.what, /CRC/)
-    await using refused = cli('store', 'rebuild', directory.path)
-    await refused.failsWith(/the commit log has 1 fault/)
+    const despiteDamage = await run('rebuild', directory.path)
+    assert.equal(despiteDamage.code, 1)
+    assert.match(
+      despiteDamage.lines.join('\n'),
+      /^rebuilt .*\n.*bytes are damaged: .*\(message \d+ in queue \d+ of topic/
+    )
   })
 
   it('says all there is of a message, prepared offset included', async () => {

@@ -17,7 +17,7 @@ export async function verify(directory: string, onProgress: Progress): Promise<V
   }
 }
 
-/** Rebuilds the consume queues and the index from an intact commit log. If it is interrupted, the next start completes it. */
+/** Rebuilds the consume queues and the index from the commit log. If it is interrupted, the next start completes it. */
 export async function rebuild(directory: string, onProgress: Progress): Promise<VerifyReport> {
   try {
     return await rebuildStore(checkedStoreIn(directory), ([done = 0, total = 0]) => onProgress(done, total))

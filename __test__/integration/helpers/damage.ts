@@ -9,6 +9,11 @@ function head(path: string): Buffer {
   return bytes
 }
 
+/** Whether a file of `directory` has `text` in its first megabyte. */
+export function hasText(directory: string, text: string): boolean {
+  return readdirSync(directory).some(name => head(join(directory, name)).includes(text))
+}
+
 /** Flips a bit in the first byte of `text`, where a file of `directory` first has it. Returns whether the byte is right again. */
 export function flipBit(directory: string, text: string): () => boolean {
   const find = (): string | undefined =>

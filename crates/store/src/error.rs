@@ -30,21 +30,6 @@ pub enum StoreError {
         #[source]
         source: io::Error,
     },
-    /// A valid record follows corrupt bytes: truncating the log there would lose acknowledged messages.
-    #[error(
-        "commit log is damaged at {damaged_at} ({}, byte {file_offset}) but a whole record follows at {record_at}: \
-         cutting the log there would lose messages, so restore the file from a backup, or start a replica with an empty directory", file.display()
-    )]
-    DamagedLog {
-        /// Physical offset of the damage.
-        damaged_at: i64,
-        /// File with the damage.
-        file: PathBuf,
-        /// Offset of the damage in that file.
-        file_offset: u64,
-        /// Physical offset of the valid record after it.
-        record_at: i64,
-    },
     /// The topic's consume queues are those of inner batches (`queue.type=BatchCQ`), which are kept but neither read nor written.
     #[error("{} holds consume queues of inner batches (queue.type=BatchCQ): this store cannot read or write them", directory.display())]
     BatchConsumeQueue {
@@ -159,7 +144,7 @@ pub enum StoreError {
         /// The topic.
         topic: String,
     },
-    /// The commit log has corrupt records, so nothing is rebuilt from it.
+    /// The commit log has faults that a start would not get past without a loss, so nothing is rebuilt from it.
     #[error("the commit log has {count} faults, the first in {} at byte {offset}: {what}", file.display())]
     LogFaults {
         /// How many.
@@ -204,7 +189,6 @@ impl StoreError {
         match self {
             Self::Log(error) => error.place(),
             Self::Io { path, .. } => (path, 0),
-            Self::DamagedLog { file, file_offset, .. } => (file, *file_offset),
             _ => (root, 0),
         }
     }

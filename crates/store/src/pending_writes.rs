@@ -11,9 +11,9 @@ use rocketmq_log::LogReader;
 
 use crate::StoreError;
 use crate::checkpoint::StoreCheckpoint;
-use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::write_abort;
+use crate::history::History;
 use crate::queues::Queues;
 use crate::recover::Recovered;
 
@@ -23,7 +23,7 @@ pub(crate) struct PendingWrites {
     pub(crate) fs: Arc<dyn Fs>,
     pub(crate) root: PathBuf,
     pub(crate) deleted_topics: Arc<DeletedTopics>,
-    pub(crate) cutoffs: Arc<Cutoffs>,
+    pub(crate) history: Arc<History>,
     pub(crate) recovered: Recovered,
 }
 
@@ -36,7 +36,10 @@ impl PendingWrites {
         checkpoint: &StoreCheckpoint,
     ) -> Result<(), StoreError> {
         self.deleted_topics.cap(log.end() as i64)?;
-        self.cutoffs.save()?;
+        self.history.cutoffs.save()?;
+        self.history.integrity.checksums.remove_leftovers()?;
+        // Before the checkpoint moves past the damage that recovery has found.
+        self.history.integrity.save_findings()?;
         // What recovery found or truncated may be only in the page cache. We record the flushed position, so there is
         // little to sync; Apache's broker does not.
         if let Some(flushed) = checkpoint.values().flushed_position {

@@ -21,6 +21,7 @@ use crate::queue::ext::Ext;
 use crate::queue::{Queue, TAIL_FULL_BYTES, TAIL_LIMIT_BYTES, TailGrowth};
 use crate::slot::Slots;
 use crate::topic_directories::{TopicDirectories, TopicDirectory, is_legal_name, is_path_component};
+use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
 
 /// Above this many queues it pays to treat them together instead of one by one.
@@ -288,6 +289,22 @@ impl Queues {
         let bytes = queues.iter().map(|queue| queue.tail_bytes()).sum();
         self.tails.lock().append(&mut queues);
         bytes
+    }
+
+    /// Appends one unit outside of the dispatch, and lists the tail to be written.
+    pub(crate) fn append(&self, queue: &Arc<Queue>, offset: i64, unit: Unit, store_timestamp: i64) {
+        let mut appends = queue.appends();
+        appends.append(offset, unit, store_timestamp, true);
+        // Its callers write all tails when they are done.
+        let _is_too_long = self.tail_grew(queue, &appends.end());
+    }
+
+    /// Appends placeholders for messages in the damage that begins at `start`. Positions ascend along a queue, so each takes a byte.
+    pub(crate) fn append_placeholders(&self, queue: &Arc<Queue>, start: i64, count: i64) {
+        let (first_offset, first_position) = (queue.max_offset(), start.max(queue.max_physical_offset()));
+        for index in 0..count {
+            self.append(queue, first_offset + index, Unit::placeholder(first_position + index), 0);
+        }
     }
 
     /// Writes all tails to the files. On failure what is left stays for the next time.

@@ -8,6 +8,7 @@ pub(crate) const BODY_CRC_AT: usize = 8;
 pub(crate) const QUEUE_ID_AT: usize = 12;
 pub(crate) const QUEUE_OFFSET_AT: usize = 20;
 const PHYSICAL_OFFSET_AT: usize = 28;
+pub(crate) const SYS_FLAG_AT: usize = 36;
 
 /// Bytes needed to recognize the start of a record: through its physical offset field.
 pub(crate) const PLACE_BYTES: usize = PHYSICAL_OFFSET_AT + 8;
@@ -39,22 +40,10 @@ pub(crate) fn record_head(reader: &mut Cursor<'_>, offset: i64) -> Result<Option
 impl RecordHead {
     /// The head at the start of `bytes`, if it is that of the record at `offset`.
     pub(crate) fn of(bytes: &[u8], offset: i64) -> Option<Self> {
-        let is_v6 = i32_at(bytes, 36)? & sys_flag::BORN_HOST_V6 != 0;
+        let is_v6 = i32_at(bytes, SYS_FLAG_AT)? & sys_flag::BORN_HOST_V6 != 0;
         let (size, store_timestamp) = (i32_at(bytes, 0)?, i64_at(bytes, if is_v6 { 68 } else { 56 })?);
         begins_at(bytes, offset).then_some(Self { size, store_timestamp })
     }
-}
-
-/// Whether the records from `offset` to `end` are damaged, and not torn or gone: the first has its magic or its physical offset, and the
-/// last does not end in more zeros than the length of empty properties.
-pub(crate) fn has_traces(reader: &mut Cursor<'_>, offset: u64, end: u64) -> Result<bool, LogError> {
-    let has_either = |bytes: &[u8]| {
-        matches!(i32_at(bytes, 4), Some(MAGIC_V1 | MAGIC_V2))
-            || offset > 0 && i64_at(bytes, PHYSICAL_OFFSET_AT) == Some(offset as i64)
-    };
-    Ok(offset < end
-        && reader.with_bytes(offset, PLACE_BYTES, has_either)? == Some(true)
-        && reader.with_bytes(end.saturating_sub(3), 3, |last| last != [0; 3])? == Some(true))
 }
 
 /// Likely record starts in `bytes`, which are at position `at` of the log.

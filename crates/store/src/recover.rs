@@ -7,15 +7,17 @@
 //! checkpoint: units of older records are on disk, and all newer ones are truncated and rebuilt from the log, because
 //! any subset of them may have reached the disk.
 //!
-//! Corruption before the start of the scan is detected on read, not here.
+//! The scan keeps the damage that it meets, and gives the messages in it their [entries](losses). Damage before its start is
+//! detected on read.
 
 mod heads;
-mod records;
+mod losses;
 mod scan;
 mod units;
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_env::Clock;
 use rocketmq_log::{Appender, LogError};
@@ -24,28 +26,29 @@ use crate::checkpoint::StoreCheckpoint;
 use crate::deletion::DeletedTopics;
 use crate::dispatch::Progress;
 use crate::error::ignore_disk_full;
+use crate::integrity::{Piece, StoredChecksums, StoredLog};
 use crate::queue::{Durability, Kept, Queue};
 use crate::queues::Queues;
-use crate::record::has_traces;
 use crate::recovery_progress::{RecoveryPhase, Reporter};
 use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
 
-use records::Found;
-pub(crate) use records::{Records, whole_record};
-use scan::Scan;
+pub(crate) use losses::{FormerEnd, Losses};
 pub(crate) use units::{Run, Units};
 
 /// What recovery works on.
 pub(crate) struct Recovery<'a> {
     pub(crate) config: &'a StoreConfig,
     pub(crate) log: &'a mut Appender,
+    pub(crate) checksums: &'a StoredChecksums,
     pub(crate) queues: &'a Queues,
     pub(crate) deleted_topics: &'a DeletedTopics,
     pub(crate) checkpoint: &'a StoreCheckpoint,
     pub(crate) clock: &'a dyn Clock,
     /// Whether the last stop was clean (no abort file).
     pub(crate) was_clean: bool,
+    /// Recovery adds those of the queues that it truncates.
+    pub(crate) former_ends: Mutex<Vec<FormerEnd>>,
 }
 
 /// What it found.
@@ -73,13 +76,13 @@ impl Start {
 }
 
 impl Recovery<'_> {
-    pub(crate) fn run(self) -> Result<Recovered, StoreError> {
+    pub(crate) fn run(self) -> Result<(Recovered, Losses), StoreError> {
         self.log.reader().files().check_whole()?;
         let Some(first) = self.log.reader().files().first_offset() else {
             // Without the log the queues are meaningless (`destroyConsumeQueueStore`).
             self.queues.for_each(|queue, _| Ok(queue.clear()?))?;
             self.deleted_topics.finish(self.queues)?;
-            return Ok(Recovered { scanned_from: 0, progress: Progress::default() });
+            return Ok((Recovered { scanned_from: 0, progress: Progress::default() }, Losses::default()));
         };
         let lost = self.close_gaps(first)?;
         let Start { mut from, dispatched_to } = self.recover_to_start(first)?;
@@ -94,16 +97,13 @@ impl Recovery<'_> {
             from = first;
             scan = self.scan(from, true, dispatched_to)?;
         }
-        if scan.at_damage {
-            self.refuse_to_cut(&scan)?;
-        }
         ignore_disk_full(self.queues.write_tails())?;
         let has_cut = self.cut_queues(scan.end)?;
         if has_cut && self.was_clean && self.records().flushed_position() == Some(scan.end) {
             // The log has lost nothing, so a unit that pointed beyond it was damaged.
             self.checkpoint.queues_lost()?;
             from = first;
-            self.scan(from, true, dispatched_to)?;
+            scan.losses = self.scan(from, true, dispatched_to)?.losses;
             ignore_disk_full(self.queues.write_tails())?;
         }
         if scan.last == Progress::default() && from > first {
@@ -120,13 +120,14 @@ impl Recovery<'_> {
             }
             Ok(())
         })?;
-        Ok(Recovered { scanned_from: from, progress: scan.last })
+        Ok((Recovered { scanned_from: from, progress: scan.last }, scan.losses))
     }
 
-    fn records(&self) -> Records<'_> {
-        Records {
+    fn records(&self) -> StoredLog<'_> {
+        StoredLog {
             log: self.log.reader(),
-            max_message_bytes: self.config.max_message_bytes,
+            checksums: self.checksums,
+            config: self.config,
             values: self.checkpoint.values(),
             was_clean: self.was_clean,
         }
@@ -187,24 +188,30 @@ impl Recovery<'_> {
         self.queues.for_each(|queue, done| {
             reporter.at(done, total);
             let is_unit_of = |offset, unit: Unit| is_unit_of(&records, queue, offset, unit);
-            Ok(queue.recover(known, self.log.reader().end() as i64, is_unit_of)?)
+            if let Some((offset, unit)) = queue.recover(known, self.log.reader().end() as i64, is_unit_of)? {
+                self.former_ends.lock().push(FormerEnd::of(queue, offset, unit));
+            }
+            Ok(())
         })
     }
 
-    /// The last record that was dispatched before this store was closed, or the end of the log if that record is damaged: it is then
-    /// repaired or reported like any other. `None` if Apache's was the last.
+    /// The last record that was dispatched before this store was closed, even if it is damaged. `None` if Apache's was the last.
     fn closed_start(&self) -> Result<Option<u64>, StoreError> {
         let (records, values) = (self.records(), self.checkpoint.values());
         if values.logics_physical_offset < 0 || records.was_apache_last()? {
             return Ok(None);
         }
-        let at = values.logics_physical_offset as u64;
-        let found = records.record_at(&mut self.log.reader().cursor(), at, |record| records.is_on_disk(record))?;
-        Ok(match (found, records.flushed_position()) {
-            (Found::Record(is_on_disk, _), _) => (is_on_disk && at > 0).then_some(at),
-            (_, Some(end)) if has_traces(&mut self.log.reader().cursor(), at, end)? => Some(end),
-            _ => None,
-        })
+        let (at, mut checker) = (values.logics_physical_offset as u64, records.checker());
+        // The checkpoint may be what is damaged.
+        if at == 0 || !checker.had_record_at(at as i64)? {
+            return Ok(None);
+        }
+        let is_on_disk = match records.piece_at(&mut checker, at, 0, |record, _| records.is_on_disk(record))? {
+            Piece::Record(is_on_disk, _) => is_on_disk,
+            Piece::Damage(_) => true,
+            Piece::Blank(_) | Piece::End => false,
+        };
+        Ok(is_on_disk.then_some(at))
     }
 
     /// The checkpoint's record if the log is known to be on disk up to there, else the start of the last file that is older
@@ -213,8 +220,8 @@ impl Recovery<'_> {
         let values = self.checkpoint.values();
         if values.logics_physical_offset > 0 {
             let at = values.logics_physical_offset as u64;
-            let (records, mut reader) = (self.records(), self.log.reader().cursor());
-            if let Found::Record(true, _) = records.record_at(&mut reader, at, |record| records.is_on_disk(record))? {
+            let records = self.records();
+            if records.with_record(&mut records.checker(), at, |record, _| records.is_on_disk(record))? == Some(true) {
                 return Ok(Some(at));
             }
         }
@@ -227,10 +234,11 @@ impl Recovery<'_> {
     }
 
     fn last_file_where(&self, matches: impl Fn(&MessageRecord<'_>) -> bool) -> Result<Option<u64>, StoreError> {
-        let (records, mut reader) = (self.records(), self.log.reader().cursor());
+        let records = self.records();
+        let mut checker = records.checker();
         for segment in self.log.reader().files().segments().iter().rev() {
-            let matches = |record: &MessageRecord<'_>| record.store_timestamp != 0 && matches(record);
-            if let Found::Record(true, _) = records.record_at(&mut reader, segment.base(), matches)? {
+            let matches = |record: &MessageRecord<'_>, _: &[u8]| record.store_timestamp != 0 && matches(record);
+            if records.with_record(&mut checker, segment.base(), matches)? == Some(true) {
                 return Ok(Some(segment.base()));
             }
         }
@@ -240,7 +248,9 @@ impl Recovery<'_> {
     /// Returns whether any unit was removed.
     fn cut_queues(&self, at: u64) -> Result<bool, StoreError> {
         let mut has_cut = false;
-        for queue in self.queues.all() {
+        for queue in self.queues.all().into_iter().filter(|queue| queue.max_physical_offset() > at as i64) {
+            let last = queue.max_offset() - 1;
+            self.former_ends.lock().extend(queue.unit_at(last)?.map(|unit| FormerEnd::of(&queue, last, unit)));
             if queue.truncate(at as i64)? {
                 // The truncation itself must reach the disk, or an old unit could reappear after newer ones.
                 self.queues.note_unsynced(&queue);
@@ -249,27 +259,13 @@ impl Recovery<'_> {
         }
         Ok(has_cut)
     }
-
-    /// Fails if a valid, flushed record follows the corruption. Records newer than the checkpoint do not count: they
-    /// were not synced, so a power cut may keep them and lose earlier ones. Records older than the one before the
-    /// corruption are leftovers of an earlier truncation.
-    fn refuse_to_cut(&self, scan: &Scan) -> Result<(), StoreError> {
-        let records = self.records();
-        let acknowledged = |record: &MessageRecord<'_>| {
-            record.store_timestamp >= scan.last.store_timestamp && records.is_on_disk(record)
-        };
-        let Some(record_at) = records.find_behind(scan.end, acknowledged)? else { return Ok(()) };
-        let (damaged_at, record_at) = (scan.end as i64, record_at as i64);
-        let (file, file_offset) = self.log.reader().files().place(scan.end);
-        Err(StoreError::DamagedLog { damaged_at, file, file_offset, record_at })
-    }
 }
 
 /// Whether the log has the record of a unit.
-fn is_unit_of(records: &Records<'_>, queue: &Queue, offset: i64, unit: Unit) -> Result<bool, LogError> {
+fn is_unit_of(records: &StoredLog<'_>, queue: &Queue, offset: i64, unit: Unit) -> Result<bool, LogError> {
     let Ok(at) = u64::try_from(unit.physical_offset) else { return Ok(false) };
     let is_its = |record: &MessageRecord<'_>, _: &[u8]| {
         *record.topic == *queue.topic() && record.queue_id == queue.queue_id() && record.queue_offset == offset
     };
-    Ok(matches!(records.whole_record_at(&mut records.log.cursor(), at, is_its)?, Found::Record(true, _)))
+    Ok(records.with_record(&mut records.checker(), at, is_its)? == Some(true))
 }

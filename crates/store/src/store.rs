@@ -143,6 +143,7 @@ impl MessageStore {
     /// A failed write stores nothing, and later puts may succeed (space may have come back). After a failed flush every put
     /// fails with [`StoreError::Poisoned`].
     pub fn put(&self, batch: &mut PutBatch) -> Result<PutTicket, StoreError> {
+        self.reserve_lost_offsets()?;
         let (ticket, claim) = self.commit_log.append(batch, &self.dispatcher)?;
         self.dispatcher.finish(claim, batch.arrivals());
         self.ahead.grown_to(ticket.end as u64, batch.byte_len() as u64);

@@ -20,6 +20,16 @@ impl Unit {
     /// Padding for messages that had expired before the queue's first file was created.
     pub(crate) const BLANK: Self = Self { physical_offset: 0, size: i32::MAX, tags_code: 0 };
 
+    /// For a message whose record is somewhere in the damage at this position, and does not say how long it was.
+    pub(crate) fn placeholder(physical_offset: i64) -> Self {
+        Self { physical_offset, size: 1, tags_code: 0 }
+    }
+
+    /// Whether it only holds an offset, and describes no record.
+    pub(crate) fn is_stand_in(self) -> bool {
+        self == Self::BLANK || self == Self::placeholder(self.physical_offset)
+    }
+
     pub(crate) fn decode(bytes: &[u8; UNIT_BYTES]) -> Self {
         let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t] = *bytes;
         Self {

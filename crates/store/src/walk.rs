@@ -5,7 +5,7 @@ use rocketmq_env::prefetch_bytes;
 use rocketmq_log::{LogError, LogReader};
 
 use crate::commit_log::MAPPED_READ_BYTES;
-use crate::record::{PLACE_BYTES, likely_record_starts};
+use crate::record::find_record;
 use crate::{MessageStore, StoreError};
 
 /// Bytes scanned at a time; a larger record is scanned on its own.
@@ -71,9 +71,8 @@ enum End {
 
 /// Moves `at` over the records that `visit` has seen. False when the end of the log is reached.
 ///
-/// Only a record's physical offset is validated: recovery checked the rest, and later records were written by this
-/// process. Corruption that a clean start did not check is skipped, up to the next record whose stored offset
-/// matches its position.
+/// This is for speed, and checks only lengths and physical offsets. What fails that is skipped, up to the next record whose stored
+/// offset matches its position. [`MessageStore::follow_log`] is for readers that must not believe a damaged record.
 pub(crate) fn walk(
     log: &LogReader,
     at: &mut u64,
@@ -98,9 +97,12 @@ pub(crate) fn walk(
             Some(End::Chunk) => {}
             Some(End::Enough) => break,
             Some(End::Record(size)) => wanted = size.max(CHUNK_BYTES),
-            Some(End::Damage) if len < left => {}
-            // After corruption that extends to the file's end, at its blank, or in a file that was just removed.
-            Some(End::Blank | End::Damage) | None => *at = next_file,
+            Some(End::Damage) => {
+                let until = next_file.min(reader.end());
+                *at = find_record(&mut reader, *at + 1, until, |_, _| Ok(true))?.unwrap_or(until);
+            }
+            // At the file's blank, or in a file that was just removed.
+            Some(End::Blank) | None => *at = next_file,
         }
     }
     Ok(true)
@@ -127,18 +129,7 @@ fn run(bytes: &[u8], left: u64, at: &mut u64, visit: &mut impl FnMut(&RecordPart
             Err(RecordError::Short { need, .. }) if need as u64 <= left - position as u64 => {
                 return End::Record(need as u64);
             }
-            _ => {
-                let behind = rest
-                    .get(1..)
-                    .and_then(|behind| likely_record_starts(behind, *at + 1).next())
-                    .map(|index| index + 1);
-                // Rescan the bytes that may start a record extending past the chunk.
-                let skipped = behind.unwrap_or(rest.len().saturating_sub(PLACE_BYTES - 1)).max(1);
-                *at += skipped as u64;
-                if behind.is_none() {
-                    return End::Damage;
-                }
-            }
+            _ => return End::Damage,
         }
     }
 }

@@ -39,6 +39,8 @@ impl Runtime {
         let Core { store, meta, writer, epochs, .. } = &*self.core;
         check_complete(store).map_err(BrokerError::Replication)?;
         self.resign()?;
+        // A start with damage in the log has left this until after the repair.
+        super::replay::catch_up(writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
         if let Some(file) = epochs {
             let epochs = begin_epoch(file.up_to(store.max_physical_offset()), epoch, store.max_physical_offset());
             file.replace(&epochs)?;

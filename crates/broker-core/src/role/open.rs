@@ -79,6 +79,10 @@ pub(super) fn open_core(
         live_config.get().events.emit(BrokerEvent::Repaired { files: "commitlog", cause });
     }
     save_runs(runs.as_ref(), None);
+    if !live_config.get().replication.is_enabled() {
+        // Before the offsets of groups are compared with the queues. The first send repeats and reports a failure.
+        let _ = store.reserve_lost_offsets();
+    }
     // Nothing is deleted before it is known which messages wait.
     store.set_retention_guard(|_| Ok(true));
     if let Some(cause) = store.deleted_topics_fallback() {

@@ -10,6 +10,7 @@ mod folder;
 mod format;
 mod get;
 mod object;
+mod summary;
 mod unlisted;
 mod writer;
 
@@ -36,6 +37,7 @@ pub(crate) use folder::Folder;
 pub use format::Description;
 pub(crate) use format::{Listed, Name, Run, Stamp};
 pub(crate) use object::{Object, intact_record};
+use summary::Summary;
 pub(crate) use writer::Draft;
 
 /// Maximum number of objects that are open for reading.
@@ -48,6 +50,8 @@ pub(crate) struct Archive {
     pool: FilePool,
     catalog: RwLock<Catalog>,
     backlog: Mutex<Backlog>,
+    /// It is locked while the backlog is, and before the catalog.
+    summary: Mutex<Summary>,
     next_number: AtomicU64,
     is_incomplete: AtomicBool,
     /// Spares reads the lock of the catalog.
@@ -69,6 +73,8 @@ pub(crate) struct Findings {
     pub(crate) strays: Vec<PathBuf>,
     /// Objects that a manifest lists and the directory lacks.
     pub(crate) missing: Vec<Description>,
+    /// The manifests are gone too, and `missing` has what the [`summary`] says of each topic.
+    pub(crate) is_all_missing: bool,
     /// Objects that are in the catalog although no manifest listed them.
     pub(crate) rescued: Vec<Description>,
     /// Unlisted objects that do not fit their queues, such as those of a deleted topic.
@@ -95,9 +101,16 @@ impl Archive {
             has_objects: AtomicBool::new(false),
             catalog: RwLock::default(),
             backlog: Mutex::default(),
+            summary: Mutex::new(Summary::load(fs, root)?),
             folder,
         };
         let mut findings = Findings { strays: std::mem::take(&mut listing.strays), ..Findings::default() };
+        if listing.names.is_empty() && !listing.is_incomplete {
+            // What the log still has is archived again.
+            let has_left_log = |topic: &Description| topic.first_physical_offset() < log.start() as i64;
+            findings.missing.extend(archive.summary.lock().topics().filter(has_left_log));
+            findings.is_all_missing = true;
+        }
         for log_file in listing.manifests().collect::<Vec<_>>() {
             let name = Name::Manifest { log_file };
             listing.names.remove(&name);
@@ -189,11 +202,22 @@ impl Archive {
                 .garbage
                 .extend(objects.chain([Name::Draft { log_file }]).map(|name| (self.folder.path(name), None)));
         })?;
+        self.summary.lock().is_outdated = true;
         let mut catalog = self.catalog.write();
         self.has_objects.store(true, Ordering::Release);
         let replaced = added.into_iter().filter_map(|object| catalog.insert(object));
         backlog.garbage.extend(replaced.map(|object| (object.path.clone(), Some(object))));
+        drop(catalog);
+        // A new replica adds its objects one by one, and saves it after the last. `tidy` repeats and reports a failure.
+        if !self.is_incomplete() {
+            let _ = self.save_summary();
+        }
         Ok(())
+    }
+
+    /// On a full disk it is left for the next call, because the removals that it precedes make room.
+    fn save_summary(&self) -> Result<(), StoreError> {
+        ignore_disk_full(self.summary.lock().save(&self.catalog))
     }
 
     fn objects_of_log_file(&self, log_file: i64) -> Vec<Arc<Object>> {
@@ -208,6 +232,7 @@ impl Archive {
     /// Takes an object out of the catalog. [`tidy`](Self::tidy) makes that durable.
     pub(crate) fn remove(&self, topic: &str, log_file: i64) {
         let mut backlog = self.backlog.lock();
+        self.summary.lock().is_outdated = true;
         let mut catalog = self.catalog.write();
         if let Some(object) = catalog.remove(topic, log_file) {
             self.has_objects.store(catalog.bytes > 0, Ordering::Release);
@@ -245,6 +270,7 @@ impl Archive {
     pub(crate) fn tidy(&self) -> Result<(), StoreError> {
         let Backlog { manifests, garbage } = &mut *self.backlog.lock();
         let mut write_manifests = || {
+            self.save_summary()?;
             if !manifests.is_empty() {
                 manifests.iter().try_for_each(|file| self.write_manifest(*file, &self.objects_of_log_file(*file)))?;
                 self.folder.sync()?;
@@ -275,7 +301,8 @@ impl Archive {
     pub(crate) fn set_incomplete(&self, is_incomplete: bool) -> Result<(), StoreError> {
         self.folder.set_incomplete(is_incomplete)?;
         self.is_incomplete.store(is_incomplete, Ordering::Release);
-        Ok(())
+        let _no_change = self.backlog.lock();
+        self.save_summary()
     }
 
     /// The offset of a queue's first message that `is_reached`, if the archive has one.

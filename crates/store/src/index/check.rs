@@ -5,6 +5,7 @@
 //! compared, which finds unreachable items and broken chains.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use rocketmq_codec::message::RecordParts;
@@ -34,6 +35,8 @@ pub(crate) struct IndexCheck {
     current: Option<FileCheck>,
     files: VecDeque<FileCheck>,
     log_start: i64,
+    /// The damaged ranges of the log so far, which have a fault of their own.
+    pub(crate) damage: Vec<Range<u64>>,
     /// Places of the first and last message that are indexed.
     range: (i64, i64),
     topics: TopicHash,
@@ -89,7 +92,8 @@ impl IndexCheck {
         let last = files.back().map_or(0, |file| file.file.header.end_physical_offset);
         let (topics, entries) = (TopicHash::default(), Vec::new());
         let (range, current) = ((first, last), files.pop_front());
-        Ok(Self { current, files, log_start, range, topics, entries, faults, strays, items: 0, unindexed: 0 })
+        let damage = Vec::new();
+        Ok(Self { current, files, log_start, damage, range, topics, entries, faults, strays, items: 0, unindexed: 0 })
     }
 
     /// What was found since the last call.
@@ -109,7 +113,7 @@ impl IndexCheck {
                 break;
             }
             if item.physical_offset != place {
-                self.faults.extend(file.wrong_place(&item, self.log_start));
+                self.faults.extend(file.wrong_place(&item, self.log_start, &self.damage));
             } else if !self.entries.iter().any(|entry| entry.hash == item.hash) {
                 self.faults.push(file.wrong_item(format!("hash {} is no key's of the record at {place}", item.hash)));
             } else {
@@ -130,7 +134,7 @@ impl IndexCheck {
     pub(crate) fn finish(&mut self) -> Result<(), StoreError> {
         while let Some((item, _)) = self.next_item()? {
             let Some(file) = &mut self.current else { break };
-            self.faults.extend(file.wrong_place(&item, self.log_start));
+            self.faults.extend(file.wrong_place(&item, self.log_start, &self.damage));
             self.faults.extend(file.settle(&item));
         }
         Ok(())
@@ -188,11 +192,12 @@ impl FileCheck {
             || behind.is_some_and(|behind| behind < place && behind >= self.last_offset)
     }
 
-    fn wrong_place(&self, item: &Item, log_start: i64) -> Option<IndexFault> {
+    fn wrong_place(&self, item: &Item, log_start: i64, damage: &[Range<u64>]) -> Option<IndexFault> {
         let place = item.physical_offset;
         // The log lost its head since.
         let is_expired = place < log_start && place >= self.last_offset;
-        (!is_expired).then(|| self.wrong_item(format!("points to {place}, where no such record is")))
+        let is_damaged = damage.iter().any(|range| range.contains(&place.cast_unsigned()));
+        (!is_expired && !is_damaged).then(|| self.wrong_item(format!("points to {place}, where no such record is")))
     }
 
     fn wrong_time(&self, item: &Item, timestamp: i64) -> Option<IndexFault> {

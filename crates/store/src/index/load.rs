@@ -138,7 +138,7 @@ impl CheckContext<'_> {
     fn follows_gap(&self, file: &IndexFile, before: Option<&IndexFile>) -> Result<bool, LogError> {
         let (after, mut entries) = (before.map(|before| before.header.end_physical_offset), Vec::new());
         let start = after.unwrap_or(0).cast_unsigned().max(self.log.start());
-        Scanner::new(start).scan(self.log, &mut entries)?;
+        Scanner::new(start).scan(self.log, &mut entries, |_| false)?;
         let next = entries.iter().map(|entry| entry.physical_offset).find(|position| Some(*position) > after);
         Ok(next.is_some_and(|next| next < file.header.begin_physical_offset))
     }

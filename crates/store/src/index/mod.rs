@@ -34,6 +34,7 @@ use crate::checkpoint::StoreCheckpoint;
 use crate::commit_log::MAPPED_READ_BYTES;
 use crate::handover::Handovers;
 use crate::health::Health;
+use crate::history::History;
 use crate::keys::{Entry, IndexKey};
 use crate::{StoreConfig, StoreError};
 use active::ActiveFile;
@@ -68,6 +69,7 @@ pub struct QueryResult {
 pub(crate) struct Index {
     clock: Arc<dyn Clock>,
     log: LogReader,
+    history: Arc<History>,
     handovers: Arc<Handovers>,
     checkpoint: Arc<StoreCheckpoint>,
     health: Arc<Health>,
@@ -101,7 +103,7 @@ impl Index {
     pub(crate) fn start(
         clock: Arc<dyn Clock>,
         config: &StoreConfig,
-        (log, handovers): (LogReader, Arc<Handovers>),
+        (history, handovers): (Arc<History>, Arc<Handovers>),
         checkpoint: Arc<StoreCheckpoint>,
         health: Arc<Health>,
         files: IndexFiles,
@@ -119,7 +121,8 @@ impl Index {
         };
         let index = Arc::new(Self {
             clock,
-            log,
+            log: history.integrity.log.clone(),
+            history,
             handovers,
             checkpoint,
             health,
@@ -289,7 +292,7 @@ impl Index {
         }
         let mut more = true;
         if state.pending.is_empty() {
-            more = state.scanner.advance(&self.log, &self.handovers.keys, &mut state.pending)?;
+            more = state.scanner.advance(&self.history.integrity, &self.handovers.keys, &mut state.pending)?;
             state.drop_resumed();
         }
         while !state.pending.is_empty() {

@@ -1,8 +1,10 @@
 //! Goes through the commit log for the keys in it.
 
+use rocketmq_codec::message::RecordParts;
 use rocketmq_log::{LogError, LogReader};
 
 use crate::handover::Handover;
+use crate::integrity::Integrity;
 use crate::keys::{Entry, TopicHash, push_entries};
 use crate::walk::walk;
 
@@ -26,21 +28,30 @@ impl Scanner {
     /// Puts the entries of the next records into `entries`, which is empty. False when the end of the log is reached.
     pub(super) fn advance(
         &mut self,
-        log: &LogReader,
+        integrity: &Integrity,
         handover: &Handover<Entry>,
         entries: &mut Vec<Entry>,
     ) -> Result<bool, LogError> {
         if let Some(end) = handover.take(self.at, entries, |entry| entry.physical_offset as u64) {
             self.at = end;
-            return Ok(end < log.end());
+            return Ok(end < integrity.log.end());
         }
-        self.scan(log, entries)
+        // Keys and topic are all that is used, so the body need not be intact. A checksum that cannot be read accuses no record.
+        let mut slots = integrity.checksums.cursor();
+        self.scan(&integrity.log, entries, |record| slots.contradict(record).unwrap_or(false))
     }
 
     /// The same, from the log alone.
-    pub(super) fn scan(&mut self, log: &LogReader, entries: &mut Vec<Entry>) -> Result<bool, LogError> {
+    pub(super) fn scan(
+        &mut self,
+        log: &LogReader,
+        entries: &mut Vec<Entry>,
+        mut is_damaged: impl FnMut(&RecordParts<'_>) -> bool,
+    ) -> Result<bool, LogError> {
         walk(log, &mut self.at, SCAN_BYTES, |record| {
-            push_entries(record, &mut self.topics, entries);
+            if !is_damaged(record) {
+                push_entries(record, &mut self.topics, entries);
+            }
             entries.len() < SCAN_ENTRIES
         })
     }

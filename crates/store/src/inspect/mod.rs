@@ -3,10 +3,10 @@
 
 mod archive;
 mod file_sizes;
+mod log;
 mod queue_units;
 mod rebuild;
 mod verify;
-mod walk;
 
 pub use rebuild::rebuild;
 pub use verify::{Fault, VerifyReport, verify};

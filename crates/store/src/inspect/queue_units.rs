@@ -61,6 +61,21 @@ impl QueueUnits {
         self.files.first().map_or(0, |(base, ..)| (base / UNIT_BYTES as u64) as i64)
     }
 
+    /// The last unit, with its number.
+    pub(super) fn last(&mut self, fs: &dyn Fs) -> Result<Option<(i64, Unit)>, StoreError> {
+        let firsts: Vec<_> = self.files.iter().map(|(base, ..)| (base / UNIT_BYTES as u64) as i64).collect();
+        for mut index in firsts.into_iter().rev() {
+            let mut last = None;
+            while let Some(unit) = self.at(fs, index)? {
+                (last, index) = (Some((index, unit)), index + 1);
+            }
+            if last.is_some() {
+                return Ok(last);
+            }
+        }
+        Ok(None)
+    }
+
     /// File and byte of a unit, whether it is there or not; the directory where no file is.
     pub(super) fn place(&self, index: i64) -> (PathBuf, u64) {
         let position = u64::try_from(index).unwrap_or(0) * UNIT_BYTES as u64;

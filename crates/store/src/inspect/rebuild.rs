@@ -13,19 +13,24 @@ use rocketmq_env::{Clock, Fs};
 use rocketmq_log::{ListedFiles, sync_failed};
 
 use super::archive::restore_manifests;
+use super::queue_units::QueueUnits;
 use super::verify::{VerifyReport, verify_log};
 use crate::batch::has_queue_offset;
 use crate::checkpoint::StoreCheckpoint;
 use crate::deletion::DeletedTopics;
 use crate::directory::{io_at, lock, write_abort};
+use crate::recover::FormerEnd;
 use crate::topic_directories::TopicDirectories;
+use crate::unit::Unit;
 use crate::{MessageStore, StoreConfig, StoreError};
 
 /// Rebuilds the consume queues and the index of a stopped store, and closes it cleanly. Queues with no records left in
-/// the log are kept, because they hold the next offset. So is the archive, whose damaged manifests are restored. `progress` receives the checked and total bytes of the log.
+/// the log are kept, because they hold the next offset. So is the archive, whose damaged manifests are restored.
+/// Damaged records stay in the log, and keep their offsets. `progress` receives the checked and total bytes of the log.
 ///
 /// # Errors
-/// [`StoreError::LogFaults`] if a record of the log is damaged, or Apache's broker deleted and recreated a topic more
+/// [`StoreError::LogFaults`] if a file of the log is missing or invalid, if a start would cut the log although it was closed
+/// cleanly, or if Apache's broker deleted and recreated a topic more
 /// than once; nothing is changed then. Also the errors of [`MessageStore::open`]; calling it again, or opening the
 /// store, resumes the rebuild.
 pub fn rebuild(
@@ -38,8 +43,9 @@ pub fn rebuild(
     let deleted_topics = DeletedTopics::load(Arc::clone(fs), root)?;
     let mut topics: HashMap<String, OfTopic> = HashMap::new();
     let mut log_start = i64::MAX;
-    let report = verify_log(config, fs, progress, |record| {
-        log_start = log_start.min(record.physical_offset);
+    let (report, has_damage) = verify_log(config, fs, progress, |record| {
+        log_start =
+            log_start.min(record.physical_offset - record.physical_offset % config.commit_log_segment_bytes as i64);
         match topics.get_mut(&*record.topic) {
             // The deletion was recorded by this implementation.
             _ if deleted_topics.covers(&record.topic, record.physical_offset) => {}
@@ -64,18 +70,24 @@ pub fn rebuild(
     checkpoint.sync()?;
     restore_manifests(fs, root, log_start)?;
     let directories = TopicDirectories::load(Arc::clone(fs), root, &mut Vec::new())?;
+    let mut former_ends = Vec::new();
     for (topic, of_topic) in &topics {
         if of_topic.recreated_at > 0 {
             deleted_topics.add(&[topic], of_topic.recreated_at, 0)?;
         }
         for queue_id in of_topic.queues.keys() {
             let directory = root.join("consumequeue").join(&*directories.name_of(topic)?).join(queue_id.to_string());
+            if has_damage {
+                let last = last_unit(&**fs, &directory, config.consume_queue_segment_bytes)?;
+                let end = |(offset, unit)| FormerEnd { topic: topic.into(), queue_id: *queue_id, offset, unit };
+                former_ends.extend(last.map(end));
+            }
             remove_files(&**fs, &directory, config.consume_queue_segment_bytes)?;
         }
     }
     // Any process that takes the lock before the next line completes the rebuild.
     drop(lock);
-    let store = MessageStore::open(config.clone(), Arc::clone(fs), Arc::clone(clock))?;
+    let store = MessageStore::open_with_ends(config.clone(), Arc::clone(fs), Arc::clone(clock), former_ends)?;
     store.continue_archived_queues(|_| true)?;
     store.build_index()?;
     store.close_whole()?;
@@ -109,6 +121,12 @@ impl OfTopic {
             Some(_) => {}
         }
     }
+}
+
+/// If a queue's last record is damaged, only its last unit may say that there was one.
+fn last_unit(fs: &dyn Fs, directory: &Path, segment_bytes: u64) -> Result<Option<(i64, Unit)>, StoreError> {
+    let ListedFiles { files, .. } = ListedFiles::of(fs, directory, segment_bytes)?;
+    QueueUnits::of(files, directory.to_owned(), segment_bytes).last(fs)
 }
 
 /// Removes the entries that are named like a queue's files, and nothing else.

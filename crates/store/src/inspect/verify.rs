@@ -1,6 +1,7 @@
 //! Verifies the integrity and consistency of a stopped store's files.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -9,22 +10,22 @@ use rocketmq_env::{Fs, OverlayFs, SystemClock};
 use rocketmq_log::{ListedFiles, LogError, LogReader, Segments, with_causes};
 
 use super::archive::verify_archive;
+use super::log::{Seen, read_log};
 use super::queue_units::QueueUnits;
-use super::walk::{WalkEvent, walk};
 use crate::archive::Archive;
 use crate::batch::has_queue_offset;
-use crate::checkpoint::StoreCheckpoint;
+use crate::checkpoint::{CheckpointValues, StoreCheckpoint};
 use crate::config_file::is_damage;
 use crate::cutoffs::Cutoffs;
 use crate::deletion::DeletedTopics;
 use crate::directory::{check_stopped, subdirectories, was_clean};
 use crate::index::{CheckContext, IndexCheck, IndexFault};
-use crate::integrity::{Checksums, is_filler};
+use crate::integrity::{StoredChecksums, StoredLog, Unidentified, describe_messages};
 use crate::light::light_queues;
 use crate::queue::SMALLEST_RECORD_BYTES;
 use crate::queue::ext::is_address;
+use crate::queues::Queues;
 use crate::record::record_head;
-use crate::recover::Records;
 use crate::store::Parts;
 use crate::tags::TagsCode;
 use crate::topic_directories::{TopicDirectories, TopicDirectory};
@@ -114,20 +115,24 @@ pub fn verify(
     Ok(verifier.report)
 }
 
-/// Checks the commit log alone and shows every record to `see`.
+/// Checks the commit log alone and shows every intact record to `see`. Damage that recovery keeps is no fault here; the second result
+/// says whether there is any.
 pub(super) fn verify_log(
     config: &StoreConfig,
     fs: &Arc<dyn Fs>,
     mut progress: impl FnMut(u64, u64),
     mut see: impl FnMut(&MessageRecord<'_>),
-) -> Result<VerifyReport, StoreError> {
+) -> Result<(VerifyReport, bool), StoreError> {
     let mut verifier = Verifier::open(config, fs)?;
-    verifier.walk_log(&mut progress, |verifier, record, _| {
-        verifier.report.records += 1;
-        see(record);
+    // The recovery of a rebuild is that of an unclean stop.
+    verifier.walk_log(false, &mut progress, |verifier, seen| {
+        if let Seen::Record(record, _) = seen {
+            verifier.report.records += 1;
+            see(record);
+        }
         Ok(())
     })?;
-    Ok(VerifyReport { strays: Vec::new(), ..verifier.report })
+    Ok((VerifyReport { strays: Vec::new(), ..verifier.report }, !verifier.damage.is_empty()))
 }
 
 struct Verifier<'a> {
@@ -135,13 +140,18 @@ struct Verifier<'a> {
     config: &'a StoreConfig,
     log: LogReader,
     log_start: i64,
-    index_msg_timestamp: i64,
+    checksums: Arc<StoredChecksums>,
+    checkpoint: CheckpointValues,
+    /// The ranges of the log so far that are damaged or missing. What points into them is no further fault.
+    damage: Vec<Range<u64>>,
     queues: HashMap<String, HashMap<i32, QueueUnits>>,
     deleted_topics: DeletedTopics,
     /// Whether Apache's store was the last, and stopped cleanly: topics without queues were deleted then.
     apache_stopped: bool,
     /// The files as recovered in memory, after an unclean stop.
     recovered: Option<Arc<dyn Fs>>,
+    /// The queues as recovered in memory, and the damaged records that none of them has, unless the start would fail.
+    recovered_queues: Option<(Arc<Queues>, Vec<Unidentified>)>,
     report: VerifyReport,
 }
 
@@ -152,22 +162,30 @@ impl<'a> Verifier<'a> {
         let was_clean = was_clean(&**fs, &config.root)?;
         let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(fs)));
         let checkpoint = StoreCheckpoint::open(&*overlay, &config.root)?.values();
-        let files = Segments::open_undamaged(overlay, config.commit_log_dir.clone(), config.commit_log_segment_bytes);
+        let files = Segments::open_undamaged(
+            Arc::clone(&overlay),
+            config.commit_log_dir.clone(),
+            config.commit_log_segment_bytes,
+        );
         let (mut files, faults) = files?;
         let strays = files.take_strays();
         let log = LogReader::new(files);
-        let records = Records { log: &log, max_message_bytes: config.max_message_bytes, values: checkpoint, was_clean };
+        let checksums = Arc::new(StoredChecksums::open(&overlay, config, &log, checkpoint, was_clean)?);
+        let records = StoredLog { log: &log, checksums: &checksums, config, values: checkpoint, was_clean };
         let apache_stopped = was_clean && checkpoint.logics_msg_timestamp > 0 && records.was_apache_last()?;
         let mut verifier = Self {
             fs,
             config,
             log_start: log.files().first_offset().unwrap_or(0) as i64,
             log,
-            index_msg_timestamp: checkpoint.index_msg_timestamp,
+            checksums,
+            checkpoint,
+            damage: Vec::new(),
             queues: HashMap::new(),
             deleted_topics: DeletedTopics::load(Arc::clone(fs), &config.root)?,
             apache_stopped,
             recovered: None,
+            recovered_queues: None,
             report: VerifyReport { was_clean, strays, ..VerifyReport::default() },
         };
         verifier.wrong_files(&faults);
@@ -181,16 +199,27 @@ impl<'a> Verifier<'a> {
             &CheckContext {
                 log: &self.log,
                 was_clean: self.report.was_clean,
-                index_msg_timestamp: self.index_msg_timestamp,
+                index_msg_timestamp: self.checkpoint.index_msg_timestamp,
             },
         )?;
         self.note(&mut index);
-        let end = self.walk_log(&mut progress, |verifier, record, bytes| {
-            if let Ok(parts) = RecordParts::of(bytes) {
-                index.record(&parts)?;
+        let end = self.walk_log(self.report.was_clean, &mut progress, |verifier, seen| match seen {
+            Seen::Record(record, bytes) => {
+                if let Ok(parts) = RecordParts::of(bytes) {
+                    index.record(&parts)?;
+                }
+                verifier.note(&mut index);
+                verifier.record(record)
             }
-            verifier.note(&mut index);
-            verifier.record(record)
+            Seen::Damage(range, defect) => {
+                index.damage.push(range.clone());
+                verifier.damaged(range, &defect)
+            }
+            Seen::MissingFiles(range) => {
+                index.damage.push(range);
+                Ok(())
+            }
+            Seen::Leftover(_) => Ok(()),
         })?;
         let mut queues: Vec<_> = std::mem::take(&mut self.queues).into_iter().collect();
         queues.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -211,7 +240,8 @@ impl<'a> Verifier<'a> {
         let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(self.fs)));
         let mut config = self.config.clone();
         config.check()?;
-        let parts = Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean)?;
+        let (parts, _) = Parts::recover(&config, &overlay, &SystemClock::new(), self.report.was_clean, Vec::new())?;
+        self.recovered_queues = Some((Arc::clone(&parts.queues), parts.losses.unidentified().collect()));
         self.recovered = Some(Arc::clone(&overlay)).filter(|_| !self.report.was_clean);
         let log = parts.log.reader();
         let (_, findings) = Archive::load(&overlay, &config.root, log, &parts.queues)?;
@@ -221,6 +251,11 @@ impl<'a> Verifier<'a> {
         for file in findings.damaged {
             let what = "the file is damaged or incomplete, and in no manifest; restore both, or run `store rebuild` to use what is intact";
             self.fault(file, 0, what.to_owned());
+        }
+        for lost in if findings.is_all_missing { findings.missing } else { Vec::new() } {
+            let (topic, count) = (&lost.topic, lost.runs.iter().map(|run| u64::from(run.count)).sum::<u64>());
+            let what = format!("the directory is missing or empty, and had {count} messages of topic {topic}");
+            self.fault(config.root.join("archive"), 0, what);
         }
         Cutoffs::load(overlay, &config.root, log.end() as i64)?;
         Ok(())
@@ -253,60 +288,52 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Goes through the log; returns the end of its last record.
+    /// Goes through the log as the recovery after a stop that `was_clean` would, and records the faults that it would not get past.
+    /// Returns where the log ends.
     fn walk_log(
         &mut self,
+        was_clean: bool,
         progress: &mut impl FnMut(u64, u64),
-        mut see: impl FnMut(&mut Self, &MessageRecord<'_>, &[u8]) -> Result<(), StoreError>,
+        mut see: impl FnMut(&mut Self, Seen<'_>) -> Result<(), StoreError>,
     ) -> Result<u64, StoreError> {
-        let log = &self.log.clone();
+        let (log, checksums) = (&self.log.clone(), &*Arc::clone(&self.checksums));
+        let stored = StoredLog { log, checksums, config: self.config, values: self.checkpoint, was_clean };
         let total = log.end() - self.log_start as u64;
-        let overlay: Arc<dyn Fs> = Arc::new(OverlayFs::new(Arc::clone(self.fs)));
-        let checksums = Checksums::open(&overlay, self.config, log, log.end())?;
-        let mut slots = checksums.cursor();
-        let end = walk(
-            log,
-            |done| progress(done, total),
-            |found| match found {
-                WalkEvent::Record(record, bytes) => {
-                    let what = match RecordParts::of(bytes) {
-                        Ok(parts) if is_filler(&parts) => Some("a filler for what the master had lost"),
-                        Ok(parts) if slots.contradict(&parts)? => {
-                            Some("the head, topic or properties of a record are not those that were written")
-                        }
-                        _ => None,
-                    };
-                    see(self, record, bytes)?;
-                    let Some(what) = what else { return Ok(()) };
-                    let (file, offset) = log.files().place(record.physical_offset as u64);
-                    // Another check may have said more exactly what is wrong.
-                    if self.report.faults.last().is_none_or(|last| (&last.file, last.offset) != (&file, offset)) {
-                        self.fault(file, offset, what.to_owned());
-                    }
-                    Ok(())
+        let report_progress = |done| progress(done, total);
+        let end = read_log(&stored, report_progress, |seen| {
+            match &seen {
+                Seen::Record(..) => {}
+                Seen::Damage(range, _) => self.damage.push(range.clone()),
+                Seen::MissingFiles(range) => self.missing_files(range.clone()),
+                Seen::Leftover(at) => {
+                    let (file, offset) = log.files().place(*at);
+                    self.fault_unless_recoverable(!self.report.was_clean, file, offset, "bytes behind the last record");
                 }
-                WalkEvent::Fault { at, what } => {
-                    let named = self.config.commit_log_dir.join(format!("{at:020}"));
-                    if log.files().segment_at(at).is_none()
-                        && self.report.faults.iter().any(|fault| fault.file == named)
-                    {
-                        // The file exists but is not a valid segment.
-                        return Ok(());
-                    }
-                    let (file, offset) = log.files().place(at);
-                    self.fault(file, offset, what);
-                    Ok(())
-                }
-                WalkEvent::Tail { at } => {
-                    let (file, offset) = log.files().place(at);
-                    let is_cut = !self.report.was_clean;
-                    self.fault_unless_recoverable(is_cut, file, offset, "bytes behind the last record");
-                    Ok(())
-                }
-            },
-        )?;
+            }
+            see(self, seen)
+        })?;
         self.report.log_bytes = end.saturating_sub(self.log_start as u64);
         Ok(end)
+    }
+
+    fn missing_files(&mut self, range: Range<u64>) {
+        let file = self.config.commit_log_dir.join(format!("{:020}", range.start));
+        // Otherwise the file exists, but is not a valid segment.
+        if self.report.faults.iter().all(|fault| fault.file != file) {
+            self.fault(file, 0, format!("the file is missing; the next one begins at {}", range.end));
+        }
+        self.damage.push(range);
+    }
+
+    fn damaged(&mut self, range: Range<u64>, defect: &str) -> Result<(), StoreError> {
+        let (file, offset) = self.log.files().place(range.start);
+        let mut what = format!("{} bytes are damaged: {defect}", range.end - range.start);
+        if let Some((queues, unidentified)) = &self.recovered_queues {
+            what =
+                format!("{what} ({})", describe_messages(queues, range.start as i64..range.end as i64, unidentified)?);
+        }
+        self.fault(file, offset, what);
+        Ok(())
     }
 
     fn list_queues(&mut self) -> Result<(), StoreError> {
@@ -483,7 +510,7 @@ impl<'a> Verifier<'a> {
         Ok(())
     }
 
-    /// A unit without a record: valid only if it is older than the log.
+    /// A unit without a record: valid only if it is older than the log, or points into damage.
     fn points_nowhere(
         &mut self,
         queue: &mut QueueUnits,
@@ -491,7 +518,8 @@ impl<'a> Verifier<'a> {
         unit: Unit,
         log_end: i64,
     ) -> Result<(), StoreError> {
-        if unit == Unit::BLANK || unit.physical_offset < self.log_start {
+        let is_damaged = self.damage.iter().any(|range| range.contains(&unit.physical_offset.cast_unsigned()));
+        if unit == Unit::BLANK || unit.physical_offset < self.log_start || is_damaged {
             return Ok(());
         }
         let (file, offset) = queue.place(index);

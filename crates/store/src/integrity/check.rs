@@ -1,8 +1,9 @@
 //! The checks of a read: of a record, and of the queue entry that points to it.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use rocketmq_codec::message::{BLANK_MAGIC, RecordParts, body_crc};
+use rocketmq_codec::message::{BLANK_MAGIC, RecordParts, body_crc, decode_record};
 use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_log::{Cursor, LogError};
 
@@ -20,7 +21,7 @@ use crate::unit::Unit;
 #[derive(Debug)]
 pub(crate) struct Checker<'a> {
     pub(crate) log: Cursor<'a>,
-    pub(super) slots: Slots<'a>,
+    pub(crate) slots: Slots<'a>,
     delay_levels: &'a [Duration],
 }
 
@@ -43,8 +44,17 @@ impl<'a> Checker<'a> {
         position: i64,
         look: impl FnOnce(&RecordParts<'_>) -> R,
     ) -> Result<Option<R>, LogError> {
+        Ok(self.with_written(position, |record| (!is_filler(record)).then(|| look(record)))?.flatten())
+    }
+
+    /// The same for a filler too, which is as it was written although it stands for damage.
+    pub(super) fn with_written<R>(
+        &mut self,
+        position: i64,
+        look: impl FnOnce(&RecordParts<'_>) -> R,
+    ) -> Result<Option<R>, LogError> {
         let Some(head) = record_head(&mut self.log, position)? else { return Ok(None) };
-        with_intact(&mut self.log, &mut self.slots, position, head.size, look)
+        with_written(&mut self.log, &mut self.slots, position, head.size, look)
     }
 
     /// Runs `look` on the record of a unit, if that is the intact message at `offset` of the queue.
@@ -56,9 +66,10 @@ impl<'a> Checker<'a> {
     ) -> Result<Option<R>, LogError> {
         let look = |record: &RecordParts<'_>| {
             // Records in light queues name the queue that they were sent to.
-            (offset_in(queue, record) == Some(offset) || is_light(queue.topic())).then(|| look(record))
+            let is_its = offset_in(queue, record) == Some(offset) || is_light(queue.topic());
+            (is_its && !is_filler(record)).then(|| look(record))
         };
-        Ok(with_intact(&mut self.log, &mut self.slots, unit.physical_offset, unit.size, look)?.flatten())
+        Ok(with_written(&mut self.log, &mut self.slots, unit.physical_offset, unit.size, look)?.flatten())
     }
 
     /// The store timestamp of the record at a position, unless its head is damaged. Its body is not read.
@@ -81,7 +92,8 @@ impl<'a> Checker<'a> {
 
     /// Whether a unit, with its tags code resolved, can be used without its record. That is read only if the checksum has doubts.
     pub(crate) fn trusts(&mut self, (queue, offset): (&Queue, i64), unit: Unit) -> Result<bool, LogError> {
-        let position = u64::try_from(unit.physical_offset).ok().filter(|at| unit.is_valid() && *at < self.log.end());
+        let is_usable = unit.is_valid() && !unit.is_stand_in();
+        let position = u64::try_from(unit.physical_offset).ok().filter(|at| is_usable && *at < self.log.end());
         let Some(position) = position else { return Ok(false) };
         let slot = self.slots.at(position)?;
         let mut matches = slot.is_none_or(|slot| slot.matches_entry(queue.topic(), queue.queue_id(), offset, unit));
@@ -118,19 +130,45 @@ impl<'a> Checker<'a> {
         if let Some(size) = self.with_record(position as i64, |record| record.record.len() as u64)? {
             return Ok(Some(position + size));
         }
-        let file_end = self.log.next_segment(position);
-        let is_blank = self.log.with_bytes(position, BLANK_BYTES, |bytes| is_blank(bytes, file_end - position))?;
-        Ok((is_blank == Some(true)).then_some(file_end))
+        Ok(self.is_blank_at(position)?.then(|| self.log.next_segment(position)))
+    }
+
+    /// Whether the blank that ends a file starts at a position.
+    pub(crate) fn is_blank_at(&mut self, position: u64) -> Result<bool, LogError> {
+        let left = self.log.next_segment(position) - position;
+        Ok(self.log.with_bytes(position, BLANK_BYTES, |bytes| is_blank(bytes, left))? == Some(true))
     }
 
     /// The first intact record that starts in `from..until`, within one file.
-    pub(super) fn find(&mut self, from: u64, until: u64) -> Result<Option<u64>, LogError> {
+    pub(super) fn find_intact(&mut self, from: u64, until: u64) -> Result<Option<u64>, LogError> {
+        self.find(from, until, |record| !is_filler(record))
+    }
+
+    /// The first intact record or filler there that `counts`.
+    pub(super) fn find(
+        &mut self,
+        from: u64,
+        until: u64,
+        counts: impl Fn(&RecordParts<'_>) -> bool,
+    ) -> Result<Option<u64>, LogError> {
         let (Self { log, slots, .. }, reach) = (self, until + PLACE_BYTES as u64 - 1);
         let reach = reach.min(log.next_segment(from)).min(log.end());
         find_record(log, from, reach, |log, at| {
             let Some(head) = record_head(log, at as i64)? else { return Ok(false) };
-            Ok(with_intact(log, slots, at as i64, head.size, |_| ())?.is_some())
+            Ok(with_written(log, slots, at as i64, head.size, &counts)? == Some(true))
         })
+    }
+
+    /// Says which check fails at the start of some damage.
+    pub(crate) fn defect(&mut self, damage: Range<u64>) -> Result<String, LogError> {
+        let defect = |bytes: &[u8]| match decode_record(bytes, true) {
+            Err(error) => error.to_string(),
+            Ok((record, _)) if record.physical_offset != damage.start as i64 => {
+                format!("a record that belongs to {}", record.physical_offset)
+            }
+            Ok(_) => "the head, topic or properties of a record are not those that were written".to_owned(),
+        };
+        Ok(self.log.with_bytes(damage.start, (damage.end - damage.start) as usize, defect)?.unwrap_or_default())
     }
 
     /// For a position without an intact record: whether one was there. Otherwise the position is wrong.
@@ -140,11 +178,11 @@ impl<'a> Checker<'a> {
             return Ok(true);
         }
         let first = at - at % LOG_BYTES_PER_SLOT;
-        Ok(self.slots.have_record_near(at)? && self.find(first, first + LOG_BYTES_PER_SLOT)?.is_none())
+        Ok(self.slots.have_record_near(at)? && self.find_intact(first, first + LOG_BYTES_PER_SLOT)?.is_none())
     }
 }
 
-fn with_intact<R>(
+fn with_written<R>(
     log: &mut Cursor<'_>,
     slots: &mut Slots<'_>,
     position: i64,
@@ -153,20 +191,19 @@ fn with_intact<R>(
 ) -> Result<Option<R>, LogError> {
     let (Ok(at), Ok(size)) = (u64::try_from(position), usize::try_from(size)) else { return Ok(None) };
     let seen = log.with_bytes(at, size, |bytes| {
-        let record = intact(slots, bytes, position)?.filter(|record| record.record.len() == size);
+        let record = written(slots, bytes, position)?.filter(|record| record.record.len() == size);
         Ok(record.map(|record| look(&record)))
     })?;
     seen.unwrap_or(Ok(None))
 }
 
-/// The record at the start of `bytes`, if it is the intact one of a position of the log.
-pub(super) fn intact<'b>(
+/// The record at the start of `bytes`, if it is what was written at a position of the log. Every reader decides by this.
+pub(super) fn written<'b>(
     slots: &mut Slots<'_>,
     bytes: &'b [u8],
     position: i64,
 ) -> Result<Option<RecordParts<'b>>, LogError> {
-    let is_whole =
-        |record: &RecordParts<'_>| record.physical_offset() == position && has_its_body(record) && !is_filler(record);
+    let is_whole = |record: &RecordParts<'_>| record.physical_offset() == position && has_its_body(record);
     match RecordParts::of(bytes).ok().filter(is_whole) {
         Some(record) if !slots.contradict(&record)? => Ok(Some(record)),
         _ => Ok(None),

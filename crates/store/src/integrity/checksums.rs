@@ -8,8 +8,10 @@
 //! They are beside the log, so that its bytes stay Apache's. The flush thread writes them before the records reach the disk.
 //! `checksums.json` names the last record whose checksum is durable. If the log has another record there, a program that does not
 //! know these files has replaced its end, and all are discarded. A missing or damaged checksum accuses no record.
+//! After a crash the later ones count too, up to the flushed position: that is only valid while no other program has written the log.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,11 +24,11 @@ use rocketmq_log::{Appender, Cursor, ListedFiles, LogError, LogReader, Segments,
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
-use super::is_filler;
+use super::{has_its_body, is_filler};
+use crate::checkpoint::CheckpointValues;
 use crate::checksum::{Checksum, PlacedChecksum};
 use crate::config_file::{ConfigFile, is_damage};
 use crate::directory::io_at;
-use crate::error::ignore_disk_full;
 use crate::handover::Handover;
 use crate::walk::walk;
 use crate::{StoreConfig, StoreError};
@@ -61,6 +63,8 @@ struct Writer {
     /// The last one that is known to be flushed.
     flushed: Option<Mark>,
     has_failed: bool,
+    /// A full disk has kept those of records that a crash has taken.
+    has_leftovers: bool,
     /// Reused.
     found: Vec<PlacedChecksum>,
 }
@@ -82,41 +86,108 @@ struct Saved {
     last: Mark,
 }
 
-impl Checksums {
-    /// Opens those of a recovered log. Without usable ones, they begin with the first record from `from` on.
-    pub(crate) fn open(fs: &Arc<dyn Fs>, config: &StoreConfig, log: &LogReader, from: u64) -> Result<Self, StoreError> {
+/// The checksums as the last run has left them.
+#[derive(Debug)]
+pub(crate) struct StoredChecksums {
+    slots: Appender,
+    /// The bytes of the slots that count.
+    valid: Range<u64>,
+    file: ConfigFile,
+    saved: Option<Saved>,
+}
+
+impl StoredChecksums {
+    /// Opens those of a log that is not recovered yet.
+    pub(crate) fn open(
+        fs: &Arc<dyn Fs>,
+        config: &StoreConfig,
+        log: &LogReader,
+        checkpoint: CheckpointValues,
+        was_clean: bool,
+    ) -> Result<Self, StoreError> {
         let file = ConfigFile::new(Arc::clone(fs), config.root.join("checksums.json"));
         let saved = match file.load(|bytes| serde_json::from_slice::<Saved>(bytes)) {
             Err(error) if is_damage(&error) => None,
             loaded => loaded.map_err(io_at("read", file.path()))?.map(|loaded| loaded.value),
         };
+        let unsaved_end = match checkpoint.flushed_position {
+            Some(flushed) if !was_clean => slot_of(flushed as u64),
+            _ => 0,
+        };
+        let (saved, valid) = match saved {
+            Some(saved) if saved.last.is_in(log)? => {
+                (Some(saved), saved.start..saved.last.slots_end().max(unsaved_end))
+            }
+            Some(_) => (None, 0..0),
+            None => (None, slot_of(log.start())..unsaved_end),
+        };
+        let directory = config.root.join("checksums");
+        let file_bytes = (slot_of(config.commit_log_segment_bytes) + SLOT_BYTES).next_multiple_of(4096);
+        remove_unusable(&**fs, &directory, file_bytes, valid.is_empty())?;
+        let slots = Appender::new(Segments::open_long(Arc::clone(fs), directory, file_bytes)?, Space::AsWritten);
+        Ok(Self { slots, valid, file, saved })
+    }
+
+    pub(super) fn cursor(&self) -> Slots<'_> {
+        Slots { cursor: self.slots.reader().cursor(), valid: self.valid.clone() }
+    }
+
+    /// Continues them for the recovered log. Without usable ones, they begin with the first record from `from` on.
+    ///
+    /// A power cut may have taken any of those that were not saved, so they are computed again. That would make a damaged record look
+    /// intact, so they stay as they are up to the end of the `damage` that recovery has found.
+    pub(crate) fn resume(self, log: &LogReader, from: u64, damage: &[Range<u64>]) -> Result<Checksums, StoreError> {
+        let Self { mut slots, valid, file, saved } = self;
         let saved = match saved {
             Some(saved) if saved.last.is_in(log)? => Some(saved),
             _ => None,
         };
-        let directory = config.root.join("checksums");
-        let file_bytes = (slot_of(config.commit_log_segment_bytes) + SLOT_BYTES).next_multiple_of(4096);
-        remove_unusable(&**fs, &directory, file_bytes, saved.is_none())?;
-        let mut slots = Appender::new(Segments::open_long(Arc::clone(fs), directory, file_bytes)?, Space::AsWritten);
-        let (start, end, next) = match saved {
-            Some(Saved { start, last }) => (start, slot_of(last.position) + SLOT_BYTES, last.position + last.size),
-            None => (slot_of(from), slot_of(from), from),
+        let mut last = saved.map(|saved| saved.last);
+        for range in damage.iter().filter(|range| !valid.is_empty() && slot_of(range.end) <= valid.end) {
+            if last.is_none_or(|last| last.end() < range.end) {
+                last = Mark::at(log, range.start, range.end - range.start)?.or(last);
+            }
+        }
+        let (start, next) = last.map_or((slot_of(from), from), |last| (valid.start, last.end()));
+        if last.is_none() {
+            slots.cut(0)?;
+        }
+        let has_leftovers = match slots.cut(slot_of(next)) {
+            Err(error) if error.is_storage_full() => true,
+            outcome => outcome.map(|()| false)?,
         };
-        // Later ones may be of records that a crash has taken. What a full disk keeps here is not read before it is overwritten.
-        ignore_disk_full(slots.cut(end).map_err(StoreError::from))?;
-        let last = saved.map(|saved| saved.last);
-        Ok(Self {
+        Ok(Checksums {
             slots: slots.reader().clone(),
             start: start.into(),
-            writer: Mutex::new(Writer { slots, next, last, flushed: last, has_failed: false, found: Vec::new() }),
+            writer: Mutex::new(Writer {
+                slots,
+                next,
+                last,
+                flushed: saved.map(|saved| saved.last),
+                has_failed: false,
+                has_leftovers,
+                found: Vec::new(),
+            }),
             file,
             saved: Mutex::new(saved),
         })
     }
+}
 
+impl Checksums {
     /// Reads those that exist now.
     pub(crate) fn cursor(&self) -> Slots<'_> {
-        Slots { cursor: self.slots.cursor(), start: self.start.load(Ordering::Acquire) }
+        Slots { cursor: self.slots.cursor(), valid: self.start.load(Ordering::Acquire)..u64::MAX }
+    }
+
+    /// Removes what a full disk has kept at the start. After another crash it would accuse the records that are stored in its place.
+    pub(crate) fn remove_leftovers(&self) -> Result<(), LogError> {
+        let writer = &mut *self.writer.lock();
+        if writer.has_leftovers {
+            writer.slots.cut(self.slots.end())?;
+            writer.has_leftovers = false;
+        }
+        Ok(())
     }
 
     /// Adds those of the new records. Called before each flush, so what the call before has added is on disk. A failure only leaves
@@ -187,13 +258,13 @@ impl Checksums {
         let mut saved = self.saved.lock();
         let last = {
             let writer = self.writer.lock();
-            let last = writer.last.filter(|last| last.position + last.size <= flushed).or(writer.flushed);
+            let last = writer.last.filter(|last| last.end() <= flushed).or(writer.flushed);
             last.map(|last| Saved { start: self.start.load(Ordering::Acquire), last })
         };
         let files = self.slots.files();
         if let Some(new) = last.filter(|last| *saved != Some(*last)) {
             let (from, to) = (saved.map_or(new.start, |old| slot_of(old.last.position)), slot_of(new.last.position));
-            files.sync(from, to + SLOT_BYTES)?;
+            files.sync(from, new.last.slots_end())?;
             let json = serde_json::to_vec(&new).map_err(io::Error::from);
             json.and_then(|json| self.file.persist(&json)).map_err(io_at("write", self.file.path()))?;
             *saved = Some(new);
@@ -218,7 +289,8 @@ impl Checksums {
 fn compute(log: &LogReader, from: u64, found: &mut Vec<PlacedChecksum>) -> Result<u64, LogError> {
     let mut at = from;
     walk(log, &mut at, STEP_BYTES, |record| {
-        if !is_filler(record) {
+        // The checksum of a damaged head would accuse the good copy.
+        if !is_filler(record) && has_its_body(record) {
             found.push(PlacedChecksum::new(record, Checksum::of(record)));
         }
         true
@@ -255,6 +327,15 @@ impl Mark {
         })
     }
 
+    fn end(self) -> u64 {
+        self.position + self.size
+    }
+
+    /// The slot of the next record.
+    fn slots_end(self) -> u64 {
+        slot_of(self.end())
+    }
+
     fn is_in(&self, log: &LogReader) -> Result<bool, LogError> {
         let found = Self::at(log, self.position, self.size)?;
         Ok(found.is_some_and(|found| found.hashes.iter().zip(&self.hashes).filter(|(a, b)| a == b).count() >= 2))
@@ -265,7 +346,7 @@ impl Mark {
 #[derive(Debug)]
 pub(crate) struct Slots<'c> {
     cursor: Cursor<'c>,
-    start: u64,
+    valid: Range<u64>,
 }
 
 impl Slots<'_> {
@@ -275,7 +356,7 @@ impl Slots<'_> {
     }
 
     fn read(&mut self, at: u64) -> Result<Option<Checksum>, LogError> {
-        if at < self.start {
+        if !self.valid.contains(&at) {
             return Ok(None);
         }
         self.cursor.with_bytes(at, SLOT_BYTES as usize, |bytes| Checksum(i32_at(bytes, 0).unwrap_or(0).cast_unsigned()))
@@ -292,12 +373,28 @@ impl Slots<'_> {
         Ok(differs && self.have_record_near(position)?)
     }
 
+    /// The checksum of the record at a position, if it has a trustworthy one.
+    pub(super) fn trusted_at(&mut self, position: u64) -> Result<Option<Checksum>, LogError> {
+        if self.have_record_near(position)? { self.at(position) } else { Ok(None) }
+    }
+
+    /// How many records start in a range of the log that ends where a record does.
+    pub(super) fn count(&mut self, range: Range<u64>) -> Result<i64, LogError> {
+        let mut count = 0;
+        for at in (slot_of(range.start)..slot_of(range.end)).step_by(SLOT_BYTES as usize) {
+            count += i64::from(self.read(at)?.is_some_and(|slot| slot.0 != 0));
+        }
+        Ok(count)
+    }
+
     /// Whether a trustworthy checksum says that a record starts in the slot of a position.
     pub(super) fn have_record_near(&mut self, position: u64) -> Result<bool, LogError> {
         let (own, reach) = (slot_of(position), NEIGHBORS * SLOT_BYTES);
         for at in (own.saturating_sub(reach)..=own + reach).step_by(SLOT_BYTES as usize) {
             let slot = self.read(at)?.unwrap_or(Checksum(0));
-            if !slot.is_well_formed() && (at == own || slot.0 != 0) {
+            // One in 256 is well formed although a torn write has left only its first byte.
+            let is_whole = slot.is_well_formed() && slot.0 << 8 != 0;
+            if !is_whole && (at == own || slot.0 != 0) {
                 return Ok(false);
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use rocketmq_log::LogError;
+use rocketmq_log::{LogError, with_causes};
 
 use super::check::offset_in;
 use super::findings::DamagedRange;
@@ -25,13 +25,38 @@ pub(super) enum Located {
 }
 
 impl Integrity {
+    /// Reads on from the start of a record, or of what should be one.
+    pub(super) fn step(&self, checker: &mut Checker<'_>, at: u64) -> Result<Located, LogError> {
+        match checker.end_of(at)? {
+            Some(end) => Ok(Located::Intact(end)),
+            None => self.locate(checker, at),
+        }
+    }
+
+    /// The start of the record, blank or damage that has a position of the log.
+    pub(crate) fn boundary(&self, position: u64) -> Result<u64, LogError> {
+        let mut checker = self.checker();
+        let file_start = position - position % self.log.files().segment_bytes();
+        let mut at = start_before(&mut checker, file_start, position)?;
+        loop {
+            let end = match checker.end_of(at)? {
+                Some(end) => end,
+                None => damage_end(&mut checker, at)?,
+            };
+            if end > position || end <= at {
+                return Ok(at);
+            }
+            at = end;
+        }
+    }
+
     /// Looks at a position that is in the log, and notes the damage if there is any.
-    pub(super) fn locate(&self, checker: &mut Checker<'_>, position: u64) -> Result<Located, LogError> {
+    fn locate(&self, checker: &mut Checker<'_>, position: u64) -> Result<Located, LogError> {
         if let Some((range, known)) = self.findings.0.lock().range_at(position as i64) {
             return Ok(Located::Damaged(range, known));
         }
         let file_end = checker.log.next_segment(position);
-        let (file_start, limit) = (file_end - self.log.files().segment_bytes(), file_end.min(checker.log.end()));
+        let file_start = file_end - self.log.files().segment_bytes();
         let (mut at, mut before) = (start_before(checker, file_start, position)?, None);
         loop {
             if let Some(end) = checker.end_of(at)? {
@@ -41,7 +66,7 @@ impl Integrity {
                 (before, at) = (Some(at), end);
                 continue;
             }
-            let end = checker.find(at + 1, limit)?.unwrap_or(limit);
+            let end = damage_end(checker, at)?;
             // Retention may have deleted the file meanwhile.
             if at < self.log.start() {
                 return Ok(Located::Intact(file_end));
@@ -58,10 +83,16 @@ impl Integrity {
         }
     }
 
-    fn is_damaged_at(&self, checker: &mut Checker<'_>, position: i64) -> Result<bool, LogError> {
+    pub(super) fn is_damaged_at(&self, checker: &mut Checker<'_>, position: i64) -> Result<bool, LogError> {
         let at = u64::try_from(position).ok().filter(|at| (self.log.start()..checker.log.end()).contains(at));
         Ok(matches!(at.map(|at| self.locate(checker, at)).transpose()?, Some(Located::Damaged(..))))
     }
+}
+
+/// Where the damage that begins at `at` ends: at the next intact record, or with its file or the log.
+fn damage_end(checker: &mut Checker<'_>, at: u64) -> Result<u64, LogError> {
+    let limit = checker.log.next_segment(at).min(checker.log.end());
+    Ok(checker.find_intact(at + 1, limit)?.unwrap_or(limit))
 }
 
 /// The start of an intact record at or not far before a position, or else of its file.
@@ -69,7 +100,7 @@ fn start_before(checker: &mut Checker<'_>, file_start: u64, position: u64) -> Re
     let (mut until, mut distance) = (position, NEAR_BYTES);
     while until > file_start {
         let from = until.saturating_sub(distance).max(file_start);
-        if let Some(found) = checker.find(from, until)? {
+        if let Some(found) = checker.find_intact(from, until)? {
             return Ok(found);
         }
         (until, distance) = (from, distance * 2);
@@ -98,6 +129,10 @@ impl MessageStore {
         if findings.0.lock().ranges.values().any(|range| range.lost.is_none()) {
             let _not_truncated = self.deleting.lock();
             self.queues.health.ensure_running().iter().for_each(|()| self.background.save_checksums());
+        }
+        // A repair must not wait for room on the disk, and the next call tries again.
+        if let Err(error) = self.while_open(|| self.history.integrity.save_findings()) {
+            tracing::warn!(cause = %with_causes(&error), "cannot record which parts of the log are damaged");
         }
         Ok(reports)
     }
@@ -197,10 +232,7 @@ impl MessageStore {
                 // Of two with one offset, the first is from before Apache's broker deleted the topic.
                 found.extend(checker.unit_at(at as i64)?.map(|unit| (offset, unit)));
             }
-            at = match checker
-                .end_of(at)?
-                .map_or_else(|| integrity.locate(checker, at), |end| Ok(Located::Intact(end)))?
-            {
+            at = match integrity.step(checker, at)? {
                 Located::Intact(end) => end,
                 Located::Damaged(range, damaged) => {
                     is_waiting |= damaged.lost.is_none();
@@ -222,6 +254,7 @@ impl MessageStore {
         let (log_start, catalog) = (self.min_physical_offset(), self.history.archive.catalog());
         let mut state = self.history.integrity.findings.0.lock();
         state.ranges.retain(|start, _| *start >= log_start);
+        state.forget_identified();
         state.objects.retain(|(topic, log_file), _| catalog.object(topic, *log_file).is_some());
         drop(catalog);
         let runs: Vec<_> = state.lost_entries.iter().map(|(run, end)| (run.clone(), *end)).collect();

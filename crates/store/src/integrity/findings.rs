@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use smol_str::SmolStr;
 
+use super::Unidentified;
 use crate::StoreError;
 use crate::queue::Queue;
 
@@ -78,13 +80,15 @@ pub(super) struct State {
     pub(super) lost_entries: BTreeMap<(SmolStr, i32, i64), i64>,
     /// By their start.
     pub(super) ranges: BTreeMap<i64, DamagedRange>,
+    /// Parts of those ranges.
+    pub(super) unidentified: Vec<Unidentified>,
     /// With whether each is lost.
     pub(super) objects: BTreeMap<(String, i64), bool>,
 }
 
-/// Of a running store.
+/// Of a running store. The flag is set while there may be offsets to reserve, and spares a put the lock.
 #[derive(Default)]
-pub(crate) struct Findings(pub(super) Mutex<State>);
+pub(crate) struct Findings(pub(super) Mutex<State>, AtomicBool);
 
 impl std::fmt::Debug for Findings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -121,14 +125,42 @@ impl Findings {
         if is_lost.is_none() && state.suspects.len() < MAX_SUSPECTS && state.suspects.insert(suspect) {
             state.wake();
         }
-        if waits(&state) { Err(StoreError::Repairing { place }) } else { Ok(()) }
+        // Damage that was known at the start is met before the attendant has come.
+        let is_awaited = is_lost.is_some() && state.expects_attendant;
+        if is_awaited || waits(&state) { Err(StoreError::Repairing { place }) } else { Ok(()) }
     }
 
     /// Forgets what was found from a position of the log on, where it is being truncated.
     pub(crate) fn cut(&self, end: i64) {
         let mut state = self.0.lock();
         state.ranges.retain(|_, range| range.end <= end);
+        state.forget_identified();
         state.recheck();
+    }
+
+    pub(super) fn set_unidentified(&self, unidentified: Vec<Unidentified>) {
+        let mut state = self.0.lock();
+        state.unidentified = unidentified;
+        state.forget_identified();
+        self.1.store(state.unidentified.iter().any(|part| !part.is_reserved), Ordering::Release);
+    }
+
+    pub(crate) fn has_offsets_to_reserve(&self) -> bool {
+        self.1.load(Ordering::Acquire)
+    }
+
+    /// The parts whose offsets are not reserved yet. Puts go on waiting until the caller has [finished](Self::offsets_reserved).
+    pub(super) fn take_offsets_to_reserve(&self) -> Vec<Unidentified> {
+        let mut taken = Vec::new();
+        for part in self.0.lock().unidentified.iter_mut().filter(|part| !part.is_reserved) {
+            taken.push(part.clone());
+            part.is_reserved = true;
+        }
+        taken
+    }
+
+    pub(super) fn offsets_reserved(&self) {
+        self.1.store(false, Ordering::Release);
     }
 }
 
@@ -158,6 +190,12 @@ impl State {
             self.passed.clear();
         }
         self.passed.insert(suspect);
+    }
+
+    /// Forgets the unidentified records that are no longer in a damaged range.
+    pub(super) fn forget_identified(&mut self) {
+        let Self { ranges, unidentified, .. } = self;
+        unidentified.retain(|part| ranges.iter().any(|(start, range)| part.overlaps(&(*start..range.end))));
     }
 
     /// The log has changed, so an examination may come to another result.

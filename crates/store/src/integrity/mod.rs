@@ -3,14 +3,19 @@
 //! A read [checks](check) each record against its body's CRC and [our checksum](checksums) of the rest. It cannot tell whether the
 //! record or its queue entry is wrong, so it only notes a [suspect](findings). The store's owner has the suspects [examined](examine):
 //! an entry is repaired from the log, and a range of the log or an object of the archive [from another replica](repair).
+//! Recovery and the offline tools read the log with the same checks, as a [stored log](stored).
 
 mod check;
 mod checksums;
+mod entries;
 mod examine;
 mod filler;
 mod findings;
+mod known;
+mod remains;
 mod repair;
 mod scrub;
+mod stored;
 
 use std::time::Duration;
 
@@ -22,12 +27,16 @@ use crate::unit::Unit;
 use crate::{QueueEntry, StoreError};
 
 pub(crate) use check::{Checker, has_its_body};
-pub(crate) use checksums::Checksums;
+pub(crate) use checksums::{Checksums, Slots, StoredChecksums};
+pub(crate) use entries::{describe_messages, messages_between};
 pub(crate) use filler::{is_filler, listed as listed_in_filler};
 pub use findings::{Damage, DamageCounts};
 pub(crate) use findings::{Findings, Suspect};
+pub(crate) use known::{DamageFile, Unidentified};
+pub(crate) use remains::Reading;
 pub use repair::Fingerprint;
 pub use scrub::Scrub;
+pub(crate) use stored::{Piece, StoredLog};
 
 /// What the checks of one store work with.
 #[derive(Debug)]
@@ -35,12 +44,13 @@ pub(crate) struct Integrity {
     pub(crate) log: LogReader,
     pub(crate) checksums: Checksums,
     pub(crate) findings: Findings,
+    file: DamageFile,
     delay_levels: Vec<Duration>,
 }
 
 impl Integrity {
-    pub(crate) fn new(log: LogReader, checksums: Checksums, delay_levels: &[Duration]) -> Self {
-        Self { log, checksums, findings: Findings::default(), delay_levels: delay_levels.to_vec() }
+    pub(crate) fn new(log: LogReader, checksums: Checksums, file: DamageFile, delay_levels: &[Duration]) -> Self {
+        Self { log, checksums, findings: Findings::default(), file, delay_levels: delay_levels.to_vec() }
     }
 
     /// For the records that are in the log now.
@@ -49,10 +59,11 @@ impl Integrity {
     }
 
     /// Follows a truncation of the log at `end`, before that happens. The `last` record gets its checksum again, and so becomes the one
-    /// by which the next start recognizes the log.
+    /// by which the next start recognizes the log. A damaged one keeps the checksum that shows it.
     pub(crate) fn cut(&self, last: i64, end: i64) -> Result<(), LogError> {
+        let is_intact = self.checker().with_record(last, |_| ())?.is_some();
         self.findings.cut(end);
-        self.checksums.cut(last as u64)
+        self.checksums.cut(if is_intact { last } else { end } as u64)
     }
 
     /// Runs `look` on the record that starts at a position of the log; `None` if none does, or it is lost.

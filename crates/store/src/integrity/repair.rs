@@ -1,24 +1,16 @@
 //! Both ends of a repair from another replica, and what a replica may send of a log that has damage.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use rocketmq_codec::message::RecordParts;
 use serde::{Deserialize, Serialize};
 
-use super::check::{intact, is_blank};
+use super::check::{is_blank, written};
 use super::examine::Located;
-use super::{Damage, DamageCounts, Suspect, filler};
+use super::{Damage, DamageCounts, Suspect, describe_messages, filler, is_filler, messages_between};
 use crate::archive::Description;
 use crate::commit_log::{BLANK_BYTES, MAPPED_READ_BYTES};
-use crate::queue::Queue;
 use crate::{MessageStore, StoreError};
-
-/// The most queues that a description names.
-const SHOWN_QUEUES: usize = 20;
-
-/// Offsets of a queue.
-type Messages = (Arc<Queue>, Range<i64>);
 
 /// Identifies a record. Two logs that both have it have one history up to there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +28,7 @@ impl MessageStore {
         self.history.integrity.findings.0.lock().attendant = wake;
     }
 
-    /// Announces that call, so that [`follow_log`](Self::follow_log) waits for repairs from now on.
+    /// Announces that call, so that [`follow_log`](Self::follow_log) waits for repairs from now on, and so does every read of known damage.
     pub fn expect_attendance(&self) {
         self.history.integrity.findings.0.lock().expects_attendant = true;
     }
@@ -62,10 +54,7 @@ impl MessageStore {
             let seen = checker.with_record(at as i64, |record| (record.record.len() as u64, visit(record)))?;
             (at, goes_on) = match seen {
                 Some((size, goes_on)) => (at + size, goes_on),
-                None => match checker
-                    .end_of(at)?
-                    .map_or_else(|| integrity.locate(&mut checker, at), |end| Ok(Located::Intact(end)))?
-                {
+                None => match integrity.step(&mut checker, at)? {
                     Located::Intact(end) => (end, true),
                     Located::Damaged(..) if at > from => (at, false),
                     Located::Damaged(range, _) => {
@@ -99,7 +88,7 @@ impl MessageStore {
         match damage {
             Damage::Log(start, end) => {
                 let mut listed = Vec::new();
-                for (queue, offsets) in self.messages_between(*start, *end)? {
+                for (queue, offsets) in messages_between(&self.queues, *start..*end)? {
                     let last = queue
                         .unit_at(offsets.end - 1)?
                         .filter(|unit| *start <= unit.physical_offset && unit.end() <= *end);
@@ -114,18 +103,6 @@ impl MessageStore {
         Ok(())
     }
 
-    /// The queues that have entries for a range of the log, with their offsets.
-    fn messages_between(&self, start: i64, end: i64) -> Result<Vec<Messages>, StoreError> {
-        let mut found = Vec::new();
-        for queue in self.queues.all().into_iter().filter(|queue| queue.max_physical_offset() > start) {
-            let (min, max) = queue.offsets();
-            let first = queue.first_at_or_behind(start, min, max)?;
-            let offsets = first..queue.first_at_or_behind(end, first, max)?;
-            found.extend((!offsets.is_empty()).then_some((queue, offsets)));
-        }
-        Ok(found)
-    }
-
     /// Names the file of some damage, and the messages in it. Blocks.
     pub fn describe_damage(&self, damage: &Damage) -> Result<String, StoreError> {
         let (start, end) = match damage {
@@ -135,22 +112,10 @@ impl MessageStore {
                 return Ok(format!("{} (archived messages of topic {topic})", path.unwrap_or_default().display()));
             }
         };
-        let name = |(queue, Range { start, end }): Messages| {
-            let which =
-                if end - start == 1 { format!("message {start}") } else { format!("messages {start} to {}", end - 1) };
-            format!("{which} in queue {} of topic {}", queue.queue_id(), queue.topic())
-        };
-        let mut messages: Vec<_> = self.messages_between(start, end)?.into_iter().map(name).collect();
-        match messages.len() {
-            0 => messages.push("no queue has an entry for them".to_owned()),
-            count if count > SHOWN_QUEUES => {
-                messages.truncate(SHOWN_QUEUES);
-                messages.push(format!("messages in {} more queues", count - SHOWN_QUEUES));
-            }
-            _ => {}
-        }
+        let unidentified = self.history.integrity.findings.0.lock().unidentified.clone();
+        let messages = describe_messages(&self.queues, start..end, &unidentified)?;
         let (file, at) = self.commit_log.log.files().place(start as u64);
-        Ok(format!("{} bytes at byte {at} of {} ({})", end - start, file.display(), messages.join(", ")))
+        Ok(format!("{} bytes at byte {at} of {} ({messages})", end - start, file.display()))
     }
 
     /// That of the intact record at a position.
@@ -199,10 +164,10 @@ impl MessageStore {
         let (mut checker, mut at, mut len) = (integrity.checker(), start, 0);
         let file_end = checker.log.next_segment(start as u64) as i64;
         while at < range.end {
-            let (piece_len, piece_end) = match intact(&mut checker.slots, &bytes[len..], at)? {
-                Some(record) => (record.record.len(), at + record.record.len() as i64),
+            let (piece_len, piece_end) = match written(&mut checker.slots, &bytes[len..], at)? {
+                Some(record) if !is_filler(&record) => (record.record.len(), at + record.record.len() as i64),
                 None if is_blank(&bytes[len..], (file_end - at) as u64) => (BLANK_BYTES, file_end),
-                None => break,
+                _ => break,
             };
             if piece_end > range.end {
                 break;
@@ -213,6 +178,8 @@ impl MessageStore {
         if len == 0 {
             return Ok(false);
         }
+        // First, because nothing would show that they are missing once the range is intact.
+        self.restore_entries(start..at, &bytes[..len])?;
         self.commit_log.log.overwrite(start as u64, &bytes[..len])?;
         let mut state = integrity.findings.0.lock();
         state.ranges.remove(&start);
@@ -220,6 +187,7 @@ impl MessageStore {
         if at < range.end {
             state.ranges.insert(at, range);
         }
+        state.forget_identified();
         Ok(true)
     }
 
@@ -258,13 +226,10 @@ impl MessageStore {
         }
         let (mut at, end) = (position.max(0) as u64, checker.log.end().min(position as u64 + max_bytes as u64));
         while at < end {
-            at = match checker.end_of(at)? {
-                Some(next) => next,
-                None => match self.history.integrity.locate(&mut checker, at)? {
-                    Located::Intact(next) => next,
-                    Located::Damaged(range, damaged) if damaged.lost.is_some() => range.end as u64,
-                    Located::Damaged(..) => break,
-                },
+            at = match self.history.integrity.step(&mut checker, at)? {
+                Located::Intact(next) => next,
+                Located::Damaged(range, damaged) if damaged.lost.is_some() => range.end as u64,
+                Located::Damaged(..) => break,
             };
         }
         Ok(at as i64)

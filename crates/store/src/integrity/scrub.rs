@@ -62,12 +62,9 @@ impl MessageStore {
         *log = log.start.max(integrity.log.start())..log.end.min(checker.log.end());
         let from = log.start;
         while log.start < log.end.min(from + max_bytes) {
-            log.start = match checker.end_of(log.start)? {
-                Some(end) => end,
-                None => match integrity.locate(&mut checker, log.start)? {
-                    Located::Intact(end) => end,
-                    Located::Damaged(range, _) => range.end as u64,
-                },
+            log.start = match integrity.step(&mut checker, log.start)? {
+                Located::Intact(end) => end,
+                Located::Damaged(range, _) => range.end as u64,
             };
         }
         Ok(log.start - from)

@@ -66,18 +66,20 @@ impl Queue {
     /// Finds the last unit in the files, and truncates after it. With the files in order that takes a few reads,
     /// however long they are; `is_unit_of` returns whether the log has the record of the unit at an offset. A unit that
     /// extends past `log_end` is damaged, or its record is gone. (`ConsumeQueue#recover`)
+    ///
+    /// Returns the last unit that the files had, with its offset, if it is one of those that were not known to be on disk.
     pub(crate) fn recover(
         &self,
         known: Durability,
         log_end: i64,
         is_unit_of: impl Fn(i64, Unit) -> Result<bool, LogError>,
-    ) -> Result<(), LogError> {
+    ) -> Result<Option<(i64, Unit)>, LogError> {
         let mut state = self.state.lock();
         let state = &mut *state;
         let files = Arc::clone(&state.units.files);
         let Some(first) = files.first_offset() else {
             drop(files);
-            return state.reset();
+            return state.reset().map(|()| None);
         };
         let end = match known {
             Durability::Nothing => scan(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?,
@@ -98,6 +100,9 @@ impl Queue {
             },
         };
         let last = end.last.filter(|last| *last != Unit::BLANK);
+        let has_more =
+            matches!(known, Durability::Below(_)) && read_unit(&files, end.position)?.is_some_and(Unit::is_valid);
+        let former_last = if has_more { last_unit(&files)? } else { None };
         drop(files);
         let files = state.units.files_mut()?;
         if known == Durability::Closed {
@@ -120,7 +125,8 @@ impl Queue {
             // Nothing but blanks is left.
             state.reset()?;
         }
-        state.settle_ext(end.last)
+        state.settle_ext(end.last)?;
+        Ok(former_last)
     }
 
     /// The first unit in the files, unless it is number 0 or stands for none.
@@ -256,6 +262,12 @@ impl State {
         let ext = self.ext.as_mut().filter(|_| has_units);
         ext.map_or(Ok(()), |ext| ext.settle(last.map(|last| last.tags_code)))
     }
+}
+
+/// The last unit in some files, with its offset.
+fn last_unit(files: &Segments) -> Result<Option<(i64, Unit)>, LogError> {
+    let (end, _) = search(files, |_| true)?;
+    Ok(end.last.map(|unit| (end.position as i64 / UNIT_BYTES as i64 - 1, unit)))
 }
 
 /// What the unit after `end` should be, if one flipped bit hides that its record lies before `below`. No scan would bring it back.

@@ -7,9 +7,9 @@ use rocketmq_codec::message::{MessageRecord, sys_flag};
 use smol_str::SmolStr;
 
 use super::Recovery;
-use super::records::Found;
 use crate::StoreError;
 use crate::batch::has_queue_offset;
+use crate::integrity::Piece;
 use crate::light::light_queues;
 use crate::queue::{Head, Queue};
 
@@ -52,15 +52,13 @@ impl Recovery<'_> {
                 of_topic.insert(queue.queue_id(), (queue, head));
             }
         }
-        let (records, mut reader) = (self.records(), self.log.reader().cursor());
-        let mut at = log_start;
+        let records = self.records();
+        let (mut checker, mut at) = (records.checker(), log_start);
         while at < end && !suspects.queues.is_empty() {
             let see = |record: &MessageRecord<'_>, _: &[u8]| self.see_record(record, &mut suspects);
-            at = match records.whole_record_at(&mut reader, at, see)? {
-                Found::Record((), size) => at + size,
-                Found::Blank => reader.next_segment(at),
-                // What is damaged here stops the scan as well, if there is one.
-                Found::Nothing => break,
+            at = match records.piece_at(&mut checker, at, 0, see)? {
+                Piece::Record((), end) | Piece::Blank(end) | Piece::Damage(end) => end,
+                Piece::End => break,
             };
         }
         Ok(suspects.lost)

@@ -1,14 +1,17 @@
 //! Scans the log record by record and appends the missing units to the queues.
 
+use std::ops::Range;
+
 use rocketmq_codec::message::MessageRecord;
 
 use super::Recovery;
-use super::records::{Found, Records};
+use super::losses::{Losses, identify};
 use super::units::{PendingUnit, Run, Units};
 use crate::StoreError;
 use crate::batch::has_queue_offset;
 use crate::dispatch::Progress;
 use crate::error::ignore_disk_full;
+use crate::integrity::{Checker, Piece, StoredLog};
 use crate::queue::Appended;
 use crate::queues::TAILS_LIMIT_BYTES;
 use crate::recovery_progress::{RecoveryPhase, Reporter};
@@ -19,19 +22,21 @@ mod ahead;
 /// The clock is read once per this many bytes of the log.
 const REPORT_BYTES: u64 = 1024 * 1024;
 
+/// The parallel scan starts again this far behind damage, because one damaged place is often near another.
+const CALM_BYTES: u64 = 1024 * 1024;
+
 /// How a scan ended.
 pub(super) struct Scan {
     pub(super) end: u64,
     pub(super) last: Progress,
-    /// Stopped at bytes that are neither a record nor a blank.
-    pub(super) at_damage: bool,
+    pub(super) losses: Losses,
     /// A queue lacks units before one of the records.
     pub(super) gap: bool,
 }
 
 /// A scan on its way.
 struct Scanner<'a> {
-    records: Records<'a>,
+    records: StoredLog<'a>,
     units: Units<'a>,
     /// Whether gaps are filled: the scan started with the log.
     from_first: bool,
@@ -65,47 +70,75 @@ impl Recovery<'_> {
             reporter: Reporter::new(self.config, self.clock, RecoveryPhase::CommitLog),
             report_at: from,
             tails_bytes: 0,
-            scan: Scan { end: from, last: Progress::default(), at_damage: false, gap: false },
+            scan: Scan { end: from, last: Progress::default(), losses: Losses::default(), gap: false },
         };
-        scanner.run_ahead()?;
         scanner.run()?;
+        if !scanner.scan.gap {
+            scanner.scan.losses.restore_ends(&scanner.units, &self.former_ends.lock())?;
+        }
         Ok(scanner.scan)
     }
 }
 
 impl Scanner<'_> {
-    /// Scans sequentially, fully validating each record.
+    /// Scans in parallel where that is possible, and record by record elsewhere.
     fn run(&mut self) -> Result<(), StoreError> {
-        let mut reader = self.records.log.cursor();
-        let mut run = Run::new();
+        self.run_ahead()?;
+        let (records, mut run) = (self.records, Run::new());
+        let (mut checker, mut resume_at) = (records.checker(), u64::MAX);
         while !self.scan.gap {
             let at = self.scan.end;
-            let read = |record: &MessageRecord<'_>| {
+            if at >= resume_at {
+                self.run_ahead()?;
+                resume_at = u64::MAX;
+                continue;
+            }
+            let read = |record: &MessageRecord<'_>, _: &[u8]| {
                 run.clear();
                 self.units.add(record, &mut run).map(|()| self.is_out_of_order(record, &run))
             };
-            match self.records.record_at(&mut reader, at, read)? {
-                Found::Record(is_out_of_order, _) => {
+            match records.piece_at(&mut checker, at, self.scan.last.store_timestamp, read)? {
+                Piece::Record(is_out_of_order, _) => {
                     if is_out_of_order? {
-                        self.scan.at_damage = true;
                         return Ok(());
                     }
                     self.append(&run)?;
                 }
-                Found::Blank => {
-                    let next = reader.next_segment(at);
-                    if self.records.log.files().segment_at(next).is_none() {
-                        // The blank is written again by the next append.
-                        return Ok(());
-                    }
-                    self.scan.end = next;
+                // The blank is written again by the next append.
+                Piece::Blank(next) if records.log.files().segment_at(next).is_none() => return Ok(()),
+                Piece::Blank(next) => self.scan.end = next,
+                Piece::Damage(end) => {
+                    self.pass_damage(&mut checker, at..end)?;
+                    resume_at = end + CALM_BYTES;
                 }
-                Found::Nothing => {
-                    self.scan.at_damage = self.records.log.files().segment_at(at).is_some();
-                    return Ok(());
-                }
+                Piece::End => return Ok(()),
             }
         }
+        Ok(())
+    }
+
+    /// Appends the units of the damaged records that can be identified, and notes the others.
+    fn pass_damage(&mut self, checker: &mut Checker<'_>, damage: Range<u64>) -> Result<(), StoreError> {
+        let (queues, last, mut at) = (self.units.queues, self.scan.last, damage.start);
+        while at < damage.end {
+            let readings = self.records.readings(checker, at..damage.end)?;
+            let Some(end) = readings.first().map(|reading| at + reading.record.len() as u64) else {
+                let count = self.records.count_records(checker, at..damage.end)?;
+                self.scan.losses.add_unreadable(queues, at..damage.end, count)?;
+                break;
+            };
+            if let Some(record) = identify(&self.units, &readings) {
+                let mut run = Run::new();
+                self.units.add(&record, &mut run)?;
+                self.append(&run)?;
+            } else {
+                self.scan.losses.add_unreadable(queues, at..end, 1)?;
+            }
+            at = end;
+        }
+        // The checkpoint and the clock follow the last record, so that has to be an intact one.
+        (self.scan.end, self.scan.last) = (damage.end, last);
+        self.scan.losses.ranges.push(damage);
         Ok(())
     }
 
@@ -114,6 +147,13 @@ impl Scanner<'_> {
         let queues = self.units.queues;
         for (queue, pending_unit) in run.units() {
             let PendingUnit { queue_offset, unit, store_timestamp, .. } = *pending_unit;
+            if self.scan.losses.explain_gap(queue, queue_offset, unit.physical_offset) {
+                // When all is rebuilt, a queue's first offsets may instead have expired with the start of the log.
+                let may_begin_anywhere = self.from_first && self.from > 0 && queue.max_offset() == 0;
+                if !may_begin_anywhere {
+                    self.scan.losses.fill_gap(queues, queue, queue_offset, unit.physical_offset);
+                }
+            }
             let mut appends = queue.appends();
             match appends.append(queue_offset, unit, store_timestamp, self.from_first) {
                 Appended::Gap => {
@@ -152,6 +192,9 @@ impl Scanner<'_> {
         let is_its = has_queue_offset(record.sys_flag) && *queue.topic() == *record.topic;
         let max_offset = queue.max_offset();
         // A queue without units may start anywhere.
-        is_its && max_offset > 0 && pending_unit.queue_offset != max_offset
+        is_its
+            && max_offset > 0
+            && pending_unit.queue_offset != max_offset
+            && !self.scan.losses.explain_gap(queue, pending_unit.queue_offset, record.physical_offset)
     }
 }

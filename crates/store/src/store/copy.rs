@@ -3,7 +3,9 @@
 use std::ops::Range;
 
 use rocketmq_codec::i32_at;
-use rocketmq_codec::message::{BLANK_MAGIC, MAGIC_V1, MAGIC_V2, MessageRecord, RecordError, RecordParts};
+use rocketmq_codec::message::{
+    BLANK_MAGIC, MAGIC_V1, MAGIC_V2, MessageRecord, RecordError, RecordParts, decode_record,
+};
 
 use super::MessageStore;
 use crate::StoreError;
@@ -13,7 +15,7 @@ use crate::deletion::DeletedTopicsFile;
 use crate::integrity::is_filler;
 use crate::message::Arrival;
 use crate::record::find_record;
-use crate::recover::{Run, Units, whole_record};
+use crate::recover::{Run, Units};
 use crate::unit::Unit;
 
 const OTHER_FILE_SIZE: &str = "the files have another size; all replicas need the same mappedFileSizeCommitLog";
@@ -270,6 +272,12 @@ impl MessageStore {
         let old = self.queues.find(&first.topic, first.queue_id).filter(|queue| queue.max_offset() > 0);
         old.map_or(Ok(()), |old| self.repeat_deletion(&first.topic, old.max_physical_offset()))
     }
+}
+
+/// The record at the start of `bytes`, if it is complete, its CRC is valid and its physical offset is `at`.
+fn whole_record(bytes: &[u8], at: u64) -> Option<MessageRecord<'_>> {
+    let (record, _) = decode_record(bytes, true).ok()?;
+    (record.physical_offset == at as i64 && !record.topic.as_bytes().contains(&0)).then_some(record)
 }
 
 fn is_blank(piece: &[u8]) -> bool {

@@ -23,12 +23,12 @@ use crate::error::ignore_disk_full;
 use crate::health::End;
 use crate::history::History;
 use crate::index::{CheckContext, Index, IndexFiles};
-use crate::integrity::{Checksums, Integrity};
+use crate::integrity::{DamageFile, Integrity, StoredChecksums};
 use crate::pending_writes::PendingWrites;
 use crate::preallocator::Preallocator;
 use crate::queue_syncer::QueueSyncer;
 use crate::queues::Queues;
-use crate::recover::{Recovered, Recovery};
+use crate::recover::{FormerEnd, Losses, Recovered, Recovery};
 use crate::size_limits::SizeLimits;
 use crate::slot::{Hints, NextOffsets};
 use crate::{FlushDiskType, StoreConfig, StoreError};
@@ -41,27 +41,38 @@ const FIRST_CHECKSUMS_BYTES: u64 = 64 * 1024 * 1024;
 
 impl MessageStore {
     /// Locks the directory (created if missing), recovers what is in it, and starts the threads. On a full disk
-    /// messages can be read; puts are refused until there is space for the startup writes.
+    /// messages can be read; puts are refused until there is space for the startup writes. Damaged records stay in the log, and
+    /// [`damage`](Self::damage) lists them.
     ///
     /// # Errors
-    /// [`StoreError::Locked`] if another process or another store has it open, [`StoreError::DamagedLog`] if recovering
-    /// would truncate acknowledged messages, [`StoreError::Log`] for files that are not those of a store with this
-    /// configuration.
+    /// [`StoreError::Locked`] if another process or another store has it open, [`StoreError::Log`] for files that are not
+    /// those of a store with this configuration.
     pub fn open(config: StoreConfig, fs: Arc<dyn Fs>, clock: Arc<dyn Clock>) -> Result<Arc<Self>, StoreError> {
-        FaultDomain::current().run(|| Self::open_in_domain(config, fs, clock))
+        Self::open_with_ends(config, fs, clock, Vec::new())
+    }
+
+    /// The same after the files of queues with these ends were removed.
+    pub(crate) fn open_with_ends(
+        config: StoreConfig,
+        fs: Arc<dyn Fs>,
+        clock: Arc<dyn Clock>,
+        former_ends: Vec<FormerEnd>,
+    ) -> Result<Arc<Self>, StoreError> {
+        FaultDomain::current().run(|| Self::open_in_domain(config, fs, clock, former_ends))
     }
 
     fn open_in_domain(
         mut config: StoreConfig,
         fs: Arc<dyn Fs>,
         clock: Arc<dyn Clock>,
+        former_ends: Vec<FormerEnd>,
     ) -> Result<Arc<Self>, StoreError> {
         config.check()?;
         let root = config.root.as_path();
         make_root(&*fs, &config)?;
         let lock = lock(&*fs, root)?;
         let was_clean = was_clean(&*fs, root)?;
-        let mut parts = Parts::recover(&config, &fs, &*clock, was_clean)?;
+        let (mut parts, checksums) = Parts::recover(&config, &fs, &*clock, was_clean, former_ends)?;
         let index_msg_timestamp = parts.checkpoint.values().index_msg_timestamp;
         // There may be more of them than a process may open.
         let capacity = open_files_of_pool(INDEX_FILES);
@@ -76,15 +87,17 @@ impl MessageStore {
         // Of the last file, what recovery has read is still in memory.
         let in_memory = parts.recovered.scanned_from.max(log.end() - log.end() % config.commit_log_segment_bytes);
         let from = in_memory.min(log.end().saturating_sub(FIRST_CHECKSUMS_BYTES)).max(log.start());
-        let checksums = Checksums::open(&fs, &config, &log, from)?;
-        let integrity = Integrity::new(log, checksums, &config.message_delay_levels);
+        let checksums = checksums.resume(&log, from, &parts.losses.ranges)?;
+        let integrity = Integrity::new(log, checksums, DamageFile::load(&fs, &root)?, &config.message_delay_levels);
+        integrity.note_known_damage(parts.recovered.scanned_from, &parts.losses)?;
         let history = History::load(&fs, &root, integrity, queues, Arc::clone(&deleted_topics), &mut parts.strays)?;
-        let (cutoffs, recovered) = (Arc::clone(&history.cutoffs), parts.recovered);
-        let pending_writes = PendingWrites { fs: Arc::clone(&fs), root, deleted_topics, cutoffs, recovered };
+        let (history, recovered) = (Arc::new(history), parts.recovered);
+        let pending_writes =
+            PendingWrites { fs: Arc::clone(&fs), root, deleted_topics, history: Arc::clone(&history), recovered };
         let written = pending_writes.write(parts.log.reader(), &parts.queues, &parts.checkpoint);
         let pending_writes = written.as_ref().err().map(|error| (pending_writes, with_causes(error)));
         ignore_disk_full(written)?;
-        Self::start(config, fs, clock, parts, (index, Arc::new(history)), pending_writes, lock)
+        Self::start(config, fs, clock, parts, (index, history), pending_writes, lock)
     }
 
     /// Opens a stopped store read-only: puts fail with [`StoreError::ReadOnly`], and nothing in its directory is
@@ -119,7 +132,7 @@ impl MessageStore {
         pending_writes: Option<(PendingWrites, String)>,
         lock: Arc<dyn File>,
     ) -> Result<Arc<Self>, StoreError> {
-        let Parts { log, queues, deleted_topics, checkpoint, recovered, strays, has_lost_flushed_records } = parts;
+        let Parts { log, queues, deleted_topics, checkpoint, recovered, strays, has_lost_flushed_records, .. } = parts;
         let fresh_copy = FreshCopy::load(&fs, &config.root)?;
         let health = Arc::clone(&queues.health);
         let disk = Disk::new(Arc::clone(&fs), &config, Arc::clone(&health));
@@ -158,11 +171,11 @@ impl MessageStore {
                 }
             }),
         };
-        let flusher = Flusher::start(log.clone(), options).map_err(no_thread)?;
+        let flusher = Flusher::start(log, options).map_err(no_thread)?;
         let index = Index::start(
             Arc::clone(&clock),
             &config,
-            (log, Arc::clone(&commit_log.handovers)),
+            (Arc::clone(&history), Arc::clone(&commit_log.handovers)),
             Arc::clone(&checkpoint),
             health,
             index,
@@ -296,19 +309,21 @@ pub(crate) struct Parts {
     deleted_topics: Arc<DeletedTopics>,
     checkpoint: StoreCheckpoint,
     recovered: Recovered,
+    pub(crate) losses: Losses,
     /// See [`MessageStore::stray_files`].
     strays: Vec<PathBuf>,
     has_lost_flushed_records: bool,
 }
 
 impl Parts {
-    /// Opens and recovers them. The caller has exclusive access to the directory.
+    /// Opens and recovers them, with the checksums that it returns. The caller has exclusive access to the directory.
     pub(crate) fn recover(
         config: &StoreConfig,
         fs: &Arc<dyn Fs>,
         clock: &dyn Clock,
         was_clean: bool,
-    ) -> Result<Self, StoreError> {
+        former_ends: Vec<FormerEnd>,
+    ) -> Result<(Self, StoredChecksums), StoreError> {
         let (log_dir, root) = (config.commit_log_dir.clone(), config.root.as_path());
         let mut files = Segments::open_long(Arc::clone(fs), log_dir, config.commit_log_segment_bytes)?;
         let mut queues = Queues::load(Arc::clone(fs), config)?;
@@ -323,19 +338,24 @@ impl Parts {
                 FlushDiskType::SyncFlush => Space::Reserved,
             },
         );
+        let checksums = StoredChecksums::open(fs, config, log.reader(), checkpoint.values(), was_clean)?;
         let recovery = Recovery {
             config,
             log: &mut log,
+            checksums: &checksums,
             queues: &queues,
             deleted_topics: &deleted_topics,
             checkpoint: &checkpoint,
             clock,
             was_clean,
+            former_ends: Mutex::new(former_ends),
         };
-        let recovered = recovery.run()?;
+        let (recovered, losses) = recovery.run()?;
         let end = log.reader().end() as i64;
         let has_lost_flushed_records = checkpoint.values().flushed_position.is_some_and(|flushed| flushed > end);
         let (queues, deleted_topics) = (Arc::new(queues), Arc::new(deleted_topics));
-        Ok(Self { log, queues, deleted_topics, checkpoint, recovered, strays, has_lost_flushed_records })
+        let parts =
+            Self { log, queues, deleted_topics, checkpoint, recovered, losses, strays, has_lost_flushed_records };
+        Ok((parts, checksums))
     }
 }

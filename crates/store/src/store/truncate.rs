@@ -8,7 +8,6 @@ use rocketmq_log::with_causes;
 use super::MessageStore;
 use crate::StoreError;
 use crate::health::End;
-use crate::record::record_head;
 
 impl MessageStore {
     /// Durably removes every record that ends after `position`, with its queue entry and its keys. Others may read
@@ -68,20 +67,12 @@ impl MessageStore {
         })
     }
 
-    /// The last position up to `position` that is not inside a record.
+    /// The last position up to `position` that is not inside a record or inside damage.
     pub fn record_boundary(&self, position: i64) -> Result<i64, StoreError> {
         if position < self.min_physical_offset() {
             return Err(StoreError::BadCopy { position, why: "this log starts later" });
         }
-        let (mut at, mut reader) = (self.record_before(position, 1)?, self.commit_log.log.cursor());
-        loop {
-            let size = record_head(&mut reader, at)?.map(|head| i64::from(head.size.max(1)));
-            let next = size.map_or(reader.next_segment(at as u64) as i64, |size| at + size);
-            if next > position {
-                return Ok(at);
-            }
-            at = next;
-        }
+        Ok(self.history.integrity.boundary(position as u64)? as i64)
     }
 
     fn cut(&self, end: i64) -> Result<(), StoreError> {

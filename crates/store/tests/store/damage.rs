@@ -54,9 +54,8 @@ fn files(fs: &FaultFs, directory: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Reads all there is, each way. Returns how many messages were right. After a crash, the newest records get their checksums
-/// again: a recovery believes the one with the byte `damaged_at` whatever it says of itself.
-fn read_everything(store: &MessageStore, expected: &Expected, damaged_at: Option<i64>, context: &str) -> usize {
+/// Reads all there is, each way. Returns how many messages were right.
+fn read_everything(store: &MessageStore, expected: &Expected, context: &str) -> usize {
     let mut right = 0;
     for (index, (topic, queue_id)) in QUEUES.into_iter().enumerate() {
         let mut offset = store.min_offset(topic, queue_id).unwrap();
@@ -69,11 +68,6 @@ fn read_everything(store: &MessageStore, expected: &Expected, damaged_at: Option
             let Ok(result) = store.get(topic, queue_id, offset, 1, 1 << 20, None, &mut out) else { break };
             if result.status == GetStatus::Found {
                 match decode_record(&out, true) {
-                    Ok((record, size))
-                        if damaged_at.is_some_and(|at| (0..size as i64).contains(&(at - record.physical_offset))) =>
-                    {
-                        right += usize::from(expected.values().any(|body| body == record.body));
-                    }
                     Ok((record, _)) => {
                         // Else the get went on behind what is damaged.
                         assert!(record.queue_offset >= offset, "{context}: {record:?}");
@@ -94,11 +88,6 @@ fn read_everything(store: &MessageStore, expected: &Expected, damaged_at: Option
     right
 }
 
-/// First offset of a file.
-fn base(path: &Path) -> i64 {
-    path.file_name().unwrap().to_str().unwrap().parse().unwrap()
-}
-
 /// Flips a bit in every so many bytes of every file, each in a copy of the store, which is then opened and read.
 /// Returns how many were refused.
 fn flip_everywhere(fs: &FaultFs, expected: &Expected, step: usize) -> usize {
@@ -116,8 +105,7 @@ fn flip_everywhere(fs: &FaultFs, expected: &Expected, step: usize) -> usize {
             let context = format!("byte {offset} of {} with mask {mask}", path.display());
             match open(&damaged) {
                 Ok(store) => {
-                    let in_log = path.starts_with("/store/commitlog").then(|| base(&path) + offset as i64);
-                    whole += usize::from(read_everything(&store, expected, in_log, &context) == expected.len());
+                    whole += usize::from(read_everything(&store, expected, &context) == expected.len());
                 }
                 Err(error) => {
                     assert!(
@@ -138,7 +126,7 @@ fn a_bit_that_flips_in_a_store_that_was_closed_never_makes_a_get_return_another_
     let (fs, store, expected) = filled();
     store.close().unwrap();
     drop(store);
-    let _those_in_the_last_record = flip_everywhere(&fs, &expected, 11);
+    assert_eq!(flip_everywhere(&fs, &expected, 11), 0, "starts were refused");
 }
 
 #[test]
@@ -146,7 +134,7 @@ fn a_bit_that_flips_in_a_store_that_was_killed_never_makes_a_get_return_another_
     let (fs, store, expected) = filled();
     fs.kill_process();
     drop(store);
-    assert!(flip_everywhere(&fs, &expected, 11) > 0, "what was acknowledged was cut away");
+    assert_eq!(flip_everywhere(&fs, &expected, 11), 0, "starts were refused");
 }
 
 #[test]
@@ -155,7 +143,7 @@ fn a_bit_that_flips_under_a_running_store_never_makes_a_get_return_another_messa
     store.close().unwrap();
     drop(store);
     let store = open(&fs).unwrap();
-    assert_eq!(read_everything(&store, &expected, None, "undamaged"), expected.len());
+    assert_eq!(read_everything(&store, &expected, "undamaged"), expected.len());
     let mut random = Random(1);
     for path in files(&fs, Path::new("/store")) {
         if !path.starts_with("/store/commitlog") && !path.starts_with("/store/consumequeue") {
@@ -165,7 +153,7 @@ fn a_bit_that_flips_under_a_running_store_never_makes_a_get_return_another_messa
             let mask = 1 << random.below(8);
             fs.corrupt(&path, offset, mask).unwrap();
             let context = format!("byte {offset} of {} with mask {mask}", path.display());
-            let right = read_everything(&store, &expected, None, &context);
+            let right = read_everything(&store, &expected, &context);
             assert!(right >= expected.len() - 1, "{context}: {} of {right} are hidden", expected.len());
             fs.corrupt(&path, offset, mask).unwrap();
         }
@@ -189,7 +177,7 @@ fn a_file_that_ends_early_is_refused_by_name_or_completed() {
                 shorter.open(&path, OpenMode::ReadWrite).unwrap().set_len(kept).unwrap();
                 let context = format!("{} of {kept} bytes, clean {clean}", path.display());
                 match open(&shorter) {
-                    Ok(store) => drop(read_everything(&store, &expected, None, &context)),
+                    Ok(store) => drop(read_everything(&store, &expected, &context)),
                     Err(error) => assert!(error.to_string().contains("/store/"), "{context}: {error}"),
                 }
             }
@@ -218,7 +206,7 @@ fn a_checkpoint_that_is_gone_empty_or_garbage_loses_nothing() {
             }
             let store = open(&fs).unwrap();
             let context = format!("clean {clean}, {:?}", content.map(|bytes| bytes.first().copied()));
-            assert_eq!(read_everything(&store, &expected, None, &context), expected.len(), "{context}");
+            assert_eq!(read_everything(&store, &expected, &context), expected.len(), "{context}");
             store.close().unwrap();
         }
     }
@@ -345,7 +333,7 @@ fn queues_whose_directories_were_swapped_return_no_message_of_the_other_topic() 
                 fs.open(Path::new(&path), OpenMode::CreateNew).unwrap().write_all_at(bytes, 0).unwrap();
             }
         }
-        let _right = read_everything(&open(&fs).unwrap(), &expected, None, "swapped");
+        let _right = read_everything(&open(&fs).unwrap(), &expected, "swapped");
     }
 }
 

@@ -395,43 +395,6 @@ fn consume_queues_that_cannot_be_written_refuse_puts_until_they_can() {
 }
 
 #[test]
-fn damage_before_whole_records_is_refused_and_named_after_either_kind_of_stop() {
-    for clean in [true, false] {
-        let fs = FaultFs::new();
-        let store = store_on(&fs);
-        let (mut damaged_at, mut last_at) = (0, 0);
-        for number in 0..12 {
-            let (outcome, ticket) = put(&store, "Topic", 0, &[number; 100]).unwrap();
-            if number == 7 {
-                damaged_at = outcome.physical_offset;
-            }
-            last_at = outcome.physical_offset;
-            store.wait_flushed(ticket.end, HOUR).unwrap();
-        }
-        if clean {
-            store.close().unwrap();
-            // Where the checkpoint points to: with a record there nobody would look at those before.
-            let file = last_at as u64 / 4096 * 4096;
-            for at in [5, 30] {
-                fs.corrupt(Path::new(&segment(file)), last_at as u64 - file + at, 0x10).unwrap();
-            }
-        } else {
-            fs.kill_process();
-        }
-        drop(store);
-        fs.corrupt(Path::new(&segment(0)), damaged_at as u64 + 90, 0x10).unwrap();
-        match open_with(small("/store"), &fs, &Arc::new(VirtualClock::new(START_MS))) {
-            Err(StoreError::DamagedLog { damaged_at: at, file, file_offset, record_at }) => {
-                assert_eq!((at, file_offset), (damaged_at, damaged_at as u64));
-                assert_eq!(file, Path::new(&segment(0)));
-                assert!(record_at > at);
-            }
-            other => panic!("clean {clean}: {other:?}"),
-        }
-    }
-}
-
-#[test]
 fn any_truncation_of_the_last_record_cuts_that_record_alone() {
     let fs = FaultFs::new();
     let store = store_on(&fs);
@@ -530,9 +493,7 @@ fn zeros_at_the_end_of_properties_are_refused_and_those_that_apache_stored_are_n
         }
         drop(store);
         fs.corrupt(Path::new(&segment(0)), ticket.end as u64 - 1, 2).unwrap();
-        if clean {
-            fs.remove_file(Path::new("/store/checksums/00000000000000000000")).unwrap();
-        }
+        fs.remove_file(Path::new("/store/checksums/00000000000000000000")).unwrap();
         assert_eq!(read_all(&store_on(&fs), "Topic", 0), [b"body"], "clean {clean}");
     }
 }

@@ -91,8 +91,7 @@ fn each_flipped_byte_is_named_by_file_and_offset() {
         flip(&file(directory.path()), flipped);
         let report = check(directory.path());
         assert!(places(&report).contains(&(file(directory.path()), named)), "{flipped}: {report:?}");
-        // A record that is lost takes its unit and the item of its tag with it.
-        assert!(report.fault_count <= 3, "{report:?}");
+        assert_eq!(report.fault_count, 1, "{report:?}");
     }
 }
 
@@ -142,11 +141,11 @@ fn damaged_and_missing_queues_are_made_anew_from_the_log() {
 }
 
 #[test]
-fn nothing_is_made_from_a_damaged_log() {
+fn nothing_is_made_from_a_log_that_lacks_a_file() {
     let directory = tempfile::tempdir().unwrap();
     filled(directory.path());
     let damaged = directory.path().join("commitlog/00000000000000004096");
-    flip(&damaged, 90);
+    fs::remove_file(&damaged).unwrap();
     let (fs, clock) = (Arc::new(OsFs) as Arc<dyn Fs>, Arc::new(SystemClock::new()) as Arc<dyn Clock>);
     let error = rebuild(&small(directory.path()), &fs, &clock, |_, _| ()).unwrap_err();
     assert!(matches!(&error, StoreError::LogFaults { file, offset: 0, .. } if *file == damaged), "{error}");

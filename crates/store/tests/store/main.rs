@@ -7,6 +7,7 @@ mod common;
 mod archive;
 mod call_failures;
 mod damage;
+mod damaged_start;
 mod ext;
 mod faults;
 mod full_disk;

@@ -113,16 +113,12 @@ fn a_clean_start_reads_the_log_from_its_last_message_on_unless_somebody_else_wro
         if apache_wrote {
             apache_stores(&fs, "/store");
         }
-        match open_with(small("/store"), &fs, &Arc::new(VirtualClock::new(START_MS))) {
-            Ok(store) if !apache_wrote => {
-                let offsets: Vec<_> = (0..3).map(|queue_id| store.max_offset("Topic", queue_id).unwrap()).collect();
-                assert_eq!(offsets, [3, 2, 1]);
-                let (next, _) = put(&store, "Topic", 1, b"next").unwrap();
-                assert_eq!(next.queue_offset, 2);
-            }
-            Err(StoreError::DamagedLog { damaged_at: 0, .. }) if apache_wrote => {}
-            other => panic!("Apache wrote: {apache_wrote}: {other:?}"),
-        }
+        let store = store_on(&fs);
+        assert_eq!(store.damage().len(), usize::from(apache_wrote), "only a start that reads it finds it");
+        let offsets: Vec<_> = (0..3).map(|queue_id| store.max_offset("Topic", queue_id).unwrap()).collect();
+        assert_eq!(offsets, [3, 2, 1]);
+        let (next, _) = put(&store, "Topic", 1, b"next").unwrap();
+        assert_eq!(next.queue_offset, 2);
     }
 }
 

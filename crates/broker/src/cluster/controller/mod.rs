@@ -35,12 +35,16 @@ use clock::ClockCheck;
 const MAX_RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// After a hint, a request in flight gets this long: its controller may be the machine that failed.
 const HINT_PATIENCE: Duration = Duration::from_millis(100);
+/// How long an elected replica waits for the repair of its damage. A complete replica that runs supplies a copy or takes over by then.
+const REPAIR_PATIENCE: Duration = Duration::from_secs(5);
 const ACKS_ALONE: &str = "until a slave has copied its log, this master acknowledges sends alone, as it did as a single broker, \
     and cannot fail over; `peers wait` shows the progress";
 
 struct Member<'a> {
     api: &'a ControllerApi,
     poll_due: Duration,
+    /// The running time since which it has been elected, and has waited for a repair.
+    awaits_repair_since: Option<Duration>,
     clock: ClockCheck<'a>,
     upstream: watch::Sender<Option<Source>>,
 }
@@ -57,7 +61,13 @@ enum Source {
 /// Runs until it is dropped. `hint` is notified when the role may have changed.
 pub(super) async fn take_roles(api: Arc<ControllerApi>, hint: Arc<Notify>) {
     let (upstream, mut assigned) = watch::channel(None);
-    let member = Member { api: &api, poll_due: Duration::ZERO, clock: ClockCheck::new(&api.node), upstream };
+    let member = Member {
+        api: &api,
+        poll_due: Duration::ZERO,
+        awaits_repair_since: None,
+        clock: ClockCheck::new(&api.node),
+        upstream,
+    };
     let copying = async {
         loop {
             let master = assigned.borrow_and_update().clone();
@@ -235,10 +245,11 @@ impl Member<'_> {
             < self.api.node.config.min_in_sync_replicas
             && !assigned.set.awaits_first_copy;
         let change = standing.lock().decide(id, self.run_id(), self.api.last_epoch(), &assigned)?;
+        let awaits_repair = self.awaits_repair(&change);
         match change {
             RoleChange::Register => return Err("the controller does not know yet that the log was cut".into()),
             RoleChange::Keep => _ = self.update_set(&assigned.set, false),
-            RoleChange::Lead if self.clock.is_awaited() => return Ok(true),
+            RoleChange::Lead if self.clock.is_awaited() || awaits_repair => return Ok(true),
             RoleChange::Lead if core.store.is_archive_incomplete() => {
                 self.upstream.send_if_modified(|source| source.replace(Source::Peers) != Some(Source::Peers));
                 standing.lock().failed_to_lead(core.connection_clock.running_time());
@@ -268,6 +279,17 @@ impl Member<'_> {
             self.api.heartbeat();
         }
         Ok(assigned.master.is_some())
+    }
+
+    /// Whether a replica that is elected does not lead yet, because its readers would wait for damage and its queues may lack offsets.
+    fn awaits_repair(&mut self, change: &RoleChange) -> bool {
+        let core = &self.api.node.core;
+        if !matches!(change, RoleChange::Lead) || core.store.damage_counts().waiting == 0 {
+            self.awaits_repair_since = None;
+            return false;
+        }
+        let now = core.connection_clock.running_time();
+        now < *self.awaits_repair_since.get_or_insert(now) + REPAIR_PATIENCE
     }
 
     async fn alter_set(&self, master_broker_id: i64, Proposal { set, is_retry }: &Proposal) -> Attempt {

@@ -8,12 +8,11 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
 use rocketmq_codec::message::MessageRecord;
-use rocketmq_log::Cursor;
 
 use super::Scanner;
 use crate::StoreError;
+use crate::integrity::{Checker, StoredLog};
 use crate::record::likely_record_starts;
-use crate::recover::records::{Found, Records, whole_record};
 use crate::recover::units::{Run, Units};
 
 /// A shorter log is scanned faster than the threads start.
@@ -59,9 +58,9 @@ impl Scanner<'_> {
                     let (done, runs) = channel();
                     let units = &units;
                     scope.spawn(move || {
-                        let mut reader = records.log.cursor();
+                        let mut checker = records.checker();
                         while let Ok(chunk) = todo.recv() {
-                            if done.send(check(&records, units, &mut reader, chunk)).is_err() {
+                            if done.send(check(&records, units, &mut checker, chunk)).is_err() {
                                 return;
                             }
                         }
@@ -75,7 +74,7 @@ impl Scanner<'_> {
 
     fn dispatch(&mut self, workers: &[Worker], until: u64) -> Result<(), StoreError> {
         let panicked = || StoreError::Poisoned { reason: "a thread that read the commit log panicked".to_owned() };
-        let mut reader = self.records.log.cursor();
+        let mut checker = self.records.checker();
         let segment_bytes = self.records.log.files().segment_bytes();
         let from = self.scan.end;
         let mut next = from;
@@ -86,7 +85,7 @@ impl Scanner<'_> {
                 && next < until
                 && let Some(worker) = given.next()
             {
-                let end = (next + CHUNK_BYTES).min(reader.next_segment(next)).min(until);
+                let end = (next + CHUNK_BYTES).min(checker.log.next_segment(next)).min(until);
                 let is_aligned = next == from || next.is_multiple_of(segment_bytes);
                 worker.chunks.send(Chunk { start: next, end, is_aligned }).map_err(|_gone| panicked())?;
                 next = end;
@@ -98,7 +97,7 @@ impl Scanner<'_> {
             let Some(run) = run else { return Ok(()) };
             let is_empty = run.start == run.end;
             let is_passed = is_empty && run.start <= self.scan.end;
-            if !is_passed && run.start != self.scan.end && !self.is_blank_up_to(run.start, &mut reader)? {
+            if !is_passed && run.start != self.scan.end && !self.is_blank_up_to(run.start, &mut checker)? {
                 return Ok(());
             }
             // Chunks inside a long record or a blank are empty.
@@ -110,55 +109,41 @@ impl Scanner<'_> {
     }
 
     /// Whether the file that is being scanned holds nothing more, and the next one starts at `start`.
-    fn is_blank_up_to(&self, start: u64, reader: &mut Cursor<'_>) -> Result<bool, StoreError> {
+    fn is_blank_up_to(&self, start: u64, checker: &mut Checker<'_>) -> Result<bool, StoreError> {
         let at = self.scan.end;
-        let is_next = reader.next_segment(at) == start;
-        Ok(is_next && matches!(self.records.whole_record_at(reader, at, |_, _| ())?, Found::Blank))
+        Ok(checker.log.next_segment(at) == start && checker.is_blank_at(at)?)
     }
 }
 
 /// The units of the records that begin in a chunk.
 fn check(
-    records: &Records<'_>,
+    records: &StoredLog<'_>,
     units: &Units<'_>,
-    reader: &mut Cursor<'_>,
+    checker: &mut Checker<'_>,
     chunk: Chunk,
 ) -> Result<Option<Run>, StoreError> {
     let mut run = Run::new();
     let len = usize::try_from(chunk.end - chunk.start).unwrap_or(0);
-    let all_plain = reader.with_bytes(chunk.start, len, |bytes| {
+    let added = checker.log.with_bytes(chunk.start, len, |bytes| {
         let first = if chunk.is_aligned { Some(0) } else { likely_record_starts(bytes, chunk.start).next() };
         let mut rest = bytes.get(first.unwrap_or(len)..).unwrap_or_default();
         run.start = chunk.end - rest.len() as u64;
         run.end = run.start;
-        while let Some(record) = whole_record(rest, run.end) {
-            let (bytes, behind) = rest.split_at(record.total_size);
-            if records.is_suspect(&record, bytes) {
-                return Ok(false);
-            }
+        while let Some(record) = records.plain_record(&mut checker.slots, rest, run.end)? {
             units.add(&record, &mut run)?;
-            rest = behind;
+            rest = &rest[record.total_size..];
         }
-        Ok::<_, StoreError>(true)
+        Ok::<_, StoreError>(())
     })?;
-    if !all_plain.transpose()?.unwrap_or(false) {
+    if added.transpose()?.is_none() {
         return Ok(None);
     }
     // The last one may end in the next chunk, and a blank may follow it.
-    while run.end < chunk.end {
+    while run.end < chunk.end && !checker.is_blank_at(run.end)? {
         let at = run.end;
-        let add = |record: &MessageRecord<'_>, bytes: &[u8]| {
-            let is_plain = !records.is_suspect(record, bytes);
-            if is_plain { units.add(record, &mut run).map(|()| true) } else { Ok(false) }
-        };
-        match records.whole_record_at(reader, at, add)? {
-            Found::Record(is_plain, _) => {
-                if !is_plain? {
-                    return Ok(None);
-                }
-            }
-            Found::Blank => break,
-            Found::Nothing => return Ok(None),
+        let add = |record: &MessageRecord<'_>, _: &[u8]| units.add(record, &mut run);
+        if records.with_record(checker, at, add)?.transpose()?.is_none() {
+            return Ok(None);
         }
     }
     Ok(Some(run))

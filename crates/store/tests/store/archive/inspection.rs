@@ -99,6 +99,21 @@ fn the_messages_of_a_missing_object_are_reported() {
 }
 
 #[test]
+fn the_messages_of_an_archive_whose_files_are_all_missing_are_reported_once() {
+    let (fs, ..) = closed();
+    let directory = Path::new("/store/archive");
+    fs.read_dir(directory).unwrap().iter().for_each(|entry| fs.remove_file(&directory.join(&entry.name)).unwrap());
+    let faults = verified(&fs).faults;
+    let world = World::open(&fs);
+    let lost = 20 - world.numbers().len() as i64;
+    assert!(faults.len() == 1 && faults[0].what.ends_with(&format!("{lost} messages of topic Audit")), "{faults:?}");
+    assert_eq!(world.store().take_removals(), [(("Audit".to_owned(), RemovalCause::FileMissing), lost)].into());
+    world.clean();
+    world.store().close().unwrap();
+    assert_eq!(verified(&fs).faults, []);
+}
+
+#[test]
 fn a_missing_manifest_is_written_again_from_its_objects() {
     let (fs, _, manifest) = closed();
     fs.remove_file(&manifest).unwrap();
