@@ -34,7 +34,7 @@ pub(crate) struct Behavior {
     pub(crate) crash: Option<(&'static str, u64)>,
 }
 
-/// A byte of a file, the wrong value that it was given, and the bit in which that differs.
+/// A byte of a file, the wrong value that it was given, and the bits in which that differs.
 #[derive(Debug)]
 pub(crate) struct Flip(pub(crate) PathBuf, u64, u8, u8);
 
@@ -131,8 +131,13 @@ impl Disk {
     /// `None` if the file is gone.
     pub(crate) fn flip(&self, path: PathBuf, at: u64) -> Option<Flip> {
         let mask = 1 << random::number(0..8);
-        let wrong = self.byte(&path, at)? ^ mask;
         trace!("byte {at} of {} flips with mask {mask}", path.display());
+        self.corrupt(path, at, mask)
+    }
+
+    /// Flips the bits of `mask`.
+    pub(crate) fn corrupt(&self, path: PathBuf, at: u64, mask: u8) -> Option<Flip> {
+        let wrong = self.byte(&path, at)? ^ mask;
         self.files.corrupt(&path, at, mask).ok().map(|()| Flip(path, at, wrong, mask))
     }
 

@@ -10,7 +10,8 @@ use rocketmq_env::{Fault, Operation};
 use crate::client::{BROKER_PORT, Connection, until};
 use crate::clocks::{BEYOND_RETENTION_MS, Clocks};
 use crate::cluster::Cluster;
-use crate::disk::{Disk, Flip};
+use crate::damage::{damage_crashed_broker, damage_crashed_replica, flip_bits};
+use crate::disk::Disk;
 use crate::kernel::network::address;
 use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
@@ -54,7 +55,7 @@ const WRONG_CLOCK: &str = "a wrong clock";
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 26] = [
+const KINDS: [Kind; 28] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -81,6 +82,8 @@ const KINDS: [Kind; 26] = [
     ("a step of all clocks", Plan::is_plain, |faults, _| faults.clocks.step_together()),
     ("only a majority", can_serve, leave_majority),
     ("flipped bits", Plan::is_plain_cluster, flip_bits),
+    ("a crash with a damaged replica", Plan::is_plain_cluster, damage_crashed_replica),
+    ("a crash with a damaged broker", |plan| !plan.is_cluster() && !plan.expires, damage_crashed_broker),
 ];
 
 pub(crate) struct Faults<'a> {
@@ -222,7 +225,7 @@ impl<'a> Faults<'a> {
         self.cluster.plan.is_cluster() && *self.victim.get_or_insert(host) == host
     }
 
-    fn another(&self, host: Host) -> Host {
+    pub(crate) fn another(&self, host: Host) -> Host {
         let mut others = self.cluster.hosts();
         others.retain(|other| *other != host);
         pick(&others)
@@ -254,7 +257,7 @@ fn crash_in_call(faults: &mut Faults<'_>, host: Host) {
     }
 }
 
-fn cut_power(faults: &mut Faults<'_>, host: Host) {
+pub(crate) fn cut_power(faults: &mut Faults<'_>, host: Host) {
     let keeps_log = !faults.cluster.plan.sync_flush && !faults.may_lose_data(host);
     // A log whose sync has failed cannot be kept, until a start has written it again.
     let is_safe = !keeps_log || !faults.has_failed_sync.contains(&host);
@@ -434,36 +437,7 @@ fn damage_file(faults: &mut Faults<'_>, host: Host) {
     }
 }
 
-/// In a cluster that is well, because a start refuses a log with damage after its checkpoint. The workloads go on reading, and another
-/// node may have to copy the log meanwhile. Whoever finds the damage, it has to be repaired.
-fn flip_bits(faults: &mut Faults<'_>, host: Host) {
-    faults.heal();
-    faults.cluster.settle();
-    let disk = faults.cluster.node(host).disk.clone();
-    let mut places: Vec<_> = (0..number(1..6)).filter_map(|_| disk.place_in_log()).collect();
-    // The files of a queue also have the entries of expired messages, which nothing reads.
-    places.extend((0..number(0..4)).filter(|_| !faults.cluster.plan.expires).filter_map(|_| disk.place_in_queue()));
-    // Until they are flushed.
-    kernel::sleep(Duration::from_millis(faults.cluster.plan.save_ms + 500));
-    let flips: Vec<_> = places.into_iter().filter_map(|(path, at)| disk.flip(path, at)).collect();
-    if one_in(2) {
-        let other = faults.another(host);
-        replace_disk(faults, other);
-        faults.heal();
-    }
-    // Retention may have deleted all other copies.
-    let nodes = &faults.cluster.nodes;
-    let has_copy = |flip: &Flip| nodes.iter().any(|node| node.host != host && !node.disk.list(&flip.0).is_empty());
-    until(|| {
-        flips
-            .iter()
-            .find(|flip| disk.has(flip) && has_copy(flip))
-            .map_or(Ok(()), |flip| Err(format!("{flip:?} is not repaired")))
-    });
-    disk.beyond_repair.lock().extend(flips.into_iter().filter(|flip| disk.has(flip)));
-}
-
-fn replace_disk(faults: &mut Faults<'_>, host: Host) {
+pub(crate) fn replace_disk(faults: &mut Faults<'_>, host: Host) {
     let may_lose_data = faults.may_lose_data(host);
     let node = faults.cluster.node(host);
     node.kill();

@@ -17,6 +17,7 @@ mod backup;
 mod client;
 mod clocks;
 mod cluster;
+mod damage;
 mod disk;
 mod faults;
 mod kernel;
