@@ -5,7 +5,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import type { Cluster, ClusterNode, Server } from '../../ts/index.js'
-import { Admin, MessagesDamagedError, follow, startCluster, startServer } from '../../ts/index.js'
+import { Admin, MessagesDamagedError, MessagesExpiredError, follow, startCluster, startServer } from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
@@ -29,6 +29,11 @@ async function fill(server: Server | Cluster): Promise<Admin> {
   await producer.send({ topic, body: victim, properties: { account: 'DE-1234' } })
   await sendTexts(producer, topic, [after])
   return admin
+}
+
+/** The directory of a running broker is what a kill would leave. Its large files that follow from the log are left out. */
+function copyAsCrashed(running: string, dataDir: string): void {
+  cpSync(running, dataDir, { recursive: true, filter: path => !/(index|timerwheel|\.tmp)$/.test(path) })
 }
 
 async function doctor({ nameServerAddress }: Server | Cluster): Promise<string> {
@@ -109,7 +114,7 @@ describe('a flipped bit', () => {
     {
       await using server = await startServer({ dataDir: running, config: { ...config, ...SMALL_FILES } })
       await using _ = await fill(server)
-      cpSync(running, dataDir, { recursive: true, filter: path => !/(index|timerwheel|\.tmp)$/.test(path) })
+      copyAsCrashed(running, dataDir)
     }
     for (const text of ['DE-1234', after]) flipBit(join(dataDir, 'commitlog'), text)
     const events: string[] = []
@@ -119,6 +124,30 @@ describe('a flipped bit', () => {
     )
     await using producer = await startProducer(server, { onError })
     assert.equal(Number((await producer.send({ topic, body: 'new' })).queueOffset), 3)
+  })
+
+  it('in the last message of a lite topic leaves its offset used after a crash', async () => {
+    using directory = new TemporaryDirectory()
+    const [running, dataDir] = [join(directory.path, 'running'), join(directory.path, 'crashed')]
+    {
+      await using server = await startServer({ dataDir: running, config: { ...config, ...SMALL_FILES } })
+      await using admin = new Admin({ namesrvAddr: server.nameServerAddress, onError })
+      await admin.start()
+      await admin.topics.create(topic, { attributes: { 'message.type': 'LITE' } })
+      await using producer = await startProducer(server, { onError, sendMsgTimeout: 20_000 })
+      for (const body of [before, victim]) await producer.send({ topic, liteTopic: 'session', body })
+      copyAsCrashed(running, dataDir)
+    }
+    flipBit(join(dataDir, 'commitlog'), victim)
+    await using server = await startServer({ dataDir, config: SMALL_FILES })
+    await using producer = await startProducer(server, { onError, sendMsgTimeout: 20_000 })
+    await producer.send({ topic, liteTopic: 'session', body: after })
+    const [errors, bodies]: [Error[], string[]] = [[], []]
+    const options = { namesrvAddr: server.nameServerAddress, onError: (error: Error) => errors.push(error) }
+    for await (const { body } of follow({ ...options, topic, liteTopic: 'session', from: 'first' }))
+      if (bodies.push(`${body}`) === 2) break
+    assert.deepEqual(bodies, [before, after])
+    assert.equal(errors.find(error => error instanceof MessagesExpiredError)?.count, 1)
   })
 
   it('in the logs that all nodes recover, each in another message, is repaired from the others', async () => {

@@ -70,7 +70,7 @@ pub use get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, TagFilt
 pub use history::{Expiry, ExpiryLimits, Keep, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage};
 pub use index::QueryResult;
 pub use inspect::{Fault, VerifyReport, rebuild, verify};
-pub use integrity::{Damage, DamageCounts, Fingerprint, Scrub};
+pub use integrity::{Damage, DamageCounts, Fingerprint, Followed, Scrub};
 pub use keys::IndexKey;
 pub use light::LitePlace;
 pub use log_read::LogRead;

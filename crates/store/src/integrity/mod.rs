@@ -34,7 +34,7 @@ pub use findings::{Damage, DamageCounts};
 pub(crate) use findings::{Findings, Suspect};
 pub(crate) use known::{DamageFile, Unidentified};
 pub(crate) use remains::Reading;
-pub use repair::Fingerprint;
+pub use repair::{Fingerprint, Followed};
 pub use scrub::Scrub;
 pub(crate) use stored::{Piece, StoredLog};
 

@@ -4,8 +4,9 @@ use std::ops::Range;
 
 use rocketmq_codec::i32_at;
 use rocketmq_codec::message::{BLANK_MAGIC, MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, RecordParts, body_crc, sys_flag};
+use rocketmq_log::LogError;
 
-use super::has_its_body;
+use super::{Checker, has_its_body};
 use crate::checksum::Checksum;
 use crate::record::{BODY_CRC_AT, SYS_FLAG_AT};
 
@@ -14,6 +15,8 @@ const BODY_AT: usize = 88;
 const IPV6_EXTRA_BYTES: usize = 12;
 /// The most that follows a body: topic and properties, with their lengths.
 const TRAILER_BYTES: usize = MAX_TOPIC_BYTES + MAX_PROPERTIES_BYTES + 4;
+/// The bytes are copied, and a whole file may be damaged. A larger record counts as unreadable.
+const MAX_RECORD_BYTES: u64 = 64 * 1024 * 1024;
 /// However a body lies in its file, a lost sector zeroes one of its chunks of this size.
 const HALF_SECTOR_BYTES: usize = 256;
 const CRC_POLYNOMIAL: u32 = 0xEDB8_8320;
@@ -28,9 +31,36 @@ pub(crate) struct Reading {
     pub(crate) is_certain: bool,
 }
 
+impl Checker<'_> {
+    /// What the first record in some damage may have been.
+    pub(crate) fn readings(&mut self, damage: Range<u64>) -> Result<Vec<Reading>, LogError> {
+        let (checksum, len) =
+            (self.slots.trusted_at(damage.start)?, (damage.end - damage.start).min(MAX_RECORD_BYTES) as usize);
+        let found = self.log.with_bytes(damage.start, len, |bytes| readings(bytes, damage.start, checksum))?;
+        Ok(found.unwrap_or_default())
+    }
+
+    /// Shows `visit` the records in some damage whose topic and properties are not in doubt.
+    pub(super) fn read_remains(
+        &mut self,
+        mut damage: Range<u64>,
+        mut visit: impl FnMut(&RecordParts<'_>),
+    ) -> Result<(), LogError> {
+        loop {
+            let readings = self.readings(damage.clone())?;
+            let mut records = readings.iter().filter_map(|reading| RecordParts::of(&reading.record).ok());
+            let Some(first) = records.next() else { return Ok(()) };
+            if records.all(|other| (other.topic, other.properties) == (first.topic, first.properties)) {
+                visit(&first);
+            }
+            damage.start += first.record.len() as u64;
+        }
+    }
+}
+
 /// The records that `bytes`, which are at `at` of the log, may begin with. If one fits as it is, that is the only one. Otherwise they are
 /// all that fit with one bit flipped.
-pub(super) fn readings(bytes: &[u8], at: u64, checksum: Option<Checksum>) -> Vec<Reading> {
+fn readings(bytes: &[u8], at: u64, checksum: Option<Checksum>) -> Vec<Reading> {
     let fitting = |bytes: &[u8]| {
         let record = RecordParts::of(bytes).ok().filter(|record| record.physical_offset() == at as i64)?;
         // The first comparison is the quick one.

@@ -20,6 +20,15 @@ pub struct Fingerprint {
     crc: u32,
 }
 
+/// What [`MessageStore::follow_log_with_losses`] has come to.
+#[derive(Debug, Clone, Copy)]
+pub enum Followed<'r> {
+    /// A record that has passed all checks.
+    Intact(&'r RecordParts<'r>),
+    /// A damaged record, with the topic and the properties that it had. Its body must not be used.
+    Lost(&'r RecordParts<'r>),
+}
+
 impl MessageStore {
     /// From now on a read of a damaged message fails with [`StoreError::Repairing`] until it is repaired or [lost](Self::give_up), and
     /// `wake` is called when there is something to [examine](Self::examine_suspects). It must not block. With `None`, reads pass
@@ -43,22 +52,40 @@ impl MessageStore {
         max_bytes: u64,
         mut visit: impl FnMut(&RecordParts<'_>) -> bool,
     ) -> Result<i64, StoreError> {
+        self.follow_log_with_losses(from, max_bytes, |followed| match followed {
+            Followed::Intact(record) => visit(record),
+            Followed::Lost(_) => true,
+        })
+    }
+
+    /// The same for a state that assigns offsets of its own, and so has to know of the lost messages too.
+    pub fn follow_log_with_losses(
+        &self,
+        from: i64,
+        max_bytes: u64,
+        mut visit: impl FnMut(Followed<'_>) -> bool,
+    ) -> Result<i64, StoreError> {
         let (integrity, flushed) = (&self.history.integrity, self.flushed_physical_offset());
         // What is not flushed has not come from the disk.
         if from >= flushed {
-            return self.walk_log(from, max_bytes, visit);
+            return self.walk_log(from, max_bytes, |record| visit(Followed::Intact(record)));
         }
         let (mut checker, from) = (integrity.checker(), from.max(self.min_physical_offset()) as u64);
         let (mut at, mut goes_on) = (from, true);
         while goes_on && at < checker.log.end().min(from.saturating_add(max_bytes)) {
-            let seen = checker.with_record(at as i64, |record| (record.record.len() as u64, visit(record)))?;
+            let seen = checker
+                .with_record(at as i64, |record| (record.record.len() as u64, visit(Followed::Intact(record))))?;
             (at, goes_on) = match seen {
                 Some((size, goes_on)) => (at + size, goes_on),
                 None => match integrity.step(&mut checker, at)? {
                     Located::Intact(end) => (end, true),
                     Located::Damaged(..) if at > from => (at, false),
                     Located::Damaged(range, _) => {
-                        integrity.findings.meet_once(at as i64).map(|()| (range.end as u64, true))?
+                        integrity.findings.meet_once(at as i64)?;
+                        let mut goes_on = true;
+                        checker
+                            .read_remains(at..range.end as u64, |record| goes_on &= visit(Followed::Lost(record)))?;
+                        (range.end as u64, goes_on)
                     }
                 },
             };

@@ -14,7 +14,7 @@ use rocketmq_log::{LogError, LogReader};
 
 use super::check::written;
 use super::checksums::StoredChecksums;
-use super::remains::{Reading, flipped_record_len, readings, resembles_blank};
+use super::remains::{flipped_record_len, resembles_blank};
 use super::{Checker, Slots};
 use crate::StoreConfig;
 use crate::checkpoint::CheckpointValues;
@@ -207,14 +207,6 @@ impl<'a> StoredLog<'a> {
 
     fn largest_record_bytes(&self) -> u64 {
         self.config.max_message_bytes as u64 + OVERHEAD_BYTES
-    }
-
-    /// What the first record in some damage may have been.
-    pub(crate) fn readings(&self, checker: &mut Checker<'_>, damage: Range<u64>) -> Result<Vec<Reading>, LogError> {
-        let checksum = checker.slots.trusted_at(damage.start)?;
-        let len = (damage.end - damage.start).min(self.largest_record_bytes()) as usize;
-        let found = checker.log.with_bytes(damage.start, len, |bytes| readings(bytes, damage.start, checksum))?;
-        Ok(found.unwrap_or_default())
     }
 
     /// How many records there were in some damage. Without their checksums, as many as have room in it.

@@ -121,7 +121,7 @@ impl Scanner<'_> {
     fn pass_damage(&mut self, checker: &mut Checker<'_>, damage: Range<u64>) -> Result<(), StoreError> {
         let (queues, last, mut at) = (self.units.queues, self.scan.last, damage.start);
         while at < damage.end {
-            let readings = self.records.readings(checker, at..damage.end)?;
+            let readings = checker.readings(at..damage.end)?;
             let Some(end) = readings.first().map(|reading| at + reading.record.len() as u64) else {
                 let count = self.records.count_records(checker, at..damage.end)?;
                 self.scan.losses.add_unreadable(queues, at..damage.end, count)?;

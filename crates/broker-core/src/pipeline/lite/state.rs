@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use indexmap::IndexMap;
 use rocketmq_codec::message::RecordParts;
-use rocketmq_store::{LitePlace, MessageStore, StoreError};
+use rocketmq_store::{Followed, LitePlace, MessageStore, StoreError};
 use smol_str::SmolStr;
 
 use super::entry::{Entry, MAX_NAMES};
@@ -127,8 +127,13 @@ impl State {
     /// Applies the records that it lacks, at least up to `end` if the log has them.
     pub(super) fn apply_log(&mut self, store: &MessageStore, end: i64) -> Result<(), StoreError> {
         while let Some(from) = self.applied.filter(|from| *from < end.min(store.max_physical_offset())) {
-            let applied = store.follow_log(from, end.abs_diff(from), |record| {
-                self.apply_record(store, record);
+            let applied = store.follow_log_with_losses(from, end.abs_diff(from), |followed| {
+                match followed {
+                    Followed::Intact(record) => self.apply_record(store, record),
+                    // Its offset in its lite topic stays used.
+                    Followed::Lost(record) if LitePlace::of(record).is_some() => self.apply_record(store, record),
+                    Followed::Lost(_) => {}
+                }
                 true
             });
             self.applied = Some(applied?);
