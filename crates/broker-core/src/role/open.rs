@@ -82,6 +82,8 @@ pub(super) fn open_core(
     if !live_config.get().replication.is_enabled() {
         // Before the offsets of groups are compared with the queues. The first send repeats and reports a failure.
         let _ = store.reserve_lost_offsets();
+        // Nobody has a copy, so no service needs to wait for one.
+        store.damage().iter().try_for_each(|(damage, _)| store.give_up(damage))?;
     }
     // Nothing is deleted before it is known which messages wait.
     store.set_retention_guard(|_| Ok(true));

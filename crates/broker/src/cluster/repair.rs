@@ -166,6 +166,8 @@ impl<'n> Repairs<'n> {
             if self.cases.get(&damage).is_some_and(|case| case.due > now) {
                 continue;
             }
+            // A single broker gives up at its start what recovery has found.
+            let is_reported_lost = is_lost && self.cases.contains_key(&damage);
             let mut case = match self.cases.remove(&damage) {
                 Some(case) => case,
                 None => self.open_case(&damage, now)?,
@@ -182,8 +184,8 @@ impl<'n> Repairs<'n> {
                     core.writer.replicas.changed.notify_waiters();
                     continue;
                 }
-                _ if is_lost => {}
-                Ok(Outcome::Unknown) | Err(_) if now < case.found + PATIENCE => {}
+                _ if is_reported_lost => {}
+                Ok(Outcome::Unknown) | Err(_) if !is_lost && now < case.found + PATIENCE => {}
                 _ => {
                     core.store.give_up(&damage)?;
                     core.stats.health.report_loss(format!("no good copy was found of {}", case.description));
