@@ -1,5 +1,6 @@
 import type { Channel } from 'node:diagnostics_channel'
 import { tracingChannel } from 'node:diagnostics_channel'
+import { excerpt, withExcerpts } from './errors.js'
 import { isError } from './realm.js'
 
 /**
@@ -35,7 +36,8 @@ export function describeFault(error: Error, doing: string, failed: FailedMessage
   const fields = Object.entries(failed ?? {}).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${name === 'keys' ? JSON.stringify(value) : value}`
   )
-  return `${doing}: ${error.message}${fields.length === 0 ? '' : ` [${fields.join(', ')}]`}`
+  const details = fields.length === 0 ? '' : ` [${fields.map(excerpt).join(', ')}]`
+  return `${doing}: ${withExcerpts(String(error.message))}${details}`
 }
 
 /** A logger with pino's signature: structured fields, then the message. A winston logger is adapted automatically. */

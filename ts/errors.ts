@@ -81,7 +81,7 @@ export abstract class RocketMQError extends Error {
   readonly #outage: boolean
 
   constructor(message: string, details: ErrorDetails = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause })
+    super(withExcerpts(message), details.cause === undefined ? undefined : { cause: details.cause })
     this.clientErrorCode = details.clientErrorCode
     this.#outage = details.outage === true
     if (details.reason !== undefined) this.reason = details.reason
@@ -335,6 +335,44 @@ export function asRocketMQError(thrown: unknown): RocketMQError {
 export function doctorHint(topic?: string): string {
   const options = `-n <name server>${topic === undefined ? '' : ` -t ${topic}`}`
   return `; npx rocketmq-native doctor ${options} can diagnose it`
+}
+
+/** Enough for every valid name, and for a small JSON body. `crates/codec/src/excerpt.rs` has the same rule. */
+const INPUT_LENGTH = 300
+/** A longer run without white space is an input. An excerpt with the punctuation around it is shorter. */
+const WORD_LENGTH = 2 * INPUT_LENGTH
+/** Twice that of a server's remark, which an error may wrap. */
+const TEXT_LENGTH = 8_192
+
+/**
+ * An input as an error quotes it: whole up to 300 characters, and otherwise its beginning and its length. For a value
+ * that may be a secret, use {@link quoted}.
+ */
+export function excerpt(input: string): string {
+  // A JavaScript caller may have passed anything as a name.
+  const text = String(input)
+  return text.length <= INPUT_LENGTH ? text : `${prefix(text, INPUT_LENGTH)}… (${text.length} characters)`
+}
+
+/**
+ * The whole text of an error, with an {@link excerpt} for each overlong word, and cut after 8,192 characters.
+ *
+ * Every error of this package applies it, which covers inputs that a server or another library has quoted. It cannot
+ * tell where an input with white space ends, so code that quotes one calls `excerpt`, which keeps the cause behind it.
+ */
+export function withExcerpts(text: string): string {
+  if (text.length <= WORD_LENGTH) return text
+  let kept = ''
+  for (const [piece] of text.matchAll(/\s+|\S+/g)) {
+    kept += piece.length > WORD_LENGTH ? excerpt(piece) : piece
+    if (kept.length > TEXT_LENGTH) return `${prefix(kept, TEXT_LENGTH)}…`
+  }
+  return kept
+}
+
+/** It does not split a surrogate pair. */
+function prefix(text: string, length: number): string {
+  return text.slice(0, length).replace(/[\ud800-\udbff]$/, '')
 }
 
 /** Errors show only the start of a longer string, which may be a misplaced key, body or file. */

@@ -1,4 +1,4 @@
-import { ConfigError, quoted } from './errors.js'
+import { ConfigError, excerpt, quoted } from './errors.js'
 
 /**
  * Option tables. A table defines each option's type, default and range. The public type, the defaults and the
@@ -188,7 +188,7 @@ export function readOptions<Table extends object>(
   const values = given as Record<string, unknown>
   for (const key of Object.keys(values)) {
     if (!Object.hasOwn(entries, key)) {
-      throw new ConfigError(`${what} has no option ${key}${suggestion(key, Object.keys(entries))}`)
+      throw new ConfigError(`${what} has no option ${excerpt(key)}${suggestion(key, Object.keys(entries))}`)
     }
   }
   const result: Record<string, unknown> = {}

@@ -70,10 +70,9 @@ test('a late deletion stays, and spares only the messages of a topic that was ma
   assert.equal(events.filter(line => /topic \w+ was deleted on another broker/.test(line)).length, 1)
 
   await clock.advance('8d')
-  await admin.topics.create('Next')
-  await until('both forget the deletions that both have', async () => {
+  await until('both forget the deletions that both have, although no table changes', async () => {
     await clock.advance(100)
     const files = ['a', 'b'].map(name => readFileSync(join(directory.path, name, 'config', 'versions.json'), 'utf8'))
-    return files.every(text => text.includes('Next') && !/LongAgo|Idle|InFlight|Used/.test(text))
+    return files.every(text => text.includes('Recreated') && !/LongAgo|Idle|InFlight|Used/.test(text))
   })
 })

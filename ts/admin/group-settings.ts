@@ -1,5 +1,5 @@
 import { checkGroup } from '../client/validators.js'
-import { InvalidArgumentError, toError } from '../errors.js'
+import { InvalidArgumentError, excerpt, toError } from '../errors.js'
 import type { GroupLimits } from './group-limit-settings.js'
 import { limitsOf } from './group-limit-settings.js'
 import type { GroupTopicSettings } from './group-topic-settings.js'
@@ -93,7 +93,7 @@ export function givenGroupSettings(settings: GroupSettings): GroupSettings {
     const usual = (GROUP_DEFAULTS as Readonly<Record<string, unknown>>)[name]
     if (usual === undefined) {
       throw new InvalidArgumentError(
-        `unknown group setting ${name}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}, maxInFlight, rateLimit, topics, liteParent, liteMode`
+        `unknown group setting ${excerpt(name)}; valid settings are ${Object.keys(GROUP_DEFAULTS).join(', ')}, maxInFlight, rateLimit, topics, liteParent, liteMode`
       )
     }
     const fits = typeof usual === 'boolean' ? typeof value === 'boolean' : Number.isInteger(value)

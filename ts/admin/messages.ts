@@ -4,7 +4,7 @@ import { CM_RESULTS } from '../client/consumer-info.js'
 import { checkQueue, toTimestamp } from '../client/queue-queries.js'
 import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkSendTopic, checkTopic } from '../client/validators.js'
-import { InvalidArgumentError, quoted, toError } from '../errors.js'
+import { InvalidArgumentError, excerpt, quoted, toError } from '../errors.js'
 import { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { MessageInit } from '../message/message.js'
@@ -136,7 +136,9 @@ export class MessageAdmin {
     checkTopic(topic)
     const unknown = Object.keys(options).find(name => name !== 'group' && name !== 'signal')
     if (unknown !== undefined)
-      throw new InvalidArgumentError(`unknown option ${unknown} of status(); valid options are group and signal`)
+      throw new InvalidArgumentError(
+        `unknown option ${excerpt(unknown)} of status(); valid options are group and signal`
+      )
     if (options.group !== undefined) checkedGroup(options.group)
     const sources: StatusSources = {
       groups: this.#topics.groups.bind(this.#topics),

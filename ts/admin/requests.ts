@@ -8,6 +8,7 @@ import {
   NotSupportedError,
   ProtocolError,
   RouteError,
+  excerpt,
   quoted
 } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
@@ -261,7 +262,7 @@ export class AdminRequests {
     const lookUp = (): Promise<TopicRouteData | undefined> => nameServerApi.getTopicRoute(topic, limits)
     const route = await masters.withMasters(lookUp, found => found?.brokerDatas ?? [], limits)
     if (route !== undefined) return route
-    throw new RouteError(`topic ${topic} does not exist: the name servers have no route for it`, {
+    throw new RouteError(`topic ${excerpt(topic)} does not exist: the name servers have no route for it`, {
       clientErrorCode: ClientErrorCode.NOT_FOUND_TOPIC_EXCEPTION,
       reason: 'notFound'
     })

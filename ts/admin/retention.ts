@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { toTimestamp } from '../client/queue-queries.js'
 import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
-import { InvalidArgumentError, NotSupportedError, quoted } from '../errors.js'
+import { InvalidArgumentError, NotSupportedError, excerpt, quoted } from '../errors.js'
 import { compareText } from '../message/message-queue.js'
 import { DEAD_LETTER_PREFIX } from '../message/topics.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
@@ -198,7 +198,7 @@ export function purgeTime(options: PurgeOptions): number {
   )
   if (unknown !== undefined) {
     throw new InvalidArgumentError(
-      `unknown option ${unknown} of a purge; valid options are before, includeWaiting, dryRun and signal`
+      `unknown option ${excerpt(unknown)} of a purge; valid options are before, includeWaiting, dryRun and signal`
     )
   }
   if (options?.before === undefined) {

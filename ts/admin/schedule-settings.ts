@@ -1,5 +1,5 @@
 import { checkMessageContent, checkSendTopic } from '../client/validators.js'
-import { InvalidArgumentError, quoted } from '../errors.js'
+import { InvalidArgumentError, excerpt, quoted } from '../errors.js'
 import type { MessageInit } from '../message/message.js'
 import { Message } from '../message/message.js'
 import { MessageConst, userProperties } from '../message/properties.js'
@@ -82,7 +82,7 @@ function checkFields(what: string, given: object, names: readonly string[]): voi
   const [unknown] = Object.entries(given).find(([name, value]) => value !== undefined && !names.includes(name)) ?? []
   if (unknown === undefined) return
   throw new InvalidArgumentError(
-    `${what} cannot have the field ${unknown}, only ${names.join(', ')}${suggestion(unknown, names)}`
+    `${what} cannot have the field ${excerpt(unknown)}, only ${names.join(', ')}${suggestion(unknown, names)}`
   )
 }
 

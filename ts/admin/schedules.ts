@@ -1,4 +1,4 @@
-import { InvalidArgumentError, NotSupportedError, RouteError, quoted } from '../errors.js'
+import { InvalidArgumentError, NotSupportedError, RouteError, excerpt, quoted } from '../errors.js'
 import { compareText } from '../message/message-queue.js'
 import { RequestCode } from '../remoting/request-code.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts } from './requests.js'
@@ -141,7 +141,7 @@ export class ScheduleAdmin {
   async #setPaused(name: string, paused: boolean, options: ScheduleCallOptions): Promise<void> {
     const survey = await this.#find(name, options)
     const entry = decisive(survey)
-    if (entry === undefined) throw new RouteError(`schedule ${name} does not exist`, { reason: 'notFound' })
+    if (entry === undefined) throw new RouteError(`schedule ${excerpt(name)} does not exist`, { reason: 'notFound' })
     if (!isFiring(entry)) throw new RouteError(`schedule ${name} cannot be changed: ${entry.info.problem}`)
     for (const { broker } of survey.entries)
       await this.#requests.invokeMaster(broker, RequestCode.PAUSE_SCHEDULE, { fields: { name, paused } }, options)

@@ -1,5 +1,5 @@
 import { checkNotSystemTopic, checkTopic } from '../client/validators.js'
-import { InvalidArgumentError, quoted } from '../errors.js'
+import { InvalidArgumentError, excerpt, quoted } from '../errors.js'
 import { PermName } from '../route/topic-route-data.js'
 import type { ResponseBody } from './response-body.js'
 
@@ -112,7 +112,9 @@ function givenTopicSettings({ topic, topicSysFlag }: TopicConfig, settings: Topi
   const entries = Object.entries(settings).filter(([name, value]) => value !== undefined && value !== fixed.get(name))
   const unknown = entries.find(([name]) => !SETTINGS.includes(name))?.[0]
   if (unknown !== undefined) {
-    throw new InvalidArgumentError(`unknown topic setting ${unknown}; valid settings are ${SETTINGS.join(', ')}`)
+    throw new InvalidArgumentError(
+      `unknown topic setting ${excerpt(unknown)}; valid settings are ${SETTINGS.join(', ')}`
+    )
   }
   return Object.fromEntries(entries)
 }

@@ -1,4 +1,4 @@
-import { ProtocolError, toError } from '../errors.js'
+import { ProtocolError, excerpt, toError } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand, RemotingResponse } from '../remoting/types.js'
 import { encodeQueueTable, parseOffsetTable } from '../route/queue-table.js'
@@ -97,7 +97,7 @@ function readOffsets(body: string): QueueOffset[] {
   const offsets = parseOffsetTable(body)
   if (offsets !== undefined) return offsets.map(([mq, offset]) => ({ mq, offset }))
   throw new ProtocolError(
-    `no offset was reset: the body of the request holds no offset table, but ${JSON.stringify(body.slice(0, 100))}; reset the ` +
+    `no offset was reset: the body of the request holds no offset table, but ${JSON.stringify(excerpt(body))}; reset the ` +
       'offsets again (mqadmin resetOffsetByTime)'
   )
 }

@@ -267,17 +267,25 @@ impl AccessControl {
         users.differences.extend(kept.map(|(name, versions)| (name.clone(), versions.clone())));
         imported.extend(file.imported.iter().filter(|name| !scope.contains(name)).cloned());
         self.nodes.complete(&mut users);
-        let encoded = encode(&users, &imported);
-        if !file.is_outdated && encoded == encode(&before, &file.imported) {
+        if !file.is_outdated && imported == file.imported && encode_part(&users, &scope) == encode_part(&before, &scope)
+        {
             return Ok(false);
         }
         // The master has it on disk, and a disk that fails or hangs here must not hold up a revocation.
         (file.imported, file.is_outdated) = (imported, true);
         self.publish(users);
-        file.write(&encoded)?;
+        file.write(&encode(&self.shared.load(), &file.imported))?;
         file.is_outdated = false;
         Ok(true)
     }
+}
+
+/// The users in `scope`, for a comparison whose cost does not grow with the others.
+fn encode_part(users: &Users, scope: &Scope) -> Vec<u8> {
+    let mut part = users.clone();
+    part.by_name.retain(|name, _| scope.contains(name));
+    part.differences.retain(|name, _| scope.contains(name));
+    encode(&part, &BTreeSet::new())
 }
 
 fn keyed_digest(pair: &User, hash: &[u8]) -> String {

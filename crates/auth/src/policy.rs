@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use rocketmq_codec::body::{PolicyEntryInfo, PolicyInfo};
+use rocketmq_codec::excerpt;
 
 use crate::resource::{Actions, Pattern, Resource};
 use crate::text_file::by_name;
@@ -20,7 +21,7 @@ impl PolicyType {
     pub(crate) fn parse(text: Option<&str>) -> Result<Self, String> {
         let text = text.unwrap_or_default();
         by_name(&[("", Self::Custom), ("Custom", Self::Custom), ("Default", Self::Default)], text)
-            .ok_or_else(|| format!("{text:?} is not a policy type: use Custom or Default"))
+            .ok_or_else(|| format!("{text:?} is not a policy type: use Custom or Default", text = excerpt(text)))
     }
 }
 

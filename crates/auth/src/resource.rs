@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use rocketmq_codec::excerpt;
+
 use crate::text_file::by_name;
 
 /// A set of actions. In a request, any one of them is enough.
@@ -113,7 +115,7 @@ impl<'a> Resource<'a> {
 
 impl fmt::Display for Resource<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}:{:.255}", self.kind, self.name)
+        write!(f, "{:?}:{}", self.kind, excerpt(self.name))
     }
 }
 
@@ -142,8 +144,7 @@ impl Pattern {
         });
         parsed.ok_or_else(|| {
             format!(
-                "{text:?} is not a resource: use Topic:name, Group:name or Cluster:name, which may end in *, or * alone"
-            )
+                "{text:?} is not a resource: use Topic:name, Group:name or Cluster:name, which may end in *, or * alone", text = excerpt(text))
         })
     }
 

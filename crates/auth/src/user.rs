@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use rocketmq_codec::body::{AclInfo, Secret, UserInfo};
-use rocketmq_codec::{Refusal, Signer, response_code};
+use rocketmq_codec::{Refusal, Signer, excerpt, response_code};
 
 use crate::config::{AclConfig, Credentials};
 use crate::differences::Versions;
@@ -252,9 +252,9 @@ impl Users {
     pub fn subject(&self, subject: &str) -> Result<&Arc<User>, String> {
         match subject.split_once(':') {
             Some((kind, name)) if kind.eq_ignore_ascii_case("User") => {
-                self.get(name).ok_or_else(|| format!("User:{name:.255} does not exist"))
+                self.get(name).ok_or_else(|| format!("User:{} does not exist", excerpt(name)))
             }
-            _ => Err(format!("\"{subject:.255}\" is not a subject: use User:name")),
+            _ => Err(format!("\"{}\" is not a subject: use User:name", excerpt(subject))),
         }
     }
 

@@ -13,9 +13,9 @@ use rocketmq_store::{EpochFile, Expiry, MessageStore, RunFile};
 use crate::clients::Clients;
 use crate::config::BrokerConfig;
 use crate::group::Groups;
+use crate::lanes::Lanes;
 use crate::meta::Meta;
 use crate::meta::advertised::Advertised;
-use crate::pipeline::backlog_readers::BacklogReaders;
 use crate::pipeline::cluster_clock::ClusterClock;
 use crate::pipeline::parsed_properties::BrokerProperties;
 use crate::pipeline::throttle::Throttle;
@@ -62,7 +62,8 @@ pub struct Core {
     pub(crate) ledger: Ledger,
     pub(crate) scheduler: Scheduler,
     pub(crate) groups: Groups,
-    pub(crate) backlog_readers: Arc<BacklogReaders>,
+    /// The threads for work that leaves the event loops.
+    pub(crate) lanes: Lanes,
     pub(crate) broker_properties: ArcSwap<BrokerProperties>,
     pub(crate) unique_ids: UniqueIdGenerator,
     pub(crate) started_ms: i64,

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use rocketmq_codec::excerpt;
 use rocketmq_codec::message::RetryKind;
 
 /// Prefix of a group's retry topic.
@@ -179,7 +180,7 @@ pub fn validate_lite_topic(name: &str) -> Result<(), String> {
     }
     Err(format!(
         "a lite topic is named by 1 to {LITE_TOPIC_MAX_LENGTH} letters, digits, - and _, not {:?}",
-        format!("{name:.80}")
+        excerpt(name)
     ))
 }
 
@@ -199,7 +200,8 @@ pub fn validate_topic(topic: &str) -> Result<(), String> {
     }
     if has_illegal_characters(topic) {
         return Err(format!(
-            "The specified topic: {topic}, contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$"
+            "The specified topic: {topic}, contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$",
+            topic = excerpt(topic)
         ));
     }
     if topic.starts_with(RETRY_GROUP_TOPIC_PREFIX) || topic.starts_with(DLQ_GROUP_TOPIC_PREFIX) {
@@ -222,7 +224,8 @@ pub fn validate_group(group: &str) -> Result<(), String> {
     }
     if has_illegal_characters(group) {
         return Err(format!(
-            "The specified group: {group}, contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$"
+            "The specified group: {group}, contains illegal characters, allowing only ^[%|a-zA-Z0-9_-]+$",
+            group = excerpt(group)
         ));
     }
     if group.len() > GROUP_MAX_LENGTH {

@@ -3,6 +3,7 @@
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::SubscriptionData;
+use rocketmq_codec::excerpt;
 use rocketmq_codec::message::{RecordParts, properties};
 use rocketmq_filter::Expression;
 use rocketmq_store::{MessageFilter, TagFilter};
@@ -73,7 +74,9 @@ impl Subscription {
             }),
             _ => SubscriptionData::by_tags(topic, expression, 0),
         };
-        let subscription = parsed.map(Self::new).ok_or_else(|| format!("{expression:?} names no tag"))?;
+        let subscription = parsed
+            .map(Self::new)
+            .ok_or_else(|| format!("{expression:?} names no tag", expression = excerpt(expression)))?;
         match subscription.filter {
             Err(error) => Err(error),
             Ok(_) => Ok(subscription),
@@ -102,7 +105,7 @@ fn filter_of(data: &SubscriptionData) -> Result<Option<Filter>, String> {
         SQL92 => {
             Expression::parse(&data.sub_string).map(Filter::Properties).map(Some).map_err(|error| error.to_string())
         }
-        other => Err(format!("there are no filters of type {other}, only TAG and {SQL92}")),
+        other => Err(format!("there are no filters of type {other}, only TAG and {SQL92}", other = excerpt(other))),
     }
 }
 

@@ -14,6 +14,7 @@ use rocketmq_broker_core::meta::cluster::TakeOver;
 use rocketmq_broker_core::meta::routes::{RouteRequests, RouteUpdates};
 use rocketmq_broker_core::metrics::tables::unserved_static_topics;
 use rocketmq_broker_core::ops::admin::cluster::{note_take_over, set_awaited};
+use rocketmq_broker_core::ops::offload::changes_made;
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clocks, Fs, sleep};
@@ -193,7 +194,13 @@ impl Broker {
             tasks.spawn("cluster state", Arc::clone(&state).run(node_client));
             tasks.spawn("admission", Arc::clone(&state).open_after_patience());
         }
-        let registrar = Registrar::new(Arc::clone(&parts.meta), Arc::clone(&client), Arc::clone(&clock), advertised);
+        let registrar = Registrar::new(
+            Arc::clone(core),
+            Arc::clone(&parts.meta),
+            Arc::clone(&client),
+            Arc::clone(&clock),
+            advertised,
+        );
         let node = Arc::new(Node {
             runtime: Arc::clone(&runtime),
             core: parts,
@@ -315,8 +322,12 @@ impl Broker {
         let resigned = self.withdraw(Replication::stop).await;
         let name_servers_told = self.registrar.unregister_all().await;
         let held_pulls_answered = self.runtime.end_held_requests();
+        let responded = async {
+            changes_made(self.runtime.core()).await;
+            tokio::join!(self.runtime.drained(), self.front.master.drained())
+        };
         tokio::select! {
-            _ = async { tokio::join!(self.runtime.drained(), self.front.master.drained()) } => {}
+            _ = responded => {}
             () = sleep(&core.connection_clock, STOP_GRACE) => {}
         }
         let mut connections_closed = match &self.grpc {
@@ -326,7 +337,7 @@ impl Broker {
         for server in &self.servers {
             connections_closed += server.shutdown(STOP_GRACE, &core.connection_clock).await;
         }
-        self.front.user_changes.drained().await;
+        changes_made(self.runtime.core()).await;
         self.front.refused_oneways.report_counts();
         self.close().await?;
         resigned?;

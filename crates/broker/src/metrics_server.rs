@@ -11,11 +11,12 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::prometheus::metrics_page;
+use rocketmq_broker_core::ops::offload::{self, Lane};
+use rocketmq_codec::Refusal;
 use rocketmq_env::sleep;
 use rocketmq_remoting::Client;
-use rocketmq_remoting::task::{spawn, spawn_blocking};
+use rocketmq_remoting::task::spawn;
 use tokio::sync::Semaphore;
-use tokio::task::JoinError;
 
 use crate::cluster::survey::{node_readiness, survey_node};
 use crate::listener::Listener;
@@ -65,13 +66,14 @@ async fn respond(
     client: Weak<Client>,
     certificates: Certificates,
     request: Request<Incoming>,
-) -> Result<Response<String>, JoinError> {
+) -> Result<Response<String>, Refusal> {
     let (status, body) = match (request.method(), request.uri().path()) {
         (&Method::GET, "/metrics") => {
             let brokers = survey_node(&core, &client).await;
             certificates.reload().await;
             // With many topics it takes too long for an event loop.
-            (StatusCode::OK, spawn_blocking(move || metrics_page(&brokers, &certificates.expiries())).await?)
+            let page = move || metrics_page(&brokers, &certificates.expiries());
+            (StatusCode::OK, offload::run(&core, Lane::Queries, None, page).await?)
         }
         (&Method::GET, "/ready") => match node_readiness(&core, &client).await {
             Ok(()) => (StatusCode::OK, "ready\n".to_owned()),

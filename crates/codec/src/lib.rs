@@ -12,6 +12,7 @@ pub mod body;
 mod bytes;
 mod codes;
 pub mod compression;
+mod excerpt;
 mod frame;
 pub mod header;
 pub mod json;
@@ -21,6 +22,7 @@ mod refusal;
 
 pub use bytes::{i32_at, i64_at};
 pub use codes::{language_code, request_code, response_code};
+pub use excerpt::{excerpt, with_excerpts};
 pub use frame::{
     Command, ExtFields, FLAG_ONEWAY, FLAG_PARTIAL, FLAG_RESPONSE, FrameError, FrameWriter, Head, MAX_FRAME_BYTES,
     SerializeType, Signer, VERSION, frame_length,

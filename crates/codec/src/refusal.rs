@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::{FrameWriter, Head, SerializeType, response_code};
+use crate::{FrameWriter, Head, SerializeType, response_code, with_excerpts};
 
 /// Why a request was refused, where code has to decide by that and the response code does not tell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,9 +53,9 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// A refusal with that code and remark.
+    /// A refusal with that code and remark. The remark keeps only [the beginning](with_excerpts) of a large input.
     pub fn new(code: i32, remark: impl Into<String>) -> Self {
-        Self { code, remark: remark.into(), cause: None, forbidden_type: None }
+        Self { code, remark: with_excerpts(remark.into()), cause: None, forbidden_type: None }
     }
 
     /// The same refusal with a cause.

@@ -25,8 +25,6 @@ pub(crate) const MAX_BODY_BYTES: usize = 1024 * 1024;
 pub(crate) const MAX_NAMESPACE_BYTES: usize = 2 * 1024 * 1024;
 /// KV namespaces.
 pub(crate) const MAX_NAMESPACES: usize = 1_000;
-/// Requests of one connection that are served before the others get their turn. Some scan all topics.
-pub(crate) const REQUESTS_PER_TURN: usize = 4;
 
 pub(crate) fn check(what: &str, count: usize, limit: usize) -> Handled {
     if count <= limit {

@@ -6,18 +6,19 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
 use rocketmq_auth::Party;
-use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, MASTER_ID, TopicRouteData};
+use rocketmq_codec::body::{BrokerMemberGroup, DataVersion, MASTER_ID, TopicList, TopicRouteData};
 use rocketmq_codec::header::{
     BrokerHeartbeatRequestHeader, DeleteTopicFromNamesrvRequestHeader, GetRouteInfoRequestHeader,
     GetTopicsByClusterRequestHeader, QueryDataVersionRequestHeader, QueryDataVersionResponseHeader,
     UnRegisterBrokerRequestHeader,
 };
-use rocketmq_codec::{Command, json, language_code, request_code, response_code};
+use rocketmq_codec::{Command, excerpt, json, language_code, request_code, response_code};
 use rocketmq_controller::{Controller, RAFT_REQUEST};
 use rocketmq_env::Clock;
 use rocketmq_remoting::reply::{
     Handled, Refusal, field, header, json_body, respond, succeed, succeed_empty, succeed_with_body, succeed_with_json,
 };
+use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_remoting::{Acceptance, Burst, Connection, Identity, Service};
 use serde::Serialize;
 use tokio::sync::{Mutex, Semaphore};
@@ -34,6 +35,8 @@ const VERSION_STRICT_JSON: i32 = 401;
 const TELL_WHEN_KNOWN: &str = "tellWhenKnown";
 /// Apache's hint after the remark of an unknown topic (`common/help/FAQUrl.java`).
 const SUGGEST_TODO: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
+/// Their responses take too long for an event loop, which the name server may share with a broker.
+const TOPIC_LISTS: [i32; 2] = [request_code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, request_code::GET_TOPICS_BY_CLUSTER];
 
 /// `GetBrokerMemberGroupResponseBody.java`.
 #[derive(Serialize)]
@@ -52,6 +55,8 @@ pub(crate) struct NameServerService {
     pub(crate) tables: RwLock<RouteTables>,
     /// Held while a large registration is decoded.
     pub(crate) decoding: Arc<Mutex<()>>,
+    /// Held while a list of topics is made.
+    listing: Mutex<()>,
     /// A permit for each byte of the registrations that wait for it.
     pub(crate) queued_bytes: Arc<Semaphore>,
     pub(crate) this: Weak<Self>,
@@ -61,15 +66,21 @@ impl Service for NameServerService {
     type Session = ();
 
     fn serve(&self, connection: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
-        for _ in 0..limits::REQUESTS_PER_TURN {
-            let Some(request) = burst.next_command() else { return };
+        while let Some(request) = burst.next_command() {
             if request.is_response() {
                 continue;
             }
+            if TOPIC_LISTS.contains(&request.code)
+                && let Some(service) = self.this.upgrade()
+            {
+                burst.wait_for(service.list_topics(Arc::clone(connection), burst.last_frame().to_vec()));
+                return;
+            }
             // The client has got the refusal, if there is one.
             let _ = respond(&request, burst.reply, |out| self.process(connection, &request, out));
+            // The rarer lists scan all topics.
+            burst.pause_if_turn_is_over();
         }
-        burst.pause();
     }
 
     fn sender(&self, connection: &Connection, request: &Command<'_>) -> Option<(Party, IpAddr)> {
@@ -111,6 +122,7 @@ impl NameServerService {
             clock,
             tables: RwLock::default(),
             decoding: Arc::default(),
+            listing: Mutex::default(),
             queued_bytes: Arc::new(Semaphore::new(limits::MAX_QUEUED_BYTES)),
             this: Weak::clone(this),
         })
@@ -120,6 +132,22 @@ impl NameServerService {
     pub(crate) fn scan_not_active_broker(&self) {
         for connection in self.tables.write().expire(self.clock.running_time()) {
             connection.close("no registration for too long");
+        }
+    }
+
+    /// Serves the request in `frame` on another thread, one at a time. Its connection waits, so it has at most one.
+    async fn list_topics(self: Arc<Self>, from: Arc<Connection>, frame: Vec<u8>) {
+        let _turn = self.listing.lock().await;
+        let (service, connection) = (Arc::clone(&self), Arc::clone(&from));
+        let serve = move || {
+            let Ok(request) = Command::decode(&frame) else { return };
+            let mut response = Vec::new();
+            // A refusal is in the response.
+            let _ = respond(&request, &mut response, |out| service.process(&connection, &request, out));
+            connection.send(&response);
+        };
+        if spawn_blocking(serve).await.is_err() {
+            from.close("a request has failed on another thread");
         }
     }
 
@@ -143,12 +171,14 @@ impl NameServerService {
             }
             request_code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER => {
                 enabled(self.kept.settings().enable_all_topic_list)?;
-                succeed_with_json(request, out, &self.tables.read().all_topics())
+                let topics = self.tables.read().all_topics();
+                succeed_with_topics(request, out, topics)
             }
             request_code::GET_TOPICS_BY_CLUSTER => {
                 enabled(self.kept.settings().enable_topic_list)?;
                 let header: GetTopicsByClusterRequestHeader<'_> = header(request)?;
-                succeed_with_json(request, out, &self.tables.read().topics_of_cluster(&header.cluster))
+                let topics = self.tables.read().topics_of_cluster(&header.cluster);
+                succeed_with_topics(request, out, topics)
             }
             request_code::GET_SYSTEM_TOPIC_LIST_FROM_NS => {
                 succeed_with_json(request, out, &self.tables.read().system_topics())
@@ -176,7 +206,8 @@ impl NameServerService {
     fn get_route_info_by_topic(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let header: GetRouteInfoRequestHeader<'_> = header(request)?;
         let Some(mut route) = self.route_or_wait(&header.topic, from, request) else {
-            let remark = format!("No topic route info in name server for the topic: {}{SUGGEST_TODO}", header.topic);
+            let remark =
+                format!("No topic route info in name server for the topic: {}{SUGGEST_TODO}", excerpt(&header.topic));
             return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
         };
         let mut is_doubtful = false;
@@ -326,4 +357,9 @@ fn optional_body<T: serde::de::DeserializeOwned>(request: &Command<'_>) -> Resul
 
 fn enabled(enabled: bool) -> Handled {
     if enabled { Ok(()) } else { Err(Refusal::system_error("disable")) }
+}
+
+/// Call it without the lock of the tables: sorting and encoding take longest.
+fn succeed_with_topics(request: &Command<'_>, out: &mut Vec<u8>, topics: Vec<String>) -> Handled {
+    succeed_with_json(request, out, &TopicList { broker_addr: None, topic_list: topics.into_iter().collect() })
 }

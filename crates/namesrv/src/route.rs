@@ -354,8 +354,8 @@ impl RouteTables {
     }
 
     /// All topics (206).
-    pub(crate) fn all_topics(&self) -> TopicList {
-        TopicList { broker_addr: None, topic_list: self.topics.keys().cloned().collect() }
+    pub(crate) fn all_topics(&self) -> Vec<String> {
+        self.topics.keys().cloned().collect()
     }
 
     /// Topics for which `is_meant(unit, unit_sub)` holds, by the flags of the first broker that has them
@@ -375,13 +375,13 @@ impl RouteTables {
     }
 
     /// Topics with queues on a broker of the cluster (224); none for an unknown cluster.
-    pub(crate) fn topics_of_cluster(&self, cluster: &str) -> TopicList {
+    pub(crate) fn topics_of_cluster(&self, cluster: &str) -> Vec<String> {
         let brokers = self.clusters.get(cluster);
         let has_queues = |queues: &BTreeMap<String, QueueData>| {
             brokers.is_some_and(|brokers| queues.keys().any(|name| brokers.contains(name)))
         };
         let topics = self.topics.iter().filter(|(_, queues)| has_queues(queues)).map(|(topic, _)| topic.clone());
-        TopicList { broker_addr: None, topic_list: topics.collect() }
+        topics.collect()
     }
 
     /// Names of clusters and brokers, which are topics too, and one broker's address (304).

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use napi::{Error, Status};
+use rocketmq_codec::with_excerpts;
 
 /// An error with all its causes in one line.
 pub fn failure(error: &dyn std::error::Error) -> Error {
@@ -21,5 +22,5 @@ fn with_status(status: Status, error: &dyn std::error::Error) -> Error {
         let _ = write!(text, ": {cause}");
         source = cause.source();
     }
-    Error::new(status, text)
+    Error::new(status, with_excerpts(text))
 }

@@ -7,6 +7,8 @@ use napi::bindgen_prelude::Function;
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Result, Status};
 use napi_derive::napi;
+use rocketmq_codec::with_excerpts;
+use serde_json::{Map, Value};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
@@ -20,13 +22,29 @@ struct Lines(ThreadsafeFunction<String, (), String, Status, false, true, MAX_QUE
 /// The formatter writes each event with one call.
 impl io::Write for &Lines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.call(String::from_utf8_lossy(line).trim_end().to_owned(), ThreadsafeFunctionCallMode::NonBlocking);
+        self.0.call(shortened(String::from_utf8_lossy(line).trim_end()), ThreadsafeFunctionCallMode::NonBlocking);
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// The line with only the beginning of each large input in its fields.
+fn shortened(line: &str) -> String {
+    /// A line up to this size is passed on without being parsed.
+    const SHORT_LINE_BYTES: usize = 1_024;
+    if line.len() <= SHORT_LINE_BYTES {
+        return line.to_owned();
+    }
+    let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else { return line.to_owned() };
+    for value in fields.values_mut() {
+        if let Value::String(text) = value {
+            *text = with_excerpts(std::mem::take(text));
+        }
+    }
+    Value::Object(fields).to_string()
 }
 
 /// Passes what the servers of this process log at `level` or above to `on_line`, as JSON objects. Can be called once.

@@ -13,6 +13,7 @@ use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_auth::{AuditKind, AuditLine, SecurityConfig};
 use rocketmq_broker::{Broker, BrokerConfigFile, BrokerRole, EventSink, Placement, ShutdownSummary};
+use rocketmq_codec::with_excerpts;
 use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Clocks, OsFs};
 use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServer, NameServerConfig};
@@ -209,7 +210,7 @@ impl Task for StartNameServer {
         let threads = ServerThreads::start()?;
         let clock = Arc::clone(&threads.real_time);
         let events = Arc::new(self.events.take().ok_or_else(stopped)?);
-        let report = move |line| _ = events.call(line, ThreadsafeFunctionCallMode::NonBlocking);
+        let report = move |line| _ = events.call(with_excerpts(line), ThreadsafeFunctionCallMode::NonBlocking);
         let report_audit = report.clone();
         let on_event = EventListener::new(move |event: Event| {
             match &event {
@@ -506,7 +507,7 @@ impl Task for StartBroker {
             BrokerConfigFile::parse(&self.conf).map_err(|error| failure(&error))?;
         if let Some(events) = self.events.take() {
             config.events = EventSink::new(move |event| {
-                events.call(event.to_string(), ThreadsafeFunctionCallMode::NonBlocking);
+                events.call(with_excerpts(event.to_string()), ThreadsafeFunctionCallMode::NonBlocking);
             });
         }
         if let Some(placement) = self.placement.take() {

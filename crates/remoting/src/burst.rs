@@ -1,6 +1,7 @@
 //! The complete frames of one read.
 
 use std::pin::Pin;
+use std::time::Instant;
 
 use rocketmq_codec::{Command, FrameError, frame_length};
 use rocketmq_env::Sleep;
@@ -15,6 +16,8 @@ pub struct Burst<'a> {
     last: usize,
     max_frame_bytes: usize,
     max_reply_bytes: usize,
+    /// When the connection has used up its turn on the event loop.
+    turn_ends: Instant,
     is_paused: bool,
     deferral: Option<Deferral>,
     error: Option<FrameError>,
@@ -23,9 +26,15 @@ pub struct Burst<'a> {
 }
 
 impl<'a> Burst<'a> {
-    pub(crate) fn new(bytes: &'a [u8], max_frame_bytes: usize, max_reply_bytes: usize, reply: &'a mut Vec<u8>) -> Self {
+    pub(crate) fn new(
+        bytes: &'a [u8],
+        max_frame_bytes: usize,
+        max_reply_bytes: usize,
+        turn_ends: Instant,
+        reply: &'a mut Vec<u8>,
+    ) -> Self {
         let (consumed, last, is_paused, deferral, error) = Default::default();
-        Self { bytes, consumed, last, max_frame_bytes, max_reply_bytes, is_paused, deferral, error, reply }
+        Self { bytes, consumed, last, max_frame_bytes, max_reply_bytes, turn_ends, is_paused, deferral, error, reply }
     }
 
     /// The next complete frame, or `None` when the rest has not arrived yet or is malformed (the connection then ends
@@ -57,6 +66,12 @@ impl<'a> Burst<'a> {
     /// Ends this burst. The remaining frames come in another one, after the other connections had their turn.
     pub fn pause(&mut self) {
         self.is_paused = true;
+    }
+
+    /// As [`pause`](Self::pause), if the connection has used up its turn. This reads the clock, so it is for after a
+    /// request that may cost more than its bytes suggest. The end of every burst has the same check.
+    pub fn pause_if_turn_is_over(&mut self) {
+        self.is_paused |= Instant::now() >= self.turn_ends;
     }
 
     /// As [`pause`](Self::pause), and the last command comes again.

@@ -1,6 +1,6 @@
 /** Brings a cluster to what a declaration says, and describes one in that form. */
 import { isDeepStrictEqual } from 'node:util'
-import { InvalidArgumentError, RocketMQError, hasCause } from '../../errors.js'
+import { InvalidArgumentError, RocketMQError, excerpt, hasCause } from '../../errors.js'
 import { suggestion } from '../../options.js'
 import type { AccessChange } from '../access.js'
 import { whileMasterMoves } from '../moving-master.js'
@@ -105,7 +105,7 @@ function inStages<T extends { readonly entry: Entry }>(plans: readonly T[]): T[]
 function checkOptions(options: ApplyOptions<AnyKind>): void {
   const unknown = Object.keys(options).find(name => !OPTIONS.includes(name))
   if (unknown !== undefined)
-    throw new InvalidArgumentError(`apply() has no option ${unknown}${suggestion(unknown, OPTIONS)}`)
+    throw new InvalidArgumentError(`apply() has no option ${excerpt(unknown)}${suggestion(unknown, OPTIONS)}`)
   for (const name of ['dryRun', 'allowDeletions'] as const) {
     if (typeof (options[name] ?? false) !== 'boolean') throw new InvalidArgumentError(`${name} must be true or false`)
   }

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { InvalidArgumentError } from '../../errors.js'
+import { InvalidArgumentError, excerpt } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { ListenerContext, timeoutOf } from './call-signals.js'
 
@@ -78,9 +78,7 @@ export function acknowledgedBy(status: string, context: ConsumeConcurrentlyConte
  */
 export function invalid(what: string, expected: string, given: unknown): InvalidArgumentError {
   const text = Object(given) === given ? Object.prototype.toString.call(given) : inspect(given)
-  return new InvalidArgumentError(
-    `${what} must be ${expected}, not ${text.slice(0, 100)}; the messages count as failed`
-  )
+  return new InvalidArgumentError(`${what} must be ${expected}, not ${excerpt(text)}; the messages count as failed`)
 }
 
 /** The reason for a failure that a listener signalled by its result. */

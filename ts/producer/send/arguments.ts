@@ -1,5 +1,5 @@
 import { checkedSignal } from '../../abort-listeners.js'
-import { InvalidArgumentError, quoted } from '../../errors.js'
+import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { MAX_TIMER_MS, suggestion } from '../../options.js'
 import type { ResultListener } from '../../client/send/types.js'
@@ -105,7 +105,7 @@ export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs'
       const advice =
         suggestion(name, ['timeoutMs', 'signal']) ||
         '; it has only timeoutMs and signal, and the rest belongs in the message'
-      throw new InvalidArgumentError(`a send has no option ${name}${advice}`)
+      throw new InvalidArgumentError(`a send has no option ${excerpt(name)}${advice}`)
     }
   }
   const { timeoutMs } = options

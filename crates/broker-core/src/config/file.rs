@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use rocketmq_codec::excerpt;
 use rocketmq_codec::properties::{PropertiesError, Property, nearest, parse_properties};
 
 use super::apache_keys::APACHE_KEYS;
@@ -30,7 +31,7 @@ pub enum ConfigError {
         what: &'static str,
     },
     /// The value has the wrong type for the key.
-    #[error("{key}={value}: {expected} expected{}", if value.contains('#') { "; a comment needs a line of its own" } else { "" })]
+    #[error("{key}={}: {expected} expected{}", excerpt(value), if value.contains('#') { "; a comment needs a line of its own" } else { "" })]
     BadValue {
         /// Line, from 1.
         line: usize,
@@ -216,8 +217,8 @@ pub(crate) fn without_effect(key: &str) -> String {
         format!("{key}{NO_EFFECT}")
     } else {
         match nearest(key, APACHE_KEYS.split(' ')) {
-            Some(name) => format!("{key}: no such setting; did you mean {name}?"),
-            None => format!("{key}: no such setting"),
+            Some(name) => format!("{key}: no such setting; did you mean {name}?", key = excerpt(key)),
+            None => format!("{key}: no such setting", key = excerpt(key)),
         }
     }
 }

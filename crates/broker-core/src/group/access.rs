@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_codec::body::{SubscriptionGroupConfig, perm};
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 
 use super::Groups;
 use crate::meta::topic::Topic;
@@ -33,7 +33,7 @@ impl Groups {
             return Err(no_permission(remark, forbidden_type::BROKER));
         }
         let config = meta.groups.find(group).ok_or_else(|| {
-            let remark = format!("subscription group [{group}] does not exist, {SUGGEST_TODO}");
+            let remark = format!("subscription group [{group}] does not exist, {SUGGEST_TODO}", group = excerpt(group));
             Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark)
         })?;
         if !config.consume_enable {

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use rocketmq_codec::excerpt;
+
 use super::group_limits::{self, GroupLimits};
 use super::retention::{self, RESERVE_TIME, RETENTION_MS};
 use super::{deduplication, group_topics, lite};
@@ -35,10 +37,12 @@ pub fn parse(text: &str) -> Result<Attributes, String> {
     for change in text.split(',').filter(|change| !change.is_empty()) {
         let (key, value) = match change.split_once('=') {
             Some((key, _)) if !key.contains('+') => {
-                return Err(format!("add/alter attribute format is wrong: {key}"));
+                return Err(format!("add/alter attribute format is wrong: {key}", key = excerpt(key)));
             }
             Some((key, value)) => (key, value),
-            None if !change.contains('-') => return Err(format!("delete attribute format is wrong: {change}")),
+            None if !change.contains('-') => {
+                return Err(format!("delete attribute format is wrong: {change}", change = excerpt(change)));
+            }
             None => (change, ""),
         };
         if attributes.insert(key.to_owned(), value.to_owned()).is_some() {
@@ -105,7 +109,7 @@ fn alter(
             }
             verify(key, None, is_new)?;
         } else {
-            return Err(format!("wrong format key: {key}"));
+            return Err(format!("wrong format key: {key}", key = excerpt(key)));
         }
     }
     Ok(attributes)
@@ -138,7 +142,7 @@ pub(crate) fn verify_topic_attribute(key: &str, value: Option<&str>, is_new: boo
         RESERVE_TIME => {
             Err(format!("{RESERVE_TIME} has no effect on this broker; set {RETENTION_MS}, in milliseconds"))
         }
-        _ => Err(format!("unsupported key: {key}")),
+        _ => Err(format!("unsupported key: {key}", key = excerpt(key))),
     }
 }
 

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 pub(crate) const WINDOW: &str = "deduplication.window.ms";
 pub(crate) const RETRIES: &str = "deduplication.retries";
+use rocketmq_codec::excerpt;
+
 /// It outlasts a failover and the route refresh of Apache's clients.
 pub(crate) const DEFAULT_WINDOW_MS: i64 = 120_000;
 
@@ -27,7 +29,9 @@ impl Policy {
 
 pub(crate) fn window_ms(value: &str) -> Result<i64, String> {
     let window_ms = value.parse().ok().filter(|window_ms| *window_ms > 0);
-    window_ms.ok_or_else(|| format!("{WINDOW} must be a whole number of milliseconds above 0, not {value:?}"))
+    window_ms.ok_or_else(|| {
+        format!("{WINDOW} must be a whole number of milliseconds above 0, not {value:?}", value = excerpt(value))
+    })
 }
 
 /// Refuses a change to a window that outlasts the commit log, in which the first copies are looked up.

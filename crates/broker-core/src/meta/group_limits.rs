@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use rocketmq_codec::excerpt;
 use serde::Serialize;
 
 pub(super) const MAX_IN_FLIGHT: &str = "limit.inflight";
@@ -36,13 +37,13 @@ impl GroupLimits {
 pub(super) fn parse_in_flight(value: &str) -> Result<usize, String> {
     value.parse().ok().filter(|count| IN_FLIGHT_RANGE.contains(count)).ok_or_else(|| {
         let (least, most) = IN_FLIGHT_RANGE.into_inner();
-        format!("{MAX_IN_FLIGHT} must be a whole number from {least} to {most}, not {value:?}")
+        format!("{MAX_IN_FLIGHT} must be a whole number from {least} to {most}, not {value:?}", value = excerpt(value))
     })
 }
 
 pub(super) fn parse_rate(value: &str) -> Result<f64, String> {
     value.parse().ok().filter(|rate| RATE_RANGE.contains(rate)).ok_or_else(|| {
         let (least, most) = RATE_RANGE.into_inner();
-        format!("{RATE} must be from {least} to {most} messages a second, not {value:?}")
+        format!("{RATE} must be from {least} to {most} messages a second, not {value:?}", value = excerpt(value))
     })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use rocketmq_codec::body::{SubscriptionGroupConfig, TopicConfig};
+use rocketmq_codec::excerpt;
 
 use crate::names;
 
@@ -126,7 +127,7 @@ pub(super) fn verify_group_attribute(key: &str, value: Option<&str>) -> Result<(
         QUOTA => value.map_or(Ok(()), |value| within(key, value, -1..=i64::MAX)),
         MAX_EVENTS => value.map_or(Ok(()), |value| within(key, value, 10..=i64::MAX)),
         WILDCARD => Ok(()),
-        _ => Err(format!("unsupported key: {key}")),
+        _ => Err(format!("unsupported key: {key}", key = excerpt(key))),
     }
 }
 

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use arc_swap::ArcSwap;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::json;
 use rocketmq_env::Unparker;
 use serde::{Deserialize, Serialize};
@@ -48,8 +47,8 @@ impl State {
 #[derive(Debug)]
 pub(crate) struct Quotas {
     state: Mutex<State>,
-    /// The topics that have a quota. Sends read it without a lock.
-    topics: ArcSwap<HashMap<String, Arc<Account>>>,
+    /// The topics that have a quota. It has a lock of its own, because sends read it.
+    topics: RwLock<HashMap<String, Arc<Account>>>,
     has_topics: AtomicBool,
     generation: AtomicU64,
     file: TableFile,
@@ -61,7 +60,9 @@ impl Quotas {
         let table = file.file().load::<QuotasFile>()?.unwrap_or_default().quotas;
         let (state, topics, has_topics, generation) = Default::default();
         let quotas = Self { state, topics, has_topics, generation, file: file.loaded(), journal };
-        quotas.apply(&mut quotas.state.lock(), |empty| *empty = table);
+        for (subject, quota) in table {
+            quotas.set(&mut quotas.state.lock(), &subject, Some(quota));
+        }
         Ok(quotas)
     }
 
@@ -84,15 +85,9 @@ impl Quotas {
 
     /// Adds, replaces or removes an entry. One without limits is removed.
     pub(crate) fn put(&self, subject: &Subject, entry: Option<Quota>) {
-        let entry = entry.filter(|quota| !quota.limits.is_empty());
         let mut state = self.state.lock();
-        if state.table.get(subject) != entry.as_ref() {
-            self.apply(&mut state, |table| {
-                table.remove(subject);
-                table.extend(entry.map(|entry| (subject.clone(), entry)));
-            });
-            self.file.changed(&subject.to_string(), false);
-            self.journal.note(|| Key::Quota(subject.clone()));
+        if self.set(&mut state, subject, entry) {
+            self.note_change(subject);
         }
     }
 
@@ -102,31 +97,52 @@ impl Quotas {
         if state.table == other {
             return;
         }
-        // Slaves of an earlier release get quotas only from their own master's log.
-        for subject in state.table.keys().chain(other.keys()).filter(|it| state.table.get(it) != other.get(it)) {
-            self.journal.note(|| Key::Quota(subject.clone()));
-        }
-        self.apply(&mut state, |table| *table = other);
-        self.file.changed("", false);
-    }
-
-    fn apply(&self, state: &mut State, change: impl FnOnce(&mut QuotaTable)) {
-        change(&mut state.table);
-        // Earlier releases keep a removed quota as an empty one.
-        state.table.retain(|_, quota| !quota.limits.is_empty());
-        let (known, mut topics) = (self.topics.load(), HashMap::new());
-        for subject in state.table.keys() {
-            if let Subject::Topic(name) = subject {
-                let account = known.get(name).cloned().unwrap_or_else(|| Arc::new(Account::new(subject.clone())));
-                topics.insert(name.clone(), account);
+        let removed = state.table.keys().filter(|subject| !other.contains_key(subject));
+        let mut entries: Vec<_> = removed.map(|subject| (subject.clone(), None)).collect();
+        entries.extend(other.into_iter().map(|(subject, quota)| (subject, Some(quota))));
+        for (subject, entry) in entries {
+            if self.set(&mut state, &subject, entry) {
+                // Slaves of an earlier release get quotas only from their own master's log.
+                self.note_change(&subject);
             }
         }
-        // Those that have lost their quota too, because a send or the measuring service may still hold them.
-        state.users.values().chain(topics.values()).chain(known.values()).for_each(|account| state.apply_to(account));
-        self.has_topics.store(!topics.is_empty(), Ordering::Release);
-        self.topics.store(Arc::new(topics));
+    }
+
+    fn note_change(&self, subject: &Subject) {
+        self.file.changed(&subject.to_string(), false);
+        self.journal.note(|| Key::Quota(subject.clone()));
+    }
+
+    /// Changes an entry and the accounts that it applies to. Returns whether it differed.
+    fn set(&self, state: &mut State, subject: &Subject, entry: Option<Quota>) -> bool {
+        // Earlier releases keep a removed quota as an empty one.
+        let entry = entry.filter(|quota| !quota.limits.is_empty());
+        if state.table.get(subject) == entry.as_ref() {
+            return false;
+        }
+        match entry {
+            Some(quota) => state.table.insert(subject.clone(), quota),
+            None => state.table.remove(subject),
+        };
+        match subject {
+            Subject::Default => state.users.values().for_each(|account| state.apply_to(account)),
+            Subject::User(name) => state.users.get(name).into_iter().for_each(|account| state.apply_to(account)),
+            Subject::Topic(name) => self.apply_to_topic(state, subject, name),
+        }
         self.generation.fetch_add(1, Ordering::Release);
         state.measurer.iter().for_each(Unparker::unpark);
+        true
+    }
+
+    fn apply_to_topic(&self, state: &State, subject: &Subject, name: &str) {
+        let mut topics = self.topics.write();
+        let account = topics.remove(name).unwrap_or_else(|| Arc::new(Account::new(subject.clone())));
+        // Also if it has lost its quota, because a send or the measuring service may still hold it.
+        state.apply_to(&account);
+        if state.table.contains_key(subject) {
+            topics.insert(name.to_owned(), account);
+        }
+        self.has_topics.store(!topics.is_empty(), Ordering::Release);
     }
 
     /// The account of a user, with or without a quota.
@@ -151,11 +167,11 @@ impl Quotas {
     /// The account of a topic that has a quota.
     #[inline]
     pub(crate) fn topic(&self, name: &str) -> Option<Arc<Account>> {
-        self.has_topics.load(Ordering::Acquire).then(|| self.topics.load().get(name).cloned()).flatten()
+        self.has_topics.load(Ordering::Acquire).then(|| self.topics.read().get(name).cloned()).flatten()
     }
 
     pub(crate) fn topics(&self) -> Vec<Arc<Account>> {
-        self.topics.load().values().cloned().collect()
+        self.topics.read().values().cloned().collect()
     }
 
     /// `measurer` is woken by every change.

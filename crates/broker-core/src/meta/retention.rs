@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_codec::body::TopicConfig;
+use rocketmq_codec::excerpt;
 use rocketmq_store::{Keep, RetentionRules};
 
 use crate::names::{self, REPLAY_LOG_PREFIX};
@@ -27,8 +28,7 @@ pub(crate) fn parse(value: &str) -> Result<Duration, String> {
     ms.map(Duration::from_millis).ok_or_else(|| {
         format!(
             "{RETENTION_MS} must be a whole number from {MIN_MS} to {MAX_MS} (100 years), not {value:?}; remove the attribute \
-             to keep messages as long as the commit log"
-        )
+             to keep messages as long as the commit log", value = excerpt(value))
     })
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, AtomicUsize, Ordering}
 
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::body::{DataVersion, TopicConfig, TopicConfigSerializeWrapper, perm};
-use rocketmq_codec::{Refusal, json, response_code};
+use rocketmq_codec::{Refusal, excerpt, json, response_code};
 use rocketmq_env::prefetch_bytes;
 use rocketmq_store::RetentionRules;
 use serde::Serialize;
@@ -142,7 +142,11 @@ impl TopicConfigManager {
     /// As [`select`](Self::select), with Apache's refusal for a topic that does not exist.
     pub(crate) fn find(&self, topic: &str) -> Result<Arc<Topic>, Refusal> {
         self.select(topic).ok_or_else(|| {
-            let remark = format!("topic[{topic}] not exist, apply first please! {}", names::SUGGEST_TODO);
+            let remark = format!(
+                "topic[{topic}] not exist, apply first please! {}",
+                names::SUGGEST_TODO,
+                topic = excerpt(topic)
+            );
             Refusal::new(response_code::TOPIC_NOT_EXIST, remark)
         })
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rocketmq_codec::body::{ConsumeFromWhere, ConsumeType, MessageModel, SubscriptionData};
-use rocketmq_codec::{Refusal, language_code, response_code};
+use rocketmq_codec::{Refusal, excerpt, language_code, response_code};
 use serde::Serialize;
 
 use crate::clients::channel::{ClientChannel, ClientChannelInfo};
@@ -73,7 +73,7 @@ pub struct ConsumerConnection {
 /// The members and subscriptions of a consumer group.
 pub fn consumer_connections(core: &Core, group: &str) -> Result<ConsumerConnection, Refusal> {
     let Some(view) = core.clients.consumers.view(group) else {
-        let remark = format!("the consumer group[{group}] not online");
+        let remark = format!("the consumer group[{group}] not online", group = excerpt(group));
         return Err(Refusal::new(response_code::CONSUMER_NOT_ONLINE, remark));
     };
     Ok(ConsumerConnection {
@@ -88,7 +88,10 @@ pub fn consumer_connections(core: &Core, group: &str) -> Result<ConsumerConnecti
 /// The members of a producer group.
 pub fn producer_connections(core: &Core, group: &str) -> Result<ProducerConnection, Refusal> {
     let Some(channels) = core.clients.producers.channels(group) else {
-        return Err(Refusal::system_error(format_args!("the producer group[{group}] not exist")));
+        return Err(Refusal::system_error(format_args!(
+            "the producer group[{group}] not exist",
+            group = excerpt(group)
+        )));
     };
     let connection_set = channels.into_iter().map(Into::into).collect();
     Ok(ProducerConnection { connection_set })
@@ -116,7 +119,10 @@ pub fn all_producers(core: &Core) -> ProducerTableInfo {
 pub fn consumer_ids(core: &Core, group: &str) -> Result<Vec<String>, Refusal> {
     let ids = core.clients.consumers.client_ids(group);
     if ids.is_empty() {
-        return Err(Refusal::new(response_code::SYSTEM_ERROR, format!("no consumer for this group, {group}")));
+        return Err(Refusal::new(
+            response_code::SYSTEM_ERROR,
+            format!("no consumer for this group, {group}", group = excerpt(group)),
+        ));
     }
     Ok(ids)
 }

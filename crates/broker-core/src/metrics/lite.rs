@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rocketmq_auth::{Actions, Resource};
 use rocketmq_codec::body::SubscriptionGroupConfig;
 use rocketmq_codec::message::lite::queue_name;
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 use serde::Serialize;
 use serde_json::{Value, json};
 use smol_str::SmolStr;
@@ -32,7 +32,12 @@ fn parent_topic(core: &Core, parent: &str) -> Result<Arc<Topic>, Refusal> {
 
 /// The parent of a lite group.
 pub fn parent_of(core: &Core, group: &str) -> Result<String, Refusal> {
-    let missing = || Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, format!("Group [{group}] not exist."));
+    let missing = || {
+        Refusal::new(
+            response_code::SUBSCRIPTION_GROUP_NOT_EXIST,
+            format!("Group [{group}] not exist.", group = excerpt(group)),
+        )
+    };
     let config = core.meta.groups.get(group).ok_or_else(missing)?;
     let ordinary = || Refusal::new(response_code::INVALID_PARAMETER, format!("Group [{group}] is not a LITE group."));
     LiteGroup::of(&config).map(|lite| lite.parent.to_owned()).ok_or_else(ordinary)
@@ -375,6 +380,76 @@ pub struct Listing<'a> {
     pub count: usize,
 }
 
+/// Finds the groups that follow a name without asking each group.
+#[derive(Default)]
+struct Followers<'v> {
+    wildcards: Vec<&'v Viewer>,
+    /// The others, by the number that stands for them in the lite topics.
+    by_number: HashMap<u32, &'v Viewer>,
+    /// Their numbers, by the names that they subscribe to.
+    subscribers: HashMap<SmolStr, Vec<u32>>,
+}
+
+impl<'v> Followers<'v> {
+    fn of(core: &Core, parent: &str, viewers: &'v [Viewer]) -> Self {
+        let mut followers = Self::default();
+        for viewer in viewers {
+            if viewer.is_wildcard {
+                followers.wildcards.push(viewer);
+                continue;
+            }
+            let found = core.writer.lite.view(|state| {
+                let group = state.parents.get(parent)?.groups.get(&*viewer.group)?;
+                Some((group.number, group.names().cloned().collect::<Vec<_>>()))
+            });
+            let Some((number, names)) = found else { continue };
+            followers.by_number.insert(number, viewer);
+            for name in names {
+                followers.subscribers.entry(name).or_default().push(number);
+            }
+        }
+        followers
+    }
+
+    /// The groups that follow a name, each with the offset at which it continues.
+    fn offsets(&self, parent: &Parent, name: &str, topic: &LiteTopic) -> impl Iterator<Item = (&'v Viewer, i64)> {
+        let subscribers = self.subscribers.get(name).into_iter().flatten().copied();
+        let numbers = topic.groups().chain(subscribers.filter(|number| topic.offset(*number).is_none()));
+        let viewers = numbers.filter_map(|number| self.by_number.get(&number)).chain(&self.wildcards);
+        viewers.filter_map(move |viewer| Some((*viewer, viewer.offset(parent, name, topic)?)))
+    }
+}
+
+/// How many names have the prefix, and the first of them in the order of the listing.
+fn first_names(
+    core: &Core,
+    parent: &str,
+    request: &Listing<'_>,
+    followers: &Followers<'_>,
+) -> (usize, Vec<(SmolStr, Span)>) {
+    let start = core.store.readable_from(parent);
+    let mut total = 0;
+    let mut first = Least::<(Reverse<i64>, SmolStr, [i64; 4])>::new(request.count);
+    core.writer.lite.pass(parent, |of_parent, range| {
+        for (name, topic) in &of_parent.topics[range] {
+            if !name.starts_with(request.prefix) || topic.span.last_position < start {
+                continue;
+            }
+            total += 1;
+            if **name <= *request.after {
+                continue;
+            }
+            let lags = || followers.offsets(of_parent, name, topic).map(|(_, offset)| topic.span.next - offset);
+            let rank = Reverse(if request.by_lag { lags().max().unwrap_or(0) } else { 0 });
+            let precedes_last = || first.heap.peek().is_some_and(|last| (rank, &**name) < (last.0, &*last.1));
+            if first.heap.len() < first.limit || precedes_last() {
+                first.add((rank, name.as_ref().into(), topic.span.into()));
+            }
+        }
+    });
+    (total, first.heap.into_sorted_vec().into_iter().map(|(_, name, span)| (name, span.into())).collect())
+}
+
 /// Not Apache's: `total` names have the prefix, and `liteTopics` are the first, each with the lag of the groups that follow it.
 pub fn list(core: &Core, channel: &dyn ClientChannel, parent: &str, request: &Listing<'_>) -> Result<Value, Refusal> {
     parent_topic(core, parent)?;
@@ -394,31 +469,19 @@ pub fn list(core: &Core, channel: &dyn ClientChannel, parent: &str, request: &Li
         .into_iter()
         .filter(|group| request.group.is_none_or(|only| only == group));
     let viewers: Vec<_> = groups.filter_map(|group| Viewer::named(core, &group, parent)).collect();
-    let (mut total, mut first, start) = (0, Least::new(request.count), core.store.readable_from(parent));
-    core.writer.lite.pass(parent, |of_parent, range| {
-        let topics = of_parent.topics[range].iter();
-        for (name, topic) in
-            topics.filter(|(name, topic)| name.starts_with(request.prefix) && topic.span.last_position >= start)
-        {
-            total += 1;
-            let offsets = || viewers.iter().map(|viewer| viewer.offset(of_parent, name, topic));
-            let rank = Reverse(
-                offsets().flatten().min().filter(|_| request.by_lag).map_or(0, |least| topic.span.next - least),
-            );
-            let is_among_first = first.heap.len() < first.limit
-                || first
-                    .heap
-                    .peek()
-                    .is_some_and(|(last_rank, last, ..): &(_, SmolStr, _, _)| (rank, &**name) < (*last_rank, &**last));
-            if **name > *request.after && is_among_first {
-                first.add((rank, name.as_ref().into(), <[i64; 4]>::from(topic.span), offsets().collect::<Vec<_>>()));
-            }
-        }
-    });
-    let listed = first.heap.into_sorted_vec().into_iter().map(|(_, name, span, offsets)| {
-        let [min, max, last_ms] = extent(core, parent, &name, span.into())?;
-        let lags = viewers.iter().zip(offsets).filter_map(|(viewer, offset)| Some((&viewer.group, max - offset?.max(min))));
-        Ok(json!({ "name": name, "minOffset": min, "maxOffset": max, "lastTimestamp": last_ms, "lag": lags.collect::<BTreeMap<_, _>>() }))
+    let followers = Followers::of(core, parent, &viewers);
+    let (total, first) = first_names(core, parent, request, &followers);
+    let listed = first.into_iter().map(|(name, span)| {
+        let offsets = core.writer.lite.view(|state| {
+            let of_parent = state.parents.get(parent)?;
+            let topic = of_parent.topics.get(&*name)?;
+            Some(followers.offsets(of_parent, &name, topic).collect::<Vec<_>>())
+        });
+        let [min, max, last_ms] = extent(core, parent, &name, span)?;
+        // The group may have gone on since the span was taken.
+        let lag = |(viewer, offset): (&Viewer, i64)| (viewer.group.clone(), (max - offset.max(min)).max(0));
+        let lags: BTreeMap<_, _> = offsets.into_iter().flatten().map(lag).collect();
+        Ok(json!({ "name": name, "minOffset": min, "maxOffset": max, "lastTimestamp": last_ms, "lag": lags }))
     });
     Ok(json!({ "total": total, "liteTopics": listed.collect::<Result<Vec<_>, Refusal>>()? }))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rocketmq_codec::body::{MessageQueue, MessageQueueKey};
 use rocketmq_codec::message::lite;
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 use rocketmq_store::Boundary;
 use serde::Serialize;
 
@@ -126,7 +126,8 @@ pub fn time_spans(core: &Core, name: &str, group: &str) -> Result<Vec<QueueTimeS
 }
 
 fn existing(core: &Core, name: &str) -> Result<Arc<Topic>, Refusal> {
-    let missing = || Refusal::new(response_code::TOPIC_NOT_EXIST, format!("topic[{name}] not exist"));
+    let missing =
+        || Refusal::new(response_code::TOPIC_NOT_EXIST, format!("topic[{name}] not exist", name = excerpt(name)));
     core.meta.topics.select(name).ok_or_else(missing)
 }
 

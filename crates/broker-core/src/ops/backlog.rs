@@ -1,10 +1,7 @@
 //! Reads of old messages, which may have to come from the disk.
 
-use std::sync::Arc;
-
 use rocketmq_codec::{Refusal, response_code};
 
-use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 pub use crate::pipeline::blocking::{check_may_block, would_block};
 
@@ -42,23 +39,6 @@ pub fn is_topic_archived(core: &Core, topic: &str) -> bool {
 /// Whether only the archive can have the record at a commit log offset.
 pub fn is_archived_at(core: &Core, physical_offset: i64) -> bool {
     physical_offset < core.store.min_physical_offset()
-}
-
-/// Runs the read that `make` returns on another thread, unless too many wait for that. The read gets memory for its records.
-pub fn read_in_background<R: FnOnce(&Arc<Core>, &mut Vec<u8>) + Send + 'static>(
-    core: &Arc<Core>,
-    channel: &Arc<dyn ClientChannel>,
-    make: impl FnOnce() -> R,
-) -> Result<(), Refusal> {
-    let queued = core.backlog_readers.submit(channel, || {
-        let (core, read) = (Arc::downgrade(core), make());
-        Box::new(move |records| {
-            if let Some(core) = core.upgrade() {
-                read(&core, records);
-            }
-        })
-    });
-    queued.map_err(|cause| overload(&cause))
 }
 
 pub(super) fn overload(cause: &str) -> Refusal {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use rocketmq_auth::Share;
 use rocketmq_codec::Refusal;
 
-use super::backlog::{overload, read_in_background, would_block};
+use super::backlog::{overload, would_block};
+use super::offload::{self, Lane};
 use super::quotas::reads::{self, Reader};
 use crate::context::Core;
 use crate::pipeline::throttle::MAX_WAIT;
@@ -140,7 +141,7 @@ impl<R: Request> Held<R> {
 
     pub(super) fn read_in_background(self: Box<Self>, core: &Arc<Core>) {
         let (channel, mut held) = (Arc::clone(&self.interest.channel), Some(self));
-        let queued = read_in_background(core, &channel, || {
+        let queued = offload::submit(core, Lane::Backlogs, &channel, || {
             let held = held.take();
             move |core, records| {
                 held.into_iter().for_each(|held| _ = held.read(core, true, records));

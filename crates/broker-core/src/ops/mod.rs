@@ -9,6 +9,7 @@ pub mod clients;
 mod forbidden_retries;
 mod held;
 pub mod lite;
+pub mod offload;
 pub mod pop;
 pub mod pull;
 pub mod query;

@@ -1,7 +1,6 @@
 //! The path of messages into the store, and from there to waiting consumers.
 
 pub(crate) mod acks;
-pub(crate) mod backlog_readers;
 pub(crate) mod batch;
 pub(crate) mod blocking;
 pub(crate) mod change_log;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use rocketmq_codec::excerpt;
 use serde::{Deserialize, Serialize};
 
 use crate::names;
@@ -49,7 +50,7 @@ impl TryFrom<String> for Subject {
             None if text == "Default" => Ok(Self::Default),
             Some(("User", name)) if (1..=MAX_USER_NAME_BYTES).contains(&name.len()) => Ok(Self::User(name.to_owned())),
             Some(("Topic", name)) => names::validate_topic(name).map(|()| Self::Topic(name.to_owned())),
-            _ => Err(format!("\"{text:.300}\" cannot have a quota: use Default, User:name or Topic:name")),
+            _ => Err(format!("\"{}\" cannot have a quota: use Default, User:name or Topic:name", excerpt(&text))),
         }
     }
 }

@@ -182,7 +182,7 @@ fn assemble(
         ledger,
         scheduler,
         groups,
-        backlog_readers: Arc::default(),
+        lanes: Default::default(),
         broker_properties: ArcSwap::from_pointee(BrokerProperties::new(
             &config.region_id,
             config.trace_on,

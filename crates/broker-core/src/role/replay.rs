@@ -138,11 +138,7 @@ fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refus
             meta.creators.put(Kind::Schedule, &name, creator);
             meta.schedules.put(&name, schedule);
         }
-        Change::Quota { subject, entry } => {
-            meta.quotas.put(&subject, entry);
-            // The other replica groups of this node get it from the fetch.
-            named.has_shared_state = true;
-        }
+        Change::Quota { subject, entry } => meta.quotas.put(&subject, entry),
         Change::Version { item, version, value } => {
             apply(writer, *value, named)?;
             meta.versions.set(item, version);

@@ -6,12 +6,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::meta::Meta;
 use rocketmq_broker_core::meta::routes::{RouteRequest, RouteRequests, Waiter};
 use rocketmq_broker_core::meta::topic::topic_sys_flag;
 use rocketmq_broker_core::meta::topics::TopicChanges;
 use rocketmq_broker_core::meta::unpublished::ChangeFeed;
+use rocketmq_broker_core::ops::offload::{self, Lane};
 use rocketmq_codec::body::{DataVersion, KVTable, RegisterBrokerBody, TopicConfig, TopicConfigSerializeWrapper, perm};
 use rocketmq_codec::header::{
     QueryDataVersionRequestHeader, RegisterBrokerRequestHeader, UnRegisterBrokerRequestHeader,
@@ -60,6 +62,7 @@ fn finished_round(progress: &BTreeMap<String, Progress>) -> u64 {
 
 /// Registers the broker with every name server. Each has a task of its own, so that one that hangs delays no other.
 pub(crate) struct Registrar {
+    core: Arc<Core>,
     meta: Arc<Meta>,
     broker_addr: String,
     /// Registered as its first filter server.
@@ -74,6 +77,7 @@ pub(crate) struct Registrar {
 
 impl Registrar {
     pub(crate) fn new(
+        core: Arc<Core>,
         meta: Arc<Meta>,
         client: Arc<Client>,
         clock: Arc<dyn Clock>,
@@ -85,6 +89,7 @@ impl Registrar {
         Arc::new(Self {
             broker_addr: meta.advertised().address(),
             grpc_advertisement,
+            core,
             meta,
             client,
             clock,
@@ -104,7 +109,8 @@ impl Registrar {
 
     /// Sends the latest round to one name server in a loop. Only changes of the outcome are events.
     async fn serve(self: Arc<Self>, address: String, mut rounds: watch::Receiver<Round>) {
-        let (feed, mut registered, mut finished, mut worked) = (self.meta.topics.change_feed(), None, 0, None);
+        let (feed, mut registered, mut finished, mut worked) =
+            (Arc::new(self.meta.topics.change_feed()), None, 0, None);
         let probes = self.meta.config().replication.controller_mode;
         loop {
             tokio::select! {
@@ -258,9 +264,9 @@ impl Registrar {
     /// of them (`BrokerController#registerIncrementBrokerData`, `RouteInfoManager#registerBroker`). So the changed topics go first. With
     /// `is_full`, and after a deletion, the whole table follows under the same version, which changes no known topic.
     async fn publish(
-        &self,
+        self: &Arc<Self>,
         address: &str,
-        feed: &ChangeFeed,
+        feed: &Arc<ChangeFeed>,
         since: Option<DataVersion>,
         is_full: bool,
     ) -> Result<DataVersion, String> {
@@ -268,15 +274,24 @@ impl Registrar {
             Some(since) => self.has_version(address, since).await?,
             None => false,
         };
-        let TopicChanges { data_version, changed, all } =
-            self.meta.topics.take_changes(feed, is_full || !takes_increment);
-        if let Some(changed) =
-            changed.filter(|_| takes_increment && (all.is_none() || since.as_ref() != Some(&data_version)))
-        {
-            self.register(address, &self.body(&data_version, changed), false).await?;
+        let (this, feed) = (Arc::clone(self), Arc::clone(feed));
+        let encode = move || {
+            let TopicChanges { data_version, changed, all } =
+                this.meta.topics.take_changes(&feed, is_full || !takes_increment);
+            let sends_changed = takes_increment && (all.is_none() || since.as_ref() != Some(&data_version));
+            let body = |topics| this.body(&data_version, topics);
+            let changed = if sends_changed { changed.map(body) } else { None };
+            let all = all.map(body);
+            (data_version, changed, all)
+        };
+        // The whole table has up to 15 MiB.
+        let encoded = offload::run(&self.core, Lane::Messages, None, encode).await;
+        let (data_version, changed, all) = encoded.map_err(|refusal| refusal.remark)?;
+        if let Some(changed) = changed {
+            self.register(address, &changed, false).await?;
         }
         if let Some(all) = all {
-            self.register(address, &self.body(&data_version, all), true).await?;
+            self.register(address, &all, true).await?;
         }
         Ok(data_version)
     }

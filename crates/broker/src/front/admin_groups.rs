@@ -3,7 +3,7 @@
 use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops;
 use rocketmq_codec::body::SubscriptionGroupConfig;
-use rocketmq_codec::{Refusal, json, response_code};
+use rocketmq_codec::{Refusal, excerpt, json, response_code};
 use rocketmq_remoting::reply::{Handled, field, json_body, succeed, succeed_with_json};
 use serde::{Deserialize, Serialize};
 
@@ -71,7 +71,7 @@ pub(super) fn get_all_subscription_group_config(Call { core, request, out, .. }:
 pub(super) fn get_subscription_group_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let group = field(request, "group")?;
     let Some(config) = ops::admin::groups::find_or_create(core, group) else {
-        let remark = format!("No group in this broker. group: {group}");
+        let remark = format!("No group in this broker. group: {group}", group = excerpt(group));
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
     };
     succeed_with_json(request, out, &*config)

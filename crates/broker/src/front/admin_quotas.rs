@@ -8,7 +8,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::quotas::{self, Usage};
 use rocketmq_broker_core::ops;
 use rocketmq_broker_core::quota::{Quota, Subject};
-use rocketmq_codec::{Command, Refusal, response_code};
+use rocketmq_codec::{Command, Refusal, excerpt, response_code};
 use rocketmq_remoting::reply::{Handled, Written, field, json_body, succeed_with_json};
 use serde::Serialize;
 
@@ -55,7 +55,8 @@ pub(super) fn set_quota(call: Call<'_>) -> Handled {
     };
     let then = once_in_force(core, subject.clone(), respond_when_written(connection, request));
     if !front.state.is_keeper() {
-        let text = format!("{caller} changed the quota of {subject}: {:.500}", String::from_utf8_lossy(request.body));
+        let text =
+            format!("{caller} changed the quota of {subject}: {}", excerpt(&String::from_utf8_lossy(request.body)));
         return pass_on(&call, line(text), then);
     }
     let _held = front.state.hold_own_state()?;

@@ -19,11 +19,11 @@ fn before(request: &Command<'_>) -> Result<Option<i64>, Refusal> {
 
 /// With `waiting` it also counts the delayed messages and retries from before that time. With `expiry` it counts what a retention that
 /// ends there would drop, and not a purge.
-pub(super) fn get_topic_storage(Call { core, connection, request, out, .. }: Call<'_>) -> Handled {
+pub(super) fn get_topic_storage(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let topic = field(request, "topic")?;
     match before(request)? {
         Some(before) if is_waiting_included(request) => {
-            retention::preview_purge(core, topic, before, respond(connection, request))
+            succeed_with_json(request, out, &retention::preview_purge(core, topic, before)?)
         }
         Some(before) if request.ext.get("expiry") == Some("true") => {
             succeed_with_json(request, out, &retention::preview_expiry(core, topic, before)?)

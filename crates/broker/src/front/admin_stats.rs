@@ -7,6 +7,7 @@ use rocketmq_broker_core::metrics::runtime_info::runtime_info;
 use rocketmq_broker_core::metrics::{clients, consume_stats, queues, tables};
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::KVTable;
+use rocketmq_codec::excerpt;
 use rocketmq_remoting::reply::{Handled, field, succeed_empty, succeed_with_json};
 use serde::Serialize;
 
@@ -27,7 +28,13 @@ pub(super) fn get_topic_stats_info(Call { core, request, out, .. }: Call<'_>) ->
 pub(super) fn view_broker_stats_data(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let (name, key) = (field(request, "statsName")?, field(request, "statsKey")?);
     let data = stats_data(core, name, key);
-    let data = data.ok_or_else(|| Refusal::system_error(format_args!("The stats <{name}> <{key}> not exist")))?;
+    let data = data.ok_or_else(|| {
+        Refusal::system_error(format_args!(
+            "The stats <{name}> <{key}> not exist",
+            name = excerpt(name),
+            key = excerpt(key)
+        ))
+    })?;
     succeed_with_json(request, out, &data)
 }
 

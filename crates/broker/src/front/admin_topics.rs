@@ -5,7 +5,7 @@ use rocketmq_broker_core::metrics::tables;
 use rocketmq_broker_core::ops;
 use rocketmq_codec::body::{TopicConfig, TopicFilterType, TopicList, TopicQueueMappingDetail};
 use rocketmq_codec::header::{CreateTopicRequestHeader, GetTopicConfigRequestHeader};
-use rocketmq_codec::{Command, Refusal, json, response_code};
+use rocketmq_codec::{Command, Refusal, excerpt, json, response_code};
 use rocketmq_remoting::reply::{Handled, header, json_body, succeed, succeed_empty, succeed_with_json};
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +44,12 @@ fn topic_config(request: &Command<'_>) -> Result<TopicConfig, Refusal> {
     let topic_filter_type = match &*fields.topic_filter_type {
         "SINGLE_TAG" => TopicFilterType::SingleTag,
         "MULTI_TAG" => TopicFilterType::MultiTag,
-        other => return Err(Refusal::system_error(format_args!("No enum constant TopicFilterType.{other}"))),
+        other => {
+            return Err(Refusal::system_error(format_args!(
+                "No enum constant TopicFilterType.{other}",
+                other = excerpt(other)
+            )));
+        }
     };
     Ok(TopicConfig {
         attributes,
@@ -87,7 +92,7 @@ pub(super) fn get_all_topic_config(Call { core, request, out, .. }: Call<'_>) ->
 pub(super) fn get_topic_config(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let fields: GetTopicConfigRequestHeader<'_> = header(request)?;
     let Some(topic) = tables::topic(core, &fields.topic) else {
-        let remark = format!("No topic in this broker. topic: {}", fields.topic);
+        let remark = format!("No topic in this broker. topic: {}", excerpt(&fields.topic));
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
     };
     let wants_mapping = request.ext.get("lo") == Some("true");

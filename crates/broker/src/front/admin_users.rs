@@ -1,13 +1,11 @@
 //! Users and policies: 3001 to 3010 and 21052 (`broker/processor/AdminBrokerProcessor.java`).
 
-use std::sync::Arc;
-
 use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError, User};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::admin::users::UserChange;
 use rocketmq_codec::body::{AclInfo, UserInfo};
 use rocketmq_codec::{Cause, Command, Refusal, json, response_code};
-use rocketmq_remoting::reply::{Handled, Responder, field, json_body, succeed_with_body, succeed_with_json};
+use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
 use super::context::Call;
@@ -106,7 +104,7 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
     Ok(UserInfo { username: field(request, "username")?.to_owned(), ..info })
 }
 
-/// Responds once the change is on disk, in force and confirmed. Changes are applied in order of arrival, off the event loop.
+/// Responds once the change is on disk, in force and confirmed. Blocks.
 ///
 /// A master that is not the keeper passes them on. A slave of the first replica group takes them until it next fetches
 /// the users, because tools send them to every replica, as Apache's do not replicate users. Two fields are not
@@ -114,7 +112,7 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 /// before.
 pub(super) fn apply(call: &Call<'_>, change: Change) -> Handled {
     let Call { front, core, connection, request, user, .. } = *call;
-    let (state, caller) = (Arc::clone(&front.state), call.caller());
+    let (state, caller) = (&*front.state, call.caller());
     let resource = format!("User:{}", change.user_name());
     let line = caller.line(resource.clone(), format!("{caller} {change}"));
     let respond = respond_when_written(connection, request);
@@ -125,40 +123,34 @@ pub(super) fn apply(call: &Call<'_>, change: Change) -> Handled {
     }
     let accepted = UserChange::begin(state.first(), needs_master)?;
     let may_be_repeated = state.has_other_masters() || request.ext.get("isRepeated") == Some("true");
-    let user = if request.ext.get(BY_SUPER_USER) == Some("false") { None } else { user.cloned() };
-    let (responder, audit) = (Responder::of(connection, request), Arc::clone(&front.audit));
-    let run = move || {
-        let _held = match state.hold_own_state() {
-            Ok(held) => held,
-            Err(refusal) => return responder.refuse(&refusal),
-        };
-        match state.access.apply(&change, user.as_deref()) {
-            Ok(name) => {
-                state.relayed.applied(&change, state.first().connection_clock().uptime());
-                enforce_revocations(state.first());
-                audit.record(AuditKind::Change, || line);
-                accepted.confirm(name, respond);
-            }
-            // The first of the requests may still wait for its confirmation.
-            Err(ChangeError::Exists(_) | ChangeError::NotFound(_))
-                if may_be_repeated && is_repeated(&state, &change, user.as_deref()) =>
-            {
-                accepted.confirm(change.user_name().to_owned(), respond);
-            }
-            // The master, which gets the same request, says whether the change is valid.
-            Err(ChangeError::Exists(_) | ChangeError::NotFound(_))
-                if accepted.may_have_copied() && is_in_effect(&state.access, &change) =>
-            {
-                respond(Ok(()));
-            }
-            Err(error) => {
-                let text = format!("refused a change of users by {caller}: {error}");
-                audit.record(AuditKind::Refusal, || caller.line(resource, text));
-                responder.refuse(&refusal_of(&error));
-            }
+    let user = if request.ext.get(BY_SUPER_USER) == Some("false") { None } else { user.map(|user| &**user) };
+    let _held = state.hold_own_state()?;
+    match state.access.apply(&change, user) {
+        Ok(name) => {
+            state.relayed.applied(&change, state.first().connection_clock().uptime());
+            enforce_revocations(state.first());
+            front.audit.record(AuditKind::Change, || line);
+            accepted.confirm(name, respond);
         }
-    };
-    front.user_changes.push(run)
+        // The first of the requests may still wait for its confirmation.
+        Err(ChangeError::Exists(_) | ChangeError::NotFound(_))
+            if may_be_repeated && is_repeated(state, &change, user) =>
+        {
+            accepted.confirm(change.user_name().to_owned(), respond);
+        }
+        // The master, which gets the same request, says whether the change is valid.
+        Err(ChangeError::Exists(_) | ChangeError::NotFound(_))
+            if accepted.may_have_copied() && is_in_effect(&state.access, &change) =>
+        {
+            respond(Ok(()));
+        }
+        Err(error) => {
+            let text = format!("refused a change of users by {caller}: {error}");
+            front.audit.record(AuditKind::Refusal, || caller.line(resource, text));
+            return Err(refusal_of(&error));
+        }
+    }
+    Ok(())
 }
 
 fn refusal_of(error: &ChangeError) -> Refusal {

@@ -7,12 +7,13 @@ use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, field};
 
 use super::context::Call;
+use super::snapshots;
 
 /// Responds with the `part` of a backup. That has every message and every password, so no policy grants it. The last
 /// request has the part `complete`, and the time of the state as its body.
 pub(super) fn read_backup(call: Call<'_>) -> Handled {
     let Call { front, core, connection, request, user, .. } = call;
-    let (snapshots, user) = (&front.snapshots, user.filter(|user| user.is_super()));
+    let user = user.filter(|user| user.is_super());
     if front.access.config().authentication_enabled && user.is_none() {
         return Err(Refusal::new(response_code::NO_PERMISSION, "only a super user may take a backup"));
     }
@@ -26,15 +27,13 @@ pub(super) fn read_backup(call: Call<'_>) -> Handled {
         front.audit.record(AuditKind::Change, || caller.line(String::new(), text));
     }
     match (part, user) {
-        ("state", _) => snapshots.page_of(core, connection, request, false, backup::state),
-        ("log", _) => snapshots.read_store(core, connection, request, LogRequest::serve),
-        ("archive", _) => snapshots.read_store(core, connection, request, ArchiveRequest::serve),
-        ("users", Some(user)) => {
-            let (access, user) = (front.access.clone(), user.clone());
-            let export = move |_: &_| access.export_file(&user).map_err(std::io::Error::other);
-            snapshots.page_of(core, connection, request, false, export)
-        }
-        ("complete", _) => snapshots.read_store(core, connection, request, backup::record),
+        ("state", _) => front.snapshots.page(connection, request, call.out, || backup::state(core)),
+        ("log", _) => snapshots::read_store(core, request, call.out, LogRequest::serve),
+        ("archive", _) => snapshots::read_store(core, request, call.out, ArchiveRequest::serve),
+        ("users", Some(user)) => front
+            .snapshots
+            .page(connection, request, call.out, || front.access.export_file(user).map_err(std::io::Error::other)),
+        ("complete", _) => snapshots::read_store(core, request, call.out, backup::record),
         _ => Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup")),
     }
 }

@@ -14,7 +14,7 @@ use rocketmq_broker_core::ops;
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::GetConsumerStatusRequestHeader;
 use rocketmq_codec::message::message_id::decode_offset_id;
-use rocketmq_codec::{Command, FrameWriter, Refusal, json, request_code, response_code};
+use rocketmq_codec::{Command, FrameWriter, Refusal, excerpt, json, request_code, response_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, field, header};
 use rocketmq_remoting::task::spawn;
@@ -47,7 +47,7 @@ pub(super) fn get_consumer_status(Call { front, core, connection, request, .. }:
     let fields: GetConsumerStatusRequestHeader<'_> = header(request)?;
     let members = consumers(core, &fields.group);
     if members.is_empty() {
-        let remark = format!("No Any Consumer online in the consumer group: [{}]", fields.group);
+        let remark = format!("No Any Consumer online in the consumer group: [{}]", excerpt(&fields.group));
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     }
     refuse_older_than(VERSION_STATUS, &members)?;
@@ -115,7 +115,11 @@ fn call_consumer(
     let mut members = consumers(core, group);
     members.retain(|member| member.client_id == client_id);
     let Some(consumer) = members.first() else {
-        let remark = format!("The Consumer <{group}> <{client_id}> not online");
+        let remark = format!(
+            "The Consumer <{group}> <{client_id}> not online",
+            group = excerpt(group),
+            client_id = excerpt(client_id)
+        );
         return Err(Refusal::new(response_code::SYSTEM_ERROR, remark));
     };
     if let Some(client) = GrpcChannel::of(&*consumer.connection) {

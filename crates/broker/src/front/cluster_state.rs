@@ -1,11 +1,9 @@
 //! Changes of the [cluster's state](crate::cluster::state) other than those of users and quotas: 21055.
 
-use std::sync::Arc;
-
 use rocketmq_auth::{AuditKind, Change};
 use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange};
-use rocketmq_codec::{Refusal, response_code};
-use rocketmq_remoting::reply::{Handled, Responder, json_body};
+use rocketmq_codec::{Refusal, excerpt, response_code};
+use rocketmq_remoting::reply::{Handled, json_body};
 
 use super::admin_users;
 use super::context::Call;
@@ -27,14 +25,14 @@ pub(super) fn change(call: Call<'_>) -> Handled {
     }
     if let Some(set) = request.ext.get(USERS_OF) {
         check_super_user()?;
-        return note_differences(&call, set.to_owned());
+        return note_differences(&call, set);
     }
     let change: ClusterChange = json_body(request)?;
     if !matches!(change, ClusterChange::Settings { .. }) {
         check_super_user()?;
     }
     let caller = call.caller();
-    let text = format!("{caller} changed the cluster's state: {:.500}", String::from_utf8_lossy(request.body));
+    let text = format!("{caller} changed the cluster's state: {}", excerpt(&String::from_utf8_lossy(request.body)));
     let line = caller.line("Cluster".to_owned(), text);
     if !front.state.is_keeper() {
         return pass_on(&call, line, respond_when_written(connection, request));
@@ -46,19 +44,13 @@ pub(super) fn change(call: Call<'_>) -> Handled {
     Ok(())
 }
 
-/// Takes a page of the users of a set that is about to join.
-fn note_differences(call: &Call<'_>, set: String) -> Handled {
+/// Takes a page of the users of a set that is about to join. Blocks.
+fn note_differences(call: &Call<'_>, set: &str) -> Handled {
     let Call { front, connection, request, .. } = *call;
-    let first = Arc::clone(front.state.first());
+    let first = front.state.first();
     if !front.state.is_keeper() {
         return Err(first.not_master());
     }
-    let (access, page) = (Arc::clone(&front.access), request.body.to_vec());
-    let (responder, respond) = (Responder::of(connection, request), respond_when_written(connection, request));
-    front.user_changes.push(move || {
-        let noted = access.note_differences(&set, &page).map_err(Refusal::system_error);
-        if let Err(refusal) = noted.and_then(|()| cluster::change(&first, ClusterChange::Users, respond)) {
-            responder.refuse(&refusal);
-        }
-    })
+    front.access.note_differences(set, request.body).map_err(Refusal::system_error)?;
+    cluster::change(first, ClusterChange::Users, respond_when_written(connection, request))
 }

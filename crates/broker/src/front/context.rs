@@ -8,6 +8,7 @@ use std::time::Duration;
 use rocketmq_auth::{AccessControl, AuditLine, AuditLog, User};
 use rocketmq_broker_core::clients::channel::ClientChannel;
 use rocketmq_broker_core::context::Core;
+use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
 use rocketmq_broker_core::ops::traffic::Served;
 use rocketmq_codec::{Command, SerializeType, request_code};
@@ -18,7 +19,6 @@ use super::channel::RemotingChannel;
 use super::client_calls::ClientCalls;
 use super::link::Link;
 use super::oneways::RefusedOneways;
-use super::serial_queue::SerialQueue;
 use super::session_quotas::{SessionQuotas, SlowedOneways};
 
 use super::snapshots::Snapshots;
@@ -40,7 +40,6 @@ pub(crate) struct Front {
     /// The replica groups of a node share it.
     pub(crate) state: Arc<ClusterState>,
     pub(super) audit: Arc<AuditLog>,
-    pub(crate) user_changes: SerialQueue,
     pub(super) snapshots: Snapshots,
     /// Notified when a controller reports that the role has changed.
     pub(crate) role_hint: Arc<Notify>,
@@ -73,8 +72,7 @@ impl Front {
             access: Arc::clone(&state.access),
             state,
             audit,
-            user_changes: SerialQueue::new(),
-            snapshots: Snapshots::new(),
+            snapshots: Snapshots::default(),
             role_hint: Arc::default(),
             client_calls,
             refused_oneways,
@@ -162,6 +160,8 @@ pub(crate) struct Session {
     pub(super) is_unfinished: bool,
     /// The current request has sends that share a frame, and continues with this one on a thread that may block.
     pub(super) blocked_entry: Option<u16>,
+    /// The current request has been authenticated, and is to be served in this lane.
+    pub(super) lane: Option<Lane>,
     /// Records of the current pull.
     pub(super) records: Vec<u8>,
     pub(super) channel: Option<Arc<dyn ClientChannel>>,

@@ -25,6 +25,7 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     if !config.authentication_enabled || is_hint() {
         return match forwarding {
             Some(forwarding) => forward(call, forwarding),
+            None if leaves_event_loop(&mut call, row) => Ok(()),
             None => handle(call, row),
         };
     }
@@ -37,7 +38,7 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     });
     // Before a refusal of the user, which the cluster may have.
     if let Err(awaited) = check_not_awaited(core)
-        && Row::needs_cluster_state(request.code)
+        && row.is_none_or(|row| row.needs_cluster_state)
         && !user.as_ref().is_ok_and(|user| user.is_node())
     {
         return Err(awaited);
@@ -48,6 +49,10 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
         Err(denied) => return Err(refuse(denied.clone())),
     }
     quotas::admit(&mut call, user.as_deref().ok().map(|user| &**user))?;
+    // Before the check of permissions, which may read a record or parse a large body.
+    if forwarding.is_none() && leaves_event_loop(&mut call, row) {
+        return Ok(());
+    }
     let Some(row) = row else { return handle(call, None) };
     // The master checks the permissions of what is forwarded: they may depend on a record that this replica lacks.
     // Those of a send do not, and the master of a further set may get a revocation later than this node.
@@ -80,6 +85,16 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     Ok(())
 }
 
+/// Notes in the session if the request belongs in a lane. It passes the gate again there, with the users of that time.
+#[inline]
+fn leaves_event_loop(call: &mut Call<'_>, row: Option<&Row>) -> bool {
+    if call.session.quotas.is_detached {
+        return false;
+    }
+    call.session.lane = row.and_then(|row| row.lane(call.core, call.request));
+    call.session.lane.is_some()
+}
+
 /// Checked for each request against the user's current key, so the connection has nothing that a change could outdate.
 fn has_session_proof(connection: &Connection, request: &Command<'_>, key: &Signer) -> bool {
     let Some(proof) = request.session_proof() else { return false };
@@ -92,10 +107,10 @@ fn handle(call: Call<'_>, row: Option<&Row>) -> Handled {
         return Err(Refusal::new(SERVICE_NOT_AVAILABLE, "the broker is shutting down"));
     }
     if !call.core.is_master() {
-        if row.needs_master(call.request.code) {
+        if row.needs_master {
             return Err(call.core.not_master());
         }
-        if row.needs_role(call.request.code) {
+        if row.needs_role {
             check_role(call.core)?;
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rocketmq_auth::{AuditKind, AuditLine};
+use rocketmq_broker_core::ops::offload::follow_up;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, Written};
 use rocketmq_remoting::task::spawn;
@@ -70,7 +71,15 @@ pub(super) fn respond_when_mirrored(call: &Call<'_>) -> Written {
 pub(super) fn after_mirroring(call: &Call<'_>, then: Written) -> Written {
     let state = Arc::clone(&call.front.state);
     Box::new(move |outcome| {
-        state.mirror();
-        then(outcome);
+        let first = Arc::clone(state.first());
+        if first.neighbors().is_empty() {
+            return then(outcome);
+        }
+        // This thread writes the tables or serves the replicas, and sends wait for both.
+        let mirror = move |_: &_| {
+            state.mirror();
+            Ok(())
+        };
+        follow_up(&first, mirror, Box::new(move |mirrored| then(outcome.and(mirrored))));
     })
 }

@@ -14,7 +14,7 @@ use rocketmq_broker_core::ops::pop::hold::OnPopped;
 use rocketmq_broker_core::ops::pop::{self, PopRequest, Popped};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::header::{PopLiteMessageRequestHeader, PopMessageResponseHeader};
-use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, response_code};
+use rocketmq_codec::{Command, FrameWriter, Head, Refusal, SerializeType, excerpt, response_code};
 use rocketmq_remoting::reply::{Handled, field, header, json_body, succeed_empty, succeed_with_json};
 use serde::Deserialize;
 
@@ -63,7 +63,7 @@ impl OffsetOption {
             ("OFFSET", offset) => Start::Offset(offset),
             ("TAIL_N", count) => Start::Back(count),
             ("TIMESTAMP", time_ms) => Start::Time(time_ms),
-            (kind, value) => return Err(invalid(format!("there is no offset option {kind:.20} {value}"))),
+            (kind, value) => return Err(invalid(format!("there is no offset option {} {value}", excerpt(kind)))),
         })
     }
 }
@@ -177,7 +177,7 @@ fn given<'r>(request: &'r Command<'_>, name: &str) -> Option<&'r str> {
 }
 
 fn parsed<T: FromStr>(request: &Command<'_>, name: &str, default: T) -> Result<T, Refusal> {
-    let parse = |text: &str| text.parse().map_err(|_error| invalid(format!("{name} cannot be {text:.40}")));
+    let parse = |text: &str| text.parse().map_err(|_error| invalid(format!("{name} cannot be {}", excerpt(text))));
     given(request, name).map_or(Ok(default), parse)
 }
 

@@ -7,11 +7,12 @@ use rocketmq_broker_core::role::archive::ArchiveRequest;
 use rocketmq_broker_core::role::repair::RepairRequest;
 use rocketmq_broker_core::role::snapshot;
 use rocketmq_codec::header::CLUSTER_ID_FIELD;
-use rocketmq_codec::{Refusal, json, response_code};
+use rocketmq_codec::{Refusal, excerpt, json, response_code};
 use rocketmq_env::panics::FaultDomain;
 use rocketmq_remoting::reply::{Handled, field, succeed, succeed_empty, succeed_with_body, succeed_with_json};
 
 use super::context::{Call, Front};
+use super::snapshots;
 
 pub(super) fn get_broker_ha_status(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_with_json(request, out, &replica::ha_status(core))
@@ -23,7 +24,7 @@ pub(super) fn supersede(Call { core, request, out, .. }: Call<'_>) -> Handled {
     // A controller is told itself, and has to record that before its process stops.
     if replica::belongs_to(core, cluster_id) && !core.config().placement.has_name_server {
         FaultDomain::current().fail(format!(
-            "the site at {successor:.1024} has taken this cluster over. The data is unchanged; run `rocketmq-native site rejoin` on it"
+            "the site at {} has taken this cluster over. The data is unchanged; run `rocketmq-native site rejoin` on it", excerpt(successor)
         ));
     }
     succeed_empty(request, out)
@@ -31,7 +32,8 @@ pub(super) fn supersede(Call { core, request, out, .. }: Call<'_>) -> Handled {
 
 /// Tells a slave where to connect. Only the fields that start with `master` are Apache's. `tablesVersion`, the
 /// deletions and the parts with users are for slaves of earlier releases.
-pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, out, user, .. }: Call<'_>) -> Handled {
+pub(super) fn exchange_broker_ha_info(call: Call<'_>) -> Handled {
+    let Call { front, core, connection, request, user, .. } = call;
     let access = &front.access;
     // These parts have the messages of all topics, so they take what copying the log does.
     let may_copy_messages = || {
@@ -43,10 +45,10 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
     };
     if request.ext.get("part") == Some("repair") {
         may_copy_messages()?;
-        return front.snapshots.read_store(core, connection, request, RepairRequest::serve);
+        return snapshots::read_store(core, request, call.out, RepairRequest::serve);
     }
     if request.ext.get("part") == Some("takeOver") {
-        return succeed_with_body(request, out, &take_over_of(front, core));
+        return succeed_with_body(request, call.out, &take_over_of(front, core));
     }
     if !core.is_master() {
         return Err(core.not_master());
@@ -57,12 +59,14 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
     };
     match request.ext.get("part") {
         Some(part) if snapshot::is_part(part) => {
-            return front.snapshots.page(core, connection, request, part);
+            return front
+                .snapshots
+                .page(connection, request, call.out, || snapshot::build(core, part, connection.id(), request.body));
         }
-        Some("selectedUsers") => return front.snapshots.users(access, connection, request, super_user()?),
+        Some("selectedUsers") => return snapshots::users(access, request, call.out, super_user()?),
         Some("archive") => {
             may_copy_messages()?;
-            return front.snapshots.read_store(core, connection, request, ArchiveRequest::serve);
+            return snapshots::read_store(core, request, call.out, ArchiveRequest::serve);
         }
         _ => {}
     }
@@ -72,7 +76,7 @@ pub(super) fn exchange_broker_ha_info(Call { front, core, connection, request, o
         Some("users") => access.export(super_user()?).map_err(Refusal::system_error)?,
         _ => Vec::new(),
     };
-    succeed(request, out, |frame| {
+    succeed(request, call.out, |frame| {
         frame.ext_str("masterHaAddress", master.ha_address);
         master.cluster_id.as_deref().inspect(|id| frame.ext_str(rocketmq_codec::header::CLUSTER_ID_FIELD, id));
         frame.ext_str("masterAddress", &core.advertised().address());

@@ -8,13 +8,12 @@ use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::backlog::would_block;
 use rocketmq_broker_core::ops::clients::heartbeat::forget_clients;
 use rocketmq_broker_core::ops::send::wake_consumers;
-use rocketmq_broker_core::ops::traffic::{self, RequestTimer, ResponseMode, Served};
-use rocketmq_codec::{Command, request_code, response_code};
+use rocketmq_broker_core::ops::traffic::{self, RequestTimer};
+use rocketmq_codec::{Command, request_code};
 use rocketmq_env::sleep_until;
-use rocketmq_remoting::reply::Handled;
 use rocketmq_remoting::{Acceptance, Burst, CloseKind, Connection, Identity, Service, coalescing};
 
-use super::blocking::serve_in_order;
+use super::blocking::{serve_in_lane, serve_in_order};
 use super::channel::RemotingChannel;
 use super::context::{Call, Front, ReplyTo, Session};
 use super::drain::note_client;
@@ -22,7 +21,7 @@ use super::forward::{Forwarding, Routing, routing};
 use super::gate::admit;
 use super::send::store_batch;
 use super::send_reply::refuse_send;
-use super::slow_reads::{is_slow, serve_later};
+use super::served::served;
 use super::table::{Class, row_of};
 
 impl Service for Front {
@@ -45,7 +44,7 @@ impl Service for Front {
                 burst.repeat();
                 break;
             }
-            let is_forwardable = || row.as_ref().is_some_and(|row| row.is_forwarded(request.code));
+            let is_forwardable = || row.as_ref().is_some_and(|row| row.is_forwarded);
             let forwarding = match routing(self, connection, session, request, is_forwardable) {
                 Routing::Local => None,
                 Routing::Forward(master) => Some(Forwarding { master, frame: burst.last_frame() }),
@@ -58,12 +57,18 @@ impl Service for Front {
             if request.code == request_code::HEART_BEAT || is_forwardable() {
                 note_client(core, connection, session, request, is_local);
             }
-            let mut handled = if !is_send && is_local && is_slow(core, request) {
-                serve_later(self, connection, burst.last_frame())
-            } else {
-                let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
-                admit(call, row.as_ref(), forwarding)
-            };
+            let call = Call { front: self, core, connection, session, request, out: burst.reply, user: None };
+            let mut handled = admit(call, row.as_ref(), forwarding);
+            // What a send costs follows from its bytes, which one read bounds.
+            if !is_send {
+                burst.pause_if_turn_is_over();
+            }
+            if let Some(lane) = session.lane.take() {
+                handled = serve_in_lane(self, connection, lane, burst);
+                if handled.is_ok() {
+                    continue;
+                }
+            }
             if std::mem::take(&mut session.is_unfinished) {
                 burst.repeat();
                 break;
@@ -145,21 +150,4 @@ impl Service for Front {
                 .emit(BrokerEvent::ConnectionRefused { peer: peer.to_string(), cause: reason.to_owned() });
         }
     }
-}
-
-/// Classifies a handled request by its result and response. A held pull or pop is counted when it gets its response.
-fn served(request: &Command<'_>, handled: &Handled, answer: &[u8]) -> Option<Served> {
-    let is_pull = matches!(
-        request.code,
-        request_code::PULL_MESSAGE | request_code::LITE_PULL_MESSAGE | request_code::POP_MESSAGE
-    );
-    let code = match handled {
-        Err(refusal) => refusal.code,
-        // Its handler has counted each entry.
-        Ok(()) if request.code == request_code::SEND_MESSAGES => return None,
-        Ok(()) if is_pull && answer.is_empty() => return None,
-        // Other requests that wrote nothing get their response after a disk write or a client's response.
-        Ok(()) => Command::decode(answer).map_or(response_code::SUCCESS, |answer| answer.code),
-    };
-    Some((request.code, code, if request.is_oneway() { ResponseMode::Oneway } else { ResponseMode::AtOnce }))
 }

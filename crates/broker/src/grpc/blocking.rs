@@ -1,10 +1,9 @@
 //! Repeats the part of a call that has to wait for the disk on a thread that may block.
 
+use rocketmq_broker_core::ops::offload::{self, Lane};
 use rocketmq_codec::Cause;
-use rocketmq_remoting::task::spawn_blocking;
 
 use super::context::Call;
-use super::proto::{Code, Status};
 use super::status::Outcome;
 
 /// Whether an operation has to be repeated on a thread that may block.
@@ -22,7 +21,7 @@ pub(super) async fn run<R: Clone + Send + 'static, T: Send + 'static>(
     if !would_block(&outcome) {
         return outcome;
     }
-    let (call, request) = (call.clone(), request.clone());
-    let ended = spawn_blocking(move || work(&call, &request)).await;
-    ended.map_err(|cause| Status::new(Code::InternalServerError, cause.to_string()))?
+    let (moved, request) = (call.clone(), request.clone());
+    let holder = call.connection.slot.holder();
+    offload::run(&call.grpc.core, Lane::Messages, Some(holder), move || work(&moved, &request)).await?
 }

@@ -9,7 +9,7 @@ pub(super) type Outcome<T> = Result<T, Status>;
 
 impl Status {
     pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code: code.into(), message: message.into(), cause: None }
+        Self { code: code.into(), message: rocketmq_codec::with_excerpts(message.into()), cause: None }
     }
 
     pub(super) fn ok() -> Self {

@@ -1,9 +1,10 @@
 //! What administrators change and ask for: lists, offsets, permissions, settings, metrics.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use crate::support::{Peer, Received, TestBroker, pull_fields};
-use rocketmq_broker::MetricsExporterType;
+use parking_lot::Mutex;
+use rocketmq_broker::{BrokerEvent, EventSink, MetricsExporterType};
 use rocketmq_codec::body::{SubscriptionGroupWrapper, TopicConfigSerializeWrapper};
 use rocketmq_codec::{request_code, response_code};
 use rocketmq_env::{OsFs, SystemClock};
@@ -182,4 +183,49 @@ fn prometheus_reads_what_came_what_went_and_how_far_groups_are_behind() {
     let creations = "rocketmq_consumer_group_create_execution_time_milliseconds_count";
     assert_eq!(value(creations, r#"invocation_status="success""#), "1");
     assert!(server.get("/other").starts_with("HTTP/1.1 404 Not Found\r\n"));
+}
+
+#[test]
+fn a_change_that_takes_long_holds_up_later_changes_but_no_send_or_query_of_its_connection() {
+    let (release, released) = mpsc::channel::<()>();
+    let released = Mutex::new(released);
+    let server = TestBroker::start_with(Arc::new(SystemClock::new()), |config| {
+        // The change that keeps the queues reports that before it ends.
+        config.events = EventSink::new(move |event| {
+            if matches!(event, BrokerEvent::QueuesKept { .. }) {
+                released.lock().recv().unwrap();
+            }
+        });
+    });
+    let mut peer = server.connect();
+    assert_eq!(peer.send("T", 3, b"first", "").code, response_code::SUCCESS);
+    let fewer_queues = [
+        ("topic", "T"),
+        ("readQueueNums", "1"),
+        ("writeQueueNums", "1"),
+        ("perm", "6"),
+        ("topicFilterType", "SINGLE_TAG"),
+    ];
+    peer.oneway(request_code::UPDATE_AND_CREATE_TOPIC, &fewer_queues, &[]);
+    peer.oneway(request_code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], br#"{"groupName":"Later"}"#);
+    let has_group = |peer: &mut Peer| {
+        told(peer, request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, &[])["subscriptionGroupTable"]["Later"].is_object()
+    };
+    assert_eq!(peer.send("T", 0, b"second", "").code, response_code::SUCCESS);
+    assert!(!has_group(&mut peer));
+    release.send(()).unwrap();
+    make_groups(&mut peer, &["Last"]);
+    assert!(has_group(&mut peer));
+    server.stop();
+}
+
+#[test]
+fn a_refusal_quotes_only_the_beginning_of_a_large_name_and_keeps_its_cause() {
+    let server = TestBroker::start();
+    for name in ["?".repeat(20_000), "a b ".repeat(5_000)] {
+        let remark = server.connect().update_topic(&name, "1", "1").remark;
+        assert!(remark.len() < 500 && remark.contains("… (20000 bytes)"), "{remark}");
+        assert!(remark.contains("contains illegal characters"), "{remark}");
+    }
+    server.stop();
 }

@@ -65,7 +65,7 @@ pub enum HeaderError {
         field: &'static str,
     },
     /// A field is not of its type.
-    #[error("the custom field <{field}> of {header} is not readable: {value:?}")]
+    #[error("the custom field <{field}> of {header} is not readable: {:?}", crate::excerpt(value))]
     Invalid {
         /// The Java class.
         header: &'static str,

@@ -25,7 +25,7 @@ pub enum JsonError {
         what: &'static str,
     },
     /// The text is well-formed but has an unexpected structure.
-    #[error("unexpected JSON in line {line}: {what}")]
+    #[error("unexpected JSON in line {line}: {}", crate::excerpt(what))]
     Shape {
         /// Line, from 1.
         line: usize,

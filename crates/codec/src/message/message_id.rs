@@ -58,7 +58,7 @@ impl fmt::Debug for IdText {
 
 /// Text that is not a message id.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("malformed message id {0:?}")]
+#[error("malformed message id {:?}", crate::excerpt(.0))]
 pub struct MessageIdError(String);
 
 /// The id of an address and the twelve bytes after it.

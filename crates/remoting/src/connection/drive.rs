@@ -19,9 +19,9 @@ use crate::tls::TlsSession;
 /// A small read, for [`Limits::busy_poll`]: a few requests from a peer that waits for its responses. A pipelining peer
 /// sends more at a time.
 const LITTLE_BYTES: usize = 1024;
-/// After a burst of this size the other connections get their turn. The runtime alone would allow 128 in a row, which takes hundreds
-/// of milliseconds.
-const LARGE_BYTES: usize = 32 * 1024;
+/// After a connection has been served for this long, the others get their turn. The runtime alone would allow 128 bursts
+/// in a row. It is real time, because it shares the CPU, whatever the server's clock shows.
+const TURN: Duration = Duration::from_micros(500);
 
 impl Connection {
     /// Reads and serves until the connection ends, then notifies the service.
@@ -78,6 +78,7 @@ impl Connection {
         let mut little_came = false;
         let mut has_backlog = false;
         let mut written_bytes = 0;
+        let mut turn_left = TURN;
         while self.is_open() {
             if self.written_bytes() > written_bytes {
                 written_bytes = self.written_bytes();
@@ -100,6 +101,7 @@ impl Connection {
             };
             if has_backlog && interest.is_readable() {
                 tokio::task::yield_now().await;
+                turn_left = TURN;
             } else if !self.wait_for_socket(stream, interest, writing).await? {
                 continue;
             } else if !self.read(stream, &mut input, limits, heard)? {
@@ -113,7 +115,8 @@ impl Connection {
             // Short bursts, so that one read cannot take a holder far beyond its share.
             let is_short = self.slot().is_some_and(Slot::is_short_of_memory);
             let max_reply_bytes = if is_short { UNREAD_UNIT_BYTES } else { limits.max_outbound_bytes };
-            let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, max_reply_bytes, &mut reply);
+            let turn_ends = Instant::now() + turn_left;
+            let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, max_reply_bytes, turn_ends, &mut reply);
             service.serve(self, &mut session, &mut burst);
             has_backlog = burst.has_backlog();
             let (consumed, deferral, error) = burst.finish();
@@ -125,6 +128,7 @@ impl Connection {
                 reply = Vec::new();
             }
             service.after_burst(self, &mut session);
+            turn_left = turn_ends.saturating_duration_since(Instant::now());
             if let Some(wait) = deferral {
                 self.wait_unless_closed(wait).await;
                 self.flush(stream, writing).map_err(write_failed)?;
@@ -135,8 +139,9 @@ impl Connection {
             if input.ended && !has_backlog {
                 return Err(CloseKind::Normal.because(PEER_CLOSED));
             }
-            if consumed >= LARGE_BYTES && !has_backlog {
+            if turn_left.is_zero() && !has_backlog {
                 tokio::task::yield_now().await;
+                turn_left = TURN;
             }
         }
         Ok(())

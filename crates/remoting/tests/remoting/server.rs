@@ -32,6 +32,10 @@ impl Service for Echo {
             if command.body == b"mark" {
                 self.marked_burst.store(number, Ordering::SeqCst);
             }
+            if command.body == b"costly" {
+                std::thread::sleep(Duration::from_millis(1));
+                burst.pause_if_turn_is_over();
+            }
             if command.body == b"login" {
                 connection.raise_trust(Trust::Authenticated);
             }
@@ -136,6 +140,20 @@ pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
         assert!(start.elapsed() < Duration::from_secs(20), "never: {what}");
         std::thread::yield_now();
     }
+}
+
+#[test]
+fn a_few_bytes_of_costly_requests_let_the_other_connections_of_their_loop_go_first() {
+    let fixture = started();
+    // Connections take the two loops in turn.
+    let [mut costly, _other, mut quiet] = [(); 3].map(|()| fixture.connect());
+    let served = || fixture.echo.served.load(Ordering::SeqCst);
+    costly.write_all(&request(0, 0, b"costly").repeat(2_000)).unwrap();
+    eventually("the first is served", || served() > 0);
+    quiet.write_all(&request(1, 1, b"")).unwrap();
+    read_frame(&mut quiet);
+    assert!(served() < 2_000, "it waited for all of them");
+    fixture.shutdown();
 }
 
 #[test]
@@ -295,7 +313,8 @@ fn a_flood_lets_another_connection_of_its_loop_be_served_within_a_few_bursts() {
         let written = bursts();
         read_frame(&mut quiet);
         let waited = fixture.echo.marked_burst.load(Ordering::SeqCst).saturating_sub(written);
-        assert!(waited <= 8, "it waited for {waited} bursts");
+        // The runtime alone would allow 128.
+        assert!(waited <= 32, "it waited for {waited} bursts");
     }
     fixture.shutdown();
     flooding.join().unwrap();

@@ -3,6 +3,7 @@
 use rocketmq_codec::request_code::{
     DELETE_SUBSCRIPTIONGROUP, DELETE_TOPIC_IN_BROKER, GET_ALL_SUBSCRIPTIONGROUP_CONFIG, GET_ALL_TOPIC_CONFIG,
     GET_MIN_OFFSET, INVOKE_BROKER_TO_RESET_OFFSET, PURGE_TOPIC, QUERY_CONSUMER_OFFSET,
+    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP,
 };
 use rocketmq_codec::response_code::QUERY_NOT_FOUND;
 use serde_json::json;
@@ -36,6 +37,18 @@ pub(super) fn set_up(_: &mut Client) -> Attempt<Box<dyn Workload>> {
     Ok(Box::<Administration>::default())
 }
 
+/// Sends changes of a group without waiting for them. None may overtake the next change on the connection, although a
+/// large one takes another way to its thread than a small one.
+fn send_outdated_settings(client: &mut Client, group: &str) -> Attempt {
+    for _ in 0..random::pick(&[0, 0, 1, 8]) {
+        let padding = " ".repeat(random::pick(&[0, 0, 0, 20_000]));
+        let body = format!("{}{padding}", json!({"groupName": group, "retryMaxTimes": 0}));
+        let sent = client.connection()?.oneway(UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, &[], body.as_bytes());
+        sent.inspect_err(|_| client.disconnect())?;
+    }
+    Ok(())
+}
+
 impl Subject {
     fn change(&mut self, client: &mut Client, serial: u64) -> Attempt {
         let name = &self.name;
@@ -57,6 +70,7 @@ impl Subject {
             }
             (_, choice) if choice == 2 || choice < 6 && self.retries.is_none() => {
                 trace!("gives the group {name} {serial} retries");
+                send_outdated_settings(client, name)?;
                 set_group(client, &json!({"groupName": name, "retryMaxTimes": serial}))?;
                 self.retries = Some(serial);
             }

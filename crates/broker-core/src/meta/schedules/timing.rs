@@ -7,6 +7,7 @@ use croner::Cron;
 use croner::parser::CronParser;
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
+use rocketmq_codec::excerpt;
 use serde::{Deserialize, Serialize};
 
 const MIN_INTERVAL_MS: i64 = 1_000;
@@ -135,12 +136,13 @@ impl Calendar {
         }
         // Most other schedulers accept `0/5` for `0-59/5`.
         let cron = CronParser::builder().sloppy_ranges(true).build().parse(text);
-        let cron = cron.map_err(|error| format!("the cron expression {text:?} is invalid: {error}"))?;
+        let cron =
+            cron.map_err(|error| format!("the cron expression {text:?} is invalid: {error}", text = excerpt(text)))?;
         // The bundled rules, because Windows and small containers have none, and the replicas' machines may differ.
         let find = |name: &str| {
             let found = TimeZoneDatabase::bundled().get(name).ok().filter(|zone| !zone.is_unknown());
             found.ok_or_else(|| {
-                format!("the time zone \"{name:.80}\" is unknown; use an IANA name, such as Europe/Berlin")
+                format!("the time zone \"{}\" is unknown; use an IANA name, such as Europe/Berlin", excerpt(name))
             })
         };
         let zone = zone.map_or(Ok(TimeZone::UTC), find)?;

@@ -15,11 +15,14 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// A comparison of large tables is followed by a pause this many times as long, up to the limit.
 const PAUSE_FACTOR: u32 = 10;
 const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// Tables that do not change are compared this often all the same, because that forgets old deletions.
+const SETTLED_FOR: Duration = Duration::from_secs(3_600);
 
 #[derive(Default)]
 struct Copier {
     /// The generations of all tables when they last needed no more work.
     settled: Vec<[u64; 3]>,
+    settled_until: Duration,
     not_before: Duration,
 }
 
@@ -33,7 +36,7 @@ impl Copier {
         let (catalog, began) = (Catalog::of(core), core.clock.uptime());
         let metas = || catalog.sources.iter().chain([core]).map(|core| &*core.meta);
         let generations: Vec<_> = metas().map(generations).collect();
-        if generations == self.settled {
+        if generations == self.settled && began < self.settled_until {
             return Ok(INTERVAL);
         }
         if began < self.not_before {
@@ -54,6 +57,7 @@ impl Copier {
         }
         if is_settled {
             self.settled = generations;
+            self.settled_until = ended + SETTLED_FOR;
         }
         Ok(INTERVAL)
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use rocketmq_codec::Refusal;
 
-use super::background::in_background;
 use super::catalog::Edit;
 use super::refusal::invalid;
 use super::removal::{delete_when_confirmed, delete_when_written, remove_groups, remove_topics};
@@ -13,6 +12,7 @@ use super::topics::refuse_system_topic;
 use crate::context::Core;
 use crate::limits;
 use crate::meta::versions::Item;
+use crate::ops::offload::follow_up;
 use crate::persist::Written;
 
 const RESUME_INTERVAL: Duration = Duration::from_millis(200);
@@ -87,7 +87,7 @@ pub fn expired_queues(core: &Arc<Core>, then: Written) {
         store.clean_expired_queues(is_kept)?.iter().for_each(|topic| meta.topics.forget_queues(topic));
         Ok(())
     };
-    in_background(core, delete, then);
+    follow_up(core, delete, then);
 }
 
 /// Makes the next rounds of retention delete the expired commit log files, at any hour.

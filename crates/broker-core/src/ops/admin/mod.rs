@@ -1,6 +1,5 @@
 //! Changes that administrators make to topics, groups, offsets, settings, users and the state of the cluster.
 
-mod background;
 mod catalog;
 pub(crate) mod catalog_copier;
 pub mod cluster;

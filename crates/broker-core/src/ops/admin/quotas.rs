@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 
-use super::background::in_background;
 use super::cluster::{edit, when_saved};
 use super::refusal::invalid;
 use crate::context::Core;
 use crate::meta::cluster::ClusterRecord;
+use crate::ops::offload::follow_up;
 use crate::ops::quotas::sizes::measure;
 use crate::persist::Written;
 use crate::quota::{Quota, QuotaChange, Subject, WhenFull};
@@ -78,5 +78,5 @@ pub fn when_in_force(core: &Arc<Core>, subject: &Subject, then: Written) {
         Ok(()) => when_saved(&measured, then),
         failed => then(failed),
     });
-    in_background(core, move |core| measure(core, &name), then);
+    follow_up(core, move |core| measure(core, &name), then);
 }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use rocketmq_codec::Refusal;
 
-use super::background::{in_background, save_offsets};
+use super::reset_offset::save_offsets;
 use crate::context::Core;
 use crate::meta::creators::Kind;
 use crate::meta::journal::Key;
 use crate::names;
+use crate::ops::offload::follow_up;
 use crate::ops::quotas::sizes;
 use crate::persist::Written;
 use crate::pipeline::confirm::Confirmation;
@@ -66,7 +67,7 @@ pub(super) fn remove_groups(
         delete_topics(core, retry_topics.into(), || (), then);
     } else if clean_offsets {
         // After a crash, old offsets would skip the first messages of a new group of this name.
-        in_background(core, save_offsets, then);
+        follow_up(core, save_offsets, then);
     } else {
         then(Ok(()));
     }
@@ -142,7 +143,7 @@ pub(super) fn delete_when_confirmed(
             fenced.iter().for_each(|topic| meta.topics.end_deletion(topic));
             if deleted.is_ok() { writer.confirming(then)(deleted) } else { then(deleted) }
         };
-        if outcome.is_ok() { in_background(&core, delete, Box::new(finish)) } else { finish(outcome) }
+        if outcome.is_ok() { follow_up(&core, delete, Box::new(finish)) } else { finish(outcome) }
     };
     core.writer.when_confirmed(removal, Box::new(confirmed));
 }

@@ -8,16 +8,17 @@ use std::sync::Arc;
 
 use rocketmq_codec::body::MessageQueueKey;
 use rocketmq_codec::header::ResetOffsetRequestHeader;
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 use rocketmq_store::Boundary;
 
-use super::background::{in_background, save_offsets};
 use crate::clients::channel::{Notification, refuse_older_than};
 use crate::context::Core;
+use crate::error::Attempt;
 use crate::group::limits::wake_limited;
 use crate::limits;
 use crate::ops::lite;
-use crate::persist::Written;
+use crate::ops::offload::follow_up;
+use crate::persist::{Table, Written};
 
 /// From this version on clients understand 220 (V3_0_7_SNAPSHOT).
 const VERSION_RESET: i32 = 28;
@@ -70,17 +71,29 @@ pub fn reset(
 
 /// Calls `then` when the resets so far would survive a restart and a failover.
 pub fn when_saved(core: &Arc<Core>, then: Written) {
-    in_background(core, save_offsets, core.writer.confirming(then));
+    follow_up(core, save_offsets, core.writer.confirming(then));
+}
+
+/// Writes the consumer offsets now. Blocks.
+pub(super) fn save_offsets(core: &Core) -> Attempt {
+    if core.meta.offsets.persist() {
+        Ok(())
+    } else {
+        Err(core.meta.offsets.unsaved_changes().unwrap_or_default().into())
+    }
 }
 
 /// The offsets that a reset names, by time or for one queue by number.
 fn requested_offsets(core: &Core, request: &ResetOffsetRequestHeader<'_>) -> Result<BTreeMap<i32, i64>, Refusal> {
     let (name, group) = (&*request.topic, &*request.group);
     let Some(topic) = core.meta.topics.select(name) else {
-        return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, format!("Topic {name} does not exist")));
+        return Err(Refusal::new(
+            response_code::TOPIC_NOT_EXIST,
+            format!("Topic {name} does not exist", name = excerpt(name)),
+        ));
     };
     if core.meta.groups.get(group).is_none() {
-        let remark = format!("Group {group} does not exist");
+        let remark = format!("Group {group} does not exist", group = excerpt(group));
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
     }
     let count = topic.config().read_queue_nums;

@@ -8,7 +8,6 @@ use rocketmq_codec::Refusal;
 use rocketmq_store::{Keep, MessageStore, StoreError, TopicUsage, copies_of};
 use serde::Serialize;
 
-use super::background::in_background;
 use super::purged_ids::{Holders, received};
 use super::refusal::invalid;
 use super::waiting_copies::{self, WaitingCopies};
@@ -16,6 +15,7 @@ use crate::context::Core;
 use crate::error::Attempt;
 use crate::meta::journal::Key;
 use crate::names;
+use crate::ops::offload::follow_up;
 use crate::ops::quotas::sizes;
 use crate::persist::Written;
 use crate::pipeline::store_error;
@@ -85,26 +85,12 @@ pub fn preview_expiry(core: &Core, topic: &str, before_ms: i64) -> Result<TopicS
     storage(core, topic, Some(if Some(before_ms) <= core.store.restored_ms() { 0 } else { before_ms }))
 }
 
-/// As [`storage`], with the delayed messages and retries that were stored before that time.
-pub fn preview_purge(
-    core: &Arc<Core>,
-    topic: &str,
-    before_ms: i64,
-    then: impl FnOnce(Result<TopicStorage, Refusal>) + Send + 'static,
-) -> Result<(), Refusal> {
-    let (stored, topic, counted) =
-        (storage(core, topic, Some(before_ms))?, topic.to_owned(), Arc::new(Mutex::new(None)));
-    let result = Arc::clone(&counted);
-    let count = move |core: &Core| {
-        *counted.lock() = Some(waiting_copies::count(core, &topic, waiting_before(core, &topic, before_ms)?)?);
-        Ok(())
-    };
-    in_background(
-        core,
-        count,
-        Box::new(move |done| then(done.map(|()| TopicStorage { waiting: result.lock().take(), ..stored }))),
-    );
-    Ok(())
+/// As [`storage`], with the delayed messages and retries that were stored before that time. Blocks.
+pub fn preview_purge(core: &Core, topic: &str, before_ms: i64) -> Result<TopicStorage, Refusal> {
+    let stored = storage(core, topic, Some(before_ms))?;
+    let positions = waiting_before(core, topic, before_ms).map_err(store_error)?;
+    let waiting = waiting_copies::count(core, topic, positions).map_err(Refusal::system_error)?;
+    Ok(TopicStorage { waiting: Some(waiting), ..stored })
 }
 
 /// The positions of the delayed messages and retries of a topic that were stored before a time, and that no purge has dropped yet.
@@ -219,7 +205,7 @@ fn purge_up_to(
         let writer = Arc::clone(&core.writer);
         let finish =
             move |done: Result<(), Refusal>| if done.is_ok() { writer.confirming(then)(done) } else { then(done) };
-        in_background(&core, drop_messages, Box::new(finish));
+        follow_up(&core, drop_messages, Box::new(finish));
     };
     core.writer.when_confirmed(confirmation, Box::new(confirmed));
     Ok(())

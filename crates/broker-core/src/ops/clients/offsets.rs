@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::sync::{Arc, LazyLock};
 
 use rocketmq_codec::header::{QueryConsumerOffsetRequestHeader, UpdateConsumerOffsetRequestHeader};
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 use rocketmq_store::QueueEntry;
 
 use crate::context::Core;
@@ -93,11 +93,11 @@ pub fn commit(
 /// Returns false if the commit is [ignored](Committed::Ignored).
 fn store(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<bool, Refusal> {
     if core.meta.groups.get(&commit.consumer_group).is_none() && !core.meta.groups.is_copy() {
-        let remark = format!("Group {} not exist!", commit.consumer_group);
+        let remark = format!("Group {} not exist!", excerpt(&commit.consumer_group));
         return Err(Refusal::new(response_code::SUBSCRIPTION_GROUP_NOT_EXIST, remark));
     }
     if !core.meta.topics.contains(&commit.topic) {
-        let remark = format!("Topic {} not exist!", commit.topic);
+        let remark = format!("Topic {} not exist!", excerpt(&commit.topic));
         return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
     }
     let needed = |what| {

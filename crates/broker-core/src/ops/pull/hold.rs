@@ -10,8 +10,9 @@ use super::check::Permitted;
 use super::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_confirm};
 use super::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use crate::context::Core;
-use crate::ops::backlog::{is_old, overload, read_in_background};
+use crate::ops::backlog::{is_old, overload};
 use crate::ops::held::{COMMIT_TIME, Held, Outcome, Request, Turn};
+use crate::ops::offload::{self, Lane};
 use crate::ops::quotas::reads::{self, Reader};
 use crate::pipeline::store_error;
 use crate::pipeline::waiters::{NotWaiting, Waiter};
@@ -42,7 +43,7 @@ pub fn pull_or_hold(
         }
     }
     if accepted.reset.is_none() && is_old(core, &fields.topic, fields.queue_id, fields.queue_offset) {
-        read_in_background(core, channel, || {
+        offload::submit(core, Lane::Backlogs, channel, || {
             let (request, mut respond) = (request.into_owned(), later());
             move |core, records| respond(read_again(core, &request, usize::MAX, records), records)
         })?;

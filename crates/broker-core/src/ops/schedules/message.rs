@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 
 use crate::context::Core;
 use crate::meta::schedules::{Schedule, Template};
@@ -23,7 +23,10 @@ pub(super) fn check_properties(template: &Template) -> Result<(), String> {
     for (key, value) in &template.properties {
         if [key, value].iter().any(|text| text.is_empty() || text.contains([NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR]))
         {
-            return Err(format!("the property {key:?} has an empty name or value, or contains U+0001 or U+0002"));
+            return Err(format!(
+                "the property {key:?} has an empty name or value, or contains U+0001 or U+0002",
+                key = excerpt(key)
+            ));
         }
         let mut text = String::new();
         properties::append(&mut text, key, value);
@@ -31,7 +34,7 @@ pub(super) fn check_properties(template: &Template) -> Result<(), String> {
             ParsedProperties { priority: None, ..ParsedProperties::of(&text) } == ParsedProperties::default();
         let is_set_later = [name::UNIQ_KEY, name::SCHEDULE, name::SCHEDULE_DUE_MS, name::SCHEDULE_MISSED];
         if !is_plain || !Setter::Producer.may_set(key) || may_be_marked(key) || is_set_later.contains(&key.as_str()) {
-            return Err(format!("its message cannot have the property {key}"));
+            return Err(format!("its message cannot have the property {key}", key = excerpt(key)));
         }
     }
     Ok(())

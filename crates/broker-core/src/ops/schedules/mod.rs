@@ -8,7 +8,7 @@ mod message;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Refusal, excerpt, response_code};
 
 use self::firing::fire_due;
 use self::message::{check_properties, check_sendable};
@@ -34,7 +34,10 @@ pub fn set(
     check_may_block()?;
     let broker = core.meta.config().broker_name.clone();
     let refuse = |code, cause: &str| {
-        Refusal::new(code, format!("broker {broker} cannot set schedule {name:.130} for topic {topic:.130}: {cause}"))
+        Refusal::new(
+            code,
+            format!("broker {broker} cannot set schedule {} for topic {}: {cause}", excerpt(name), excerpt(topic)),
+        )
     };
     let refuse_invalid = |cause: String| refuse(response_code::INVALID_PARAMETER, &cause);
     check(core, name, topic, &definition).map_err(refuse_invalid)?;
@@ -110,7 +113,7 @@ pub fn topic_of(core: &Core, name: &str) -> Option<String> {
 }
 
 fn not_found(core: &Core, name: &str) -> Refusal {
-    invalid(format!("broker {} has no schedule {name:.130}", core.meta.config().broker_name))
+    invalid(format!("broker {} has no schedule {}", core.meta.config().broker_name, excerpt(name)))
 }
 
 fn check(core: &Core, name: &str, topic: &str, definition: &Definition) -> Result<(), String> {

@@ -26,8 +26,10 @@ impl ClusterState {
     }
 
     fn open(&self) {
-        cluster::set_awaited(&self.core, false);
-        self.mirror();
+        if self.is_awaited() {
+            cluster::set_awaited(&self.core, false);
+            self.mirror();
+        }
     }
 
     /// Lets a node that is cut off serve by what it last knew.
@@ -65,7 +67,7 @@ impl ClusterState {
         if !self.wait_for_state().await && !self.is_new {
             self.open();
         }
-        self.mirror();
+        self.mirror_in_lane().await;
         Ok(cluster::check_not_awaited(core).map_err(|refusal| refusal.remark)?)
     }
 }

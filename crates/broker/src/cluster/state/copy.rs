@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rocketmq_auth::{AuditKind, AuditLine, SecurityError, digest_of};
+use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
+use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_broker_core::role::CoreParts;
-use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
@@ -67,13 +68,14 @@ impl ClusterState {
         if !self.has_users(digests.ext_field(USERS_DIGEST)).await? {
             self.copy_pages(source, None).await?;
         }
-        if !self.has_shared_state(digests.ext_field(SHARED_DIGEST)) {
+        if !self.has_shared_state(digests.ext_field(SHARED_DIGEST)).await? {
             self.copy_shared_state(source).await?;
         }
         if source.path == Path::OwnMaster {
             self.saved().await?;
         }
         self.fetched();
+        self.mirror_in_lane().await;
         Ok(())
     }
 
@@ -93,15 +95,15 @@ impl ClusterState {
             let fields: Vec<_> = [("after", &*last)].into_iter().chain(name.map(|name| ("name", name))).collect();
             let page = self.request(source, PAGE, &fields).await?;
             after = parsed(&page, "next");
-            let (this, path, address) = (Arc::clone(self), source.path, source.address.to_owned());
-            let adopt = move || {
+            let (path, address) = (source.path, source.address.to_owned());
+            let adopt = move |this: &Self| {
                 let adopted = match path {
                     Path::OwnMaster => this.access.adopt_users(&page.body).map(Some),
                     Path::Any => this.access.adopt_users_unless_updated(&page.body, updates),
                 };
                 this.users_adopted(adopted, &address)
             };
-            spawn_blocking(adopt).await??;
+            self.in_lane(Lane::Users, adopt).await??;
         }
         Ok(())
     }
@@ -130,10 +132,15 @@ impl ClusterState {
         }
     }
 
-    async fn copy_shared_state(&self, source: &Source<'_>) -> Attempt {
+    async fn copy_shared_state(self: &Arc<Self>, source: &Source<'_>) -> Attempt {
         let requested_at = (source.path == Path::Any).then(|| cluster::version(&self.core));
-        let state: SharedState = serde_json::from_slice(&self.request(source, SHARED, &[]).await?.body)?;
-        if !cluster::adopt(&self.core, state.as_in(&self.own_group()), requested_at) {
+        let body = self.request(source, SHARED, &[]).await?.body;
+        let adopt = move |this: &Self| {
+            let state = serde_json::from_slice::<SharedState>(&body);
+            state.map(|state| cluster::adopt(&this.core, state.as_in(&this.own_group()), requested_at))
+        };
+        // In the lane of the changes, so that it cannot undo one that this node makes after a promotion.
+        if !self.in_lane(Lane::Changes, adopt).await?? {
             return self.overtaken();
         }
         Ok(())
@@ -151,15 +158,25 @@ impl ClusterState {
         Ok(saved.await??)
     }
 
+    /// As [`mirror`](Self::mirror), for an event loop.
+    pub(super) async fn mirror_in_lane(self: &Arc<Self>) {
+        let others = self.core.neighbors();
+        if others.is_empty() || self.mirrored.try_lock().is_some_and(|mirrored| *mirrored == self.versions(&others)) {
+            return;
+        }
+        if let Err(cause) = self.in_lane(Lane::Replication, Self::mirror).await {
+            tracing::warn!(%cause, "the other replica groups of this node get the cluster's state in the next round");
+        }
+    }
+
     /// Gives the node's other replica groups the state of the first.
     pub(crate) fn mirror(&self) {
         if self.is_awaited() {
             return;
         }
         let others = self.core.neighbors();
-        let versions = || others.iter().chain([&self.core]).map(|core| cluster::version(core)).collect::<Vec<_>>();
         let mut mirrored = self.mirrored.lock();
-        if others.is_empty() || *mirrored == versions() {
+        if others.is_empty() || *mirrored == self.versions(&others) {
             return;
         }
         let version = cluster::version(&self.core);
@@ -170,6 +187,10 @@ impl ClusterState {
         }
         // A change of the first group during the copy is left to the next call.
         *mirrored = others.iter().map(|core| cluster::version(core)).chain([version]).collect();
+    }
+
+    fn versions(&self, others: &[Arc<Core>]) -> Vec<u64> {
+        others.iter().chain([&self.core]).map(|core| cluster::version(core)).collect()
     }
 
     /// Keeps a replica without authentication out of a cluster with users, whose messages it would give to anybody. One
@@ -186,17 +207,17 @@ impl ClusterState {
         self.access.config().authentication_enabled && self.access.own_user().is_some()
     }
 
-    pub(super) async fn has_users(&self, digest: Option<&str>) -> Attempt<bool> {
+    pub(super) async fn has_users(self: &Arc<Self>, digest: Option<&str>) -> Attempt<bool> {
         let Some(digest) = digest.map(str::to_owned) else { return Ok(true) };
         if !self.access.config().authentication_enabled {
             return Ok(true);
         }
-        let access = Arc::clone(&self.access);
-        Ok(spawn_blocking(move || access.has_digest(&digest)).await?)
+        self.in_lane(Lane::Replication, move |this| this.access.has_digest(&digest)).await
     }
 
-    pub(super) fn has_shared_state(&self, digest: Option<&str>) -> bool {
-        digest.is_none_or(|digest| digest == self.shared_digest())
+    pub(super) async fn has_shared_state(self: &Arc<Self>, digest: Option<&str>) -> Attempt<bool> {
+        let Some(digest) = digest else { return Ok(true) };
+        Ok(digest == self.in_lane(Lane::Replication, Self::shared_digest).await?)
     }
 
     pub(super) fn shared_digest(&self) -> String {

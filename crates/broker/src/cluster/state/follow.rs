@@ -61,7 +61,7 @@ impl ClusterState {
             }
             let number = self.rounds_started.fetch_add(1, Ordering::AcqRel) + 1;
             let outcome = self.round(client).await;
-            self.mirror();
+            self.mirror_in_lane().await;
             match outcome {
                 Ok(()) => self.last_successful_round.store(number, Ordering::Release),
                 Err(cause) => tracing::trace!(%cause, "the cluster's state was not fetched"),
@@ -171,6 +171,8 @@ impl ClusterState {
     ) -> Attempt {
         let source = Source { client, address, path: Path::OwnMaster };
         match changes {
+            // A quota comes with its record. The node's other replica groups get it in the next round, because sends
+            // wait for this call.
             Some(Named { users, has_shared_state: false }) => self.copy_users(&source, users).await,
             _ => self.copy(&source, &self.request(&source, DIGESTS, &[]).await?).await,
         }
@@ -203,8 +205,8 @@ impl ClusterState {
 
     /// Gives this node's brokers the state, and waits for a moment until clients can get the routes that follow from
     /// it.
-    pub(super) async fn spread(&self) {
-        self.mirror();
+    pub(super) async fn spread(self: &Arc<Self>) {
+        self.mirror_in_lane().await;
         let clock = self.core.connection_clock();
         let deadline = clock.uptime() + ROUTE_PATIENCE;
         while !self.core.neighbors().iter().chain([&self.core]).all(|core| is_routed(core)) && clock.uptime() < deadline
@@ -214,8 +216,8 @@ impl ClusterState {
     }
 
     /// Lets a change that the keeper has confirmed apply on this node, if it can within a moment.
-    pub(crate) async fn catch_up(&self) {
+    pub(crate) async fn catch_up(self: &Arc<Self>) {
         self.wait_for_round(0, || std::future::ready(self.is_keeper())).await;
-        self.mirror();
+        self.mirror_in_lane().await;
     }
 }

@@ -7,10 +7,10 @@ use futures_util::future::join_all;
 use rocketmq_auth::Selection;
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange, SharedState};
+use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::request_code::CHANGE_CLUSTER_STATE;
 use rocketmq_remoting::Client;
-use rocketmq_remoting::task::spawn_blocking;
 use tokio::sync::RwLockReadGuard;
 
 use super::ClusterState;
@@ -101,7 +101,7 @@ impl ClusterState {
         !self.is_new || self.parts.store.max_physical_offset() > 0 || self.core.is_master()
     }
 
-    async fn report_own_state(&self, client: &Client, keeper: &str) -> Attempt {
+    async fn report_own_state(self: &Arc<Self>, client: &Client, keeper: &str) -> Attempt {
         let has_own_state = self.has_own_state();
         let send = async |fields: &[(&str, &str)], body: &[u8]| {
             let response = client.invoke(keeper, CHANGE_CLUSTER_STATE, &Fields(fields), body, timeout_of("")).await?;
@@ -109,9 +109,10 @@ impl ClusterState {
         };
         let mut after = (has_own_state && self.authenticates()).then(String::new);
         while let Some(last) = after {
-            let access = Arc::clone(&self.access);
-            let export = move || access.own_user().map(|node| access.export_users(&Selection::After(last), node));
-            let page = spawn_blocking(export).await?.ok_or("the nodes have no credentials")??;
+            let export = move |Self { access, .. }: &Self| {
+                access.own_user().map(|node| access.export_users(&Selection::After(last), node))
+            };
+            let page = self.in_lane(Lane::Users, export).await?.ok_or("the nodes have no credentials")??;
             send(&[(USERS_OF, &self.own_group())], &page.sealed).await?;
             after = page.next;
         }

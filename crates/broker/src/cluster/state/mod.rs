@@ -24,6 +24,7 @@ use rocketmq_auth::{AccessControl, AuditLog};
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::meta::cluster::Origin;
 use rocketmq_broker_core::ops::admin::cluster::{self, ClusterChange};
+use rocketmq_broker_core::ops::offload::{self, Lane};
 use rocketmq_broker_core::role::{CoreParts, Runtime};
 use rocketmq_codec::request_code::CHANGE_CLUSTER_STATE;
 use rocketmq_remoting::{Client, OwnedCommand};
@@ -187,6 +188,22 @@ impl ClusterState {
     /// The name of the replica group that keeps the state.
     pub(crate) fn keeper(&self) -> String {
         if self.is_in_further_set() { cluster::origin(&self.core).group } else { self.own_group() }
+    }
+
+    /// Runs work whose cost grows with the number of users or quotas. It does not begin after the future was dropped,
+    /// because what an ended link has brought may be outdated by then.
+    async fn in_lane<T: Send + 'static>(
+        self: &Arc<Self>,
+        lane: Lane,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Attempt<T> {
+        let this = Arc::clone(self);
+        let waiting = Arc::new(());
+        let waiter = Arc::downgrade(&waiting);
+        let unless_dropped = move || waiter.upgrade().map(|_| work(&this));
+        let result = offload::run(&self.core, lane, None, unless_dropped).await?;
+        drop(waiting);
+        Ok(result.ok_or("nothing waited for the work")?)
     }
 
     fn client(&self) -> Attempt<Arc<Client>> {

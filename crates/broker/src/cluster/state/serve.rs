@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rocketmq_auth::{Selection, User};
 use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
-use rocketmq_remoting::task::spawn_blocking;
+use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
@@ -34,7 +34,7 @@ impl Response {
 impl ClusterState {
     /// `user` has signed the request, and `controllers` signs for the controllers.
     pub(crate) async fn respond(
-        &self,
+        self: &Arc<Self>,
         request: &OwnedCommand,
         user: Option<Arc<User>>,
         controllers: &Client,
@@ -64,7 +64,10 @@ impl ClusterState {
         match part {
             DIGESTS => self.add_digests(&mut response, user).await?,
             PAGE => self.add_page(&mut response, request, user).await?,
-            _ => response.body = serde_json::to_vec(&SharedState::of(&self.core))?,
+            _ => {
+                let encode = |this: &Self| serde_json::to_vec(&SharedState::of(&this.core));
+                response.body = self.in_lane(Lane::Replication, encode).await??;
+            }
         }
         if part == DIGESTS && parsed(request, WITH_MEMBERS) == Some(true) {
             response.body = serde_json::to_vec(&self.members(controllers).await)?;
@@ -77,24 +80,28 @@ impl ClusterState {
         self.is_keeper() && self.followed_epoch(&self.own_group()) <= self.own_epoch()
     }
 
-    async fn add_digests(&self, response: &mut Response, user: Option<Arc<User>>) -> Attempt {
-        response.add(SHARED_DIGEST, self.shared_digest());
+    async fn add_digests(self: &Arc<Self>, response: &mut Response, user: Option<Arc<User>>) -> Attempt {
+        response.add(SHARED_DIGEST, self.in_lane(Lane::Replication, Self::shared_digest).await?);
         let Some(user) = user else { return Ok(()) };
         if self.authenticates() {
-            let access = Arc::clone(&self.access);
-            response.add(USERS_DIGEST, spawn_blocking(move || access.digest(&user)).await??);
+            let digest = self.in_lane(Lane::Replication, move |this| this.access.digest(&user)).await??;
+            response.add(USERS_DIGEST, digest);
         }
         Ok(())
     }
 
-    async fn add_page(&self, response: &mut Response, request: &OwnedCommand, user: Option<Arc<User>>) -> Attempt {
+    async fn add_page(
+        self: &Arc<Self>,
+        response: &mut Response,
+        request: &OwnedCommand,
+        user: Option<Arc<User>>,
+    ) -> Attempt {
         let user = user.ok_or("only a super user may copy the users")?;
         let selection = match request.ext_field("name") {
             Some(name) => Selection::Names([name.to_owned()].into()),
             None => Selection::After(request.ext_field("after").unwrap_or_default().to_owned()),
         };
-        let access = Arc::clone(&self.access);
-        let page = spawn_blocking(move || access.export_users(&selection, &user)).await??;
+        let page = self.in_lane(Lane::Users, move |this| this.access.export_users(&selection, &user)).await??;
         if let Some(next) = page.next {
             response.add("next", next);
         }
@@ -118,11 +125,11 @@ impl ClusterState {
 
     /// Whether this node has the state of which the master of `epoch` gave the digests, or a later one. It tries to get
     /// it first.
-    async fn compare(&self, request: &OwnedCommand) -> Response {
+    async fn compare(self: &Arc<Self>, request: &OwnedCommand) -> Response {
         let epoch = parsed(request, "epoch").unwrap_or(0);
         let has_state = || async {
             (self.is_current_keeper() && self.own_epoch() >= epoch)
-                || (self.has_shared_state(request.ext_field(SHARED_DIGEST))
+                || (self.has_shared_state(request.ext_field(SHARED_DIGEST)).await.unwrap_or(false)
                     && self.has_users(request.ext_field(USERS_DIGEST)).await.unwrap_or(false))
         };
         let mut response = Response::default();
