@@ -88,9 +88,10 @@ pub(crate) fn handle(
             async move { Response::json(&node.consensus.recover(recovery).await?) }.boxed()
         }
         request_code::CONTROLLER_SUPERSEDE => {
-            let (cluster_id, successor) = (bounded(field(request, CLUSTER_ID_FIELD)?)?, field(request, "successor")?);
-            let successor = successor.chars().take(MAX_SUCCESSOR_CHARS).collect::<String>();
-            async move { Response::json(&node.supersede(&cluster_id, &successor)?) }.boxed()
+            let cluster_id = bounded(field(request, CLUSTER_ID_FIELD)?)?;
+            let successor: Option<String> =
+                request.ext.get("successor").map(|text| text.chars().take(MAX_SUCCESSOR_CHARS).collect());
+            async move { Response::json(&node.supersede(&cluster_id, successor.as_deref())?) }.boxed()
         }
         request_code::CONTROLLER_GET_METADATA_INFO => metadata(node).boxed(),
         request_code::CONTROLLER_GET_NEXT_BROKER_ID => next_id(node, name()?).boxed(),

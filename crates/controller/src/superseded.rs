@@ -53,24 +53,31 @@ fn explanation(successor: &str) -> String {
 }
 
 impl Node {
-    /// Stops this server for good if it belongs to that cluster, and returns the addresses of its brokers. Another cluster may have got
-    /// its address.
-    pub(crate) fn supersede(&self, cluster_id: &str, successor: &str) -> Result<Vec<String>, Refusal> {
+    /// Returns the addresses of the brokers of that cluster, and with a `successor` stops this server for good. It does
+    /// neither if it belongs to another cluster, which may have got its address.
+    pub(crate) fn supersede(&self, cluster_id: &str, successor: Option<&str>) -> Result<Vec<String>, Refusal> {
         let Some(own) = self.consensus.storage.cluster_id() else {
             return Err(Refusal::new(SYSTEM_BUSY, "this controller has not joined a cluster yet"));
         };
         if own != cluster_id && !self.consensus.storage.cluster().is_some_and(|own| own.has_had(cluster_id)) {
             return Ok(Vec::new());
         }
+        if let Some(successor) = successor {
+            self.stop_for(successor)?;
+        }
+        Ok(self.consensus.storage.read(|state| {
+            state.groups.values().flat_map(|group| group.replicas.values()).map(|it| it.address.clone()).collect()
+        }))
+    }
+
+    fn stop_for(&self, successor: &str) -> Result<(), Refusal> {
         // It stops on a failing disk too, and is then told again at its next start.
-        let (written, reason) = (self.superseded.write(successor), explanation(successor));
+        let written = self.superseded.write(successor);
+        let reason = explanation(successor);
         spawn(async move {
             tokio::time::sleep(STOP_DELAY).await;
             FaultDomain::current().fail(reason);
         });
-        written.map_err(Refusal::system_error)?;
-        Ok(self.consensus.storage.read(|state| {
-            state.groups.values().flat_map(|group| group.replicas.values()).map(|it| it.address.clone()).collect()
-        }))
+        written.map_err(Refusal::system_error)
     }
 }

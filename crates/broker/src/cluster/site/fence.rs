@@ -73,23 +73,54 @@ pub(crate) async fn keep_up(node: Arc<Node>, client: Arc<Client>, has_taken_over
 
 async fn tell_cluster(node: &Node, client: &Client, former: Former) {
     let Former { cluster_id, controller } = &former;
-    let until_told_by_another = async {
-        while untold(node, true).contains(&former) {
+    let Some(known) = unless_told(node, &former, brokers_of(node, client, &former)).await else { return };
+    let tell_brokers = async |brokers: &[String]| {
+        join_all(brokers.iter().map(|broker| tell(node, client, broker, cluster_id))).await;
+    };
+    let tell_controller = async {
+        let Some(mut brokers) = unless_told(node, &former, tell(node, client, controller, cluster_id)).await else {
+            return;
+        };
+        node.inform(format!("{controller} no longer serves the former cluster {cluster_id}"));
+        brokers.retain(|broker| !known.contains(broker));
+        tokio::join!(record_told(node, &former), tell_brokers(&brokers));
+    };
+    tokio::join!(tell_controller, tell_brokers(&known));
+}
+
+/// Gives `work` up when another node has told that controller.
+async fn unless_told<T>(node: &Node, former: &Former, work: impl Future<Output = T>) -> Option<T> {
+    let until_told = async {
+        while untold(node, true).contains(former) {
             sleep(&node.core.connection_clock, TIMEOUT).await;
         }
     };
-    let brokers = tokio::select! {
-        brokers = tell(node, client, controller, cluster_id) => brokers,
-        () = until_told_by_another => return,
-    };
-    node.inform(format!("{controller} no longer serves the former cluster {cluster_id}"));
-    let recording = async {
-        let change = ClusterChange::Notified { cluster_id: cluster_id.clone(), controller: controller.clone() };
-        while node.state.submit(&change).await.is_err() {
-            sleep(&node.core.connection_clock, TIMEOUT).await;
+    tokio::select! {
+        outcome = work => Some(outcome),
+        () = until_told => None,
+    }
+}
+
+async fn record_told(node: &Node, former: &Former) {
+    let Former { cluster_id, controller } = former.clone();
+    let change = ClusterChange::Notified { cluster_id, controller };
+    while node.state.submit(&change).await.is_err() {
+        sleep(&node.core.connection_clock, TIMEOUT).await;
+    }
+}
+
+/// Asks a controller for its brokers without stopping it. The response to the request that stops it has them too, but
+/// if that is lost, it cannot be asked again. A controller of an earlier release refuses this request.
+async fn brokers_of(node: &Node, client: &Client, former: &Former) -> Vec<String> {
+    let fields = Fields(&[(CLUSTER_ID_FIELD, &former.cluster_id)]);
+    loop {
+        if let Ok(response) = client.invoke(&former.controller, CONTROLLER_SUPERSEDE, &fields, &[], TIMEOUT).await
+            && response.code != SYSTEM_BUSY
+        {
+            return serde_json::from_slice(&response.body).unwrap_or_default();
         }
-    };
-    tokio::join!(recording, join_all(brokers.iter().map(|broker| tell(node, client, broker, cluster_id))));
+        sleep(&node.core.connection_clock, INTERVAL).await;
+    }
 }
 
 /// Returns the addresses of the brokers that a controller there knows.
