@@ -46,6 +46,10 @@ impl PendingWrites {
             log.files().write_again((flushed.max(0) as u64).max(self.recovered.scanned_from), log.end())?;
         }
         log.files().sync(self.recovered.scanned_from, log.end())?;
+        // Otherwise the start after another crash, which no longer reads the damage, would compute its checksums again.
+        if self.history.integrity.findings.has_damaged_ranges() {
+            self.history.integrity.checksums.save(log.start(), log.end())?;
+        }
         queues.write_tails()?;
         queues.sync()?;
         let progress = self.recovered.progress;

@@ -299,7 +299,8 @@ impl Queues {
         let _is_too_long = self.tail_grew(queue, &appends.end());
     }
 
-    /// Appends placeholders for messages in the damage that begins at `start`. Positions ascend along a queue, so each takes a byte.
+    /// Appends placeholders for messages in the damage that begins at `start`. Positions ascend along a queue, so each
+    /// takes a byte.
     pub(crate) fn append_placeholders(&self, queue: &Arc<Queue>, start: i64, count: i64) {
         let (first_offset, first_position) = (queue.max_offset(), start.max(queue.max_physical_offset()));
         for index in 0..count {

@@ -7,8 +7,8 @@
 //! checkpoint: units of older records are on disk, and all newer ones are truncated and rebuilt from the log, because
 //! any subset of them may have reached the disk.
 //!
-//! The scan keeps the damage that it meets, and gives the messages in it their [entries](losses). Damage before its start is
-//! detected on read.
+//! The scan keeps the damage that it meets, and gives the messages in it their [entries](losses). Damage before its
+//! start is detected on read.
 
 mod heads;
 mod losses;
@@ -113,6 +113,14 @@ impl Recovery<'_> {
                 store_timestamp: values.logics_msg_timestamp,
             };
         }
+        if self.records().has_record_behind(scan.end, scan.last.store_timestamp)? {
+            tracing::warn!(
+                event = "unflushed_messages_removed",
+                "the commit log is broken at position {}, where it was not flushed yet, so the messages from there on are \
+                 removed; that is usual after a power cut, and otherwise a reason to check the disk",
+                scan.end
+            );
+        }
         self.log.truncate(scan.end)?;
         self.queues.for_each(|queue, _| {
             if first > 0 {
@@ -195,7 +203,8 @@ impl Recovery<'_> {
         })
     }
 
-    /// The last record that was dispatched before this store was closed, even if it is damaged. `None` if Apache's was the last.
+    /// The last record that was dispatched before this store was closed, even if it is damaged. `None` if Apache's was
+    /// the last.
     fn closed_start(&self) -> Result<Option<u64>, StoreError> {
         let (records, values) = (self.records(), self.checkpoint.values());
         if values.logics_physical_offset < 0 || records.was_apache_last()? {

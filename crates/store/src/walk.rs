@@ -71,8 +71,9 @@ enum End {
 
 /// Moves `at` over the records that `visit` has seen. False when the end of the log is reached.
 ///
-/// This is for speed, and checks only lengths and physical offsets. What fails that is skipped, up to the next record whose stored
-/// offset matches its position. [`MessageStore::follow_log`] is for readers that must not believe a damaged record.
+/// This is for speed, and checks only lengths and physical offsets. What fails that is skipped, up to the next record
+/// whose stored offset matches its position. [`MessageStore::follow_log`] is for readers that must not believe a
+/// damaged record.
 pub(crate) fn walk(
     log: &LogReader,
     at: &mut u64,

@@ -1,7 +1,7 @@
 //! `config/archivedTopics.json`, which Apache ignores: what the archive holds of each queue.
 //!
-//! It lies outside of `archive/`, so that a start can say what is lost when that whole directory is. It follows an addition and
-//! precedes a removal, so that a crash between the two never looks like a loss.
+//! It lies outside of `archive/`, so that a start can say what is lost when that whole directory is. It follows an
+//! addition and precedes a removal, so that a crash between the two never looks like a loss.
 
 use std::collections::BTreeMap;
 use std::io;

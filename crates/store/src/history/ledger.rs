@@ -215,7 +215,8 @@ impl Tally {
 }
 
 impl History {
-    /// The exact bytes of a topic's readable records that were stored from a time on. The topic has a tally from then on.
+    /// The exact bytes of a topic's readable records that were stored from a time on. The topic has a tally from then
+    /// on.
     pub(crate) fn size(&self, topic: &str, kept_from_ms: i64) -> Result<TopicSize, StoreError> {
         let (queues, mut size) = (self.queues.of_topic(topic), TopicSize::default());
         if queues.is_empty() {
@@ -235,7 +236,8 @@ impl History {
         Ok(size)
     }
 
-    /// The offset of a queue's first readable message that was stored from a time on, and its store timestamp if it has one.
+    /// The offset of a queue's first readable message that was stored from a time on, and its store timestamp if it has
+    /// one.
     fn first_stored_from(&self, queue: &Queue, time_ms: i64) -> Result<(i64, Option<i64>), StoreError> {
         let stored_ms = |offset| Ok::<_, StoreError>(self.stamp_at(queue, offset)?.map(|stamp| stamp.store_timestamp));
         let min = queue.readable().0;
@@ -287,8 +289,8 @@ impl History {
         if self.size(topic, kept_from_ms)?.total() <= bytes {
             return Ok(0);
         }
-        // Messages that went between the count and the search would be made up for with newer ones. The lock keeps cutoffs and
-        // archive as they are, and lets retention delete at most one more log file.
+        // Messages that went between the count and the search would be made up for with newer ones. The lock keeps
+        // cutoffs and archive as they are, and lets retention delete at most one more log file.
         let _unchanged = self.state.lock();
         loop {
             let log_start = self.log_start();

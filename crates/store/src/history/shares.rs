@@ -107,8 +107,8 @@ impl RemovalCause {
 }
 
 impl History {
-    /// Decides who pays for the next space. If that is the archive, it removes up to about a log file's size from there,
-    /// and returns `None`: the disk has to be measured again. `of_log` is the log's retention.
+    /// Decides who pays for the next space. If that is the archive, it removes up to about a log file's size from
+    /// there, and returns `None`: the disk has to be measured again. `of_log` is the log's retention.
     pub(crate) fn share_out(&self, shortage: Shortage, of_log: Duration) -> Result<Option<Shares>, StoreError> {
         let is_limit = matches!(shortage, Shortage::LogTooLarge { .. });
         let cause = if is_limit { RemovalCause::LogTooLarge } else { RemovalCause::DiskFull };
@@ -226,8 +226,9 @@ impl History {
         Ok(freed > 0)
     }
 
-    /// Takes `excess` bytes from whichever topic is the largest at each step, and returns whether it has removed objects.
-    /// A topic loses its oldest messages first. So its unread ones get no gap, of which its groups would not be notified.
+    /// Takes `excess` bytes from whichever topic is the largest at each step, and returns whether it has removed
+    /// objects. A topic loses its oldest messages first. So its unread ones get no gap, of which its groups would not
+    /// be notified.
     fn take_from_largest(&self, shares: &mut Shares, mut excess: u64) -> Result<bool, StoreError> {
         let mut largest: BinaryHeap<_> = shares.claims.iter().map(Claim::size).zip(0_usize..).collect();
         let mut freed = 0;

@@ -36,7 +36,8 @@ impl Scanner {
             self.at = end;
             return Ok(end < integrity.log.end());
         }
-        // Keys and topic are all that is used, so the body need not be intact. A checksum that cannot be read accuses no record.
+        // Keys and topic are all that is used, so the body need not be intact. A checksum that cannot be read accuses
+        // no record.
         let mut slots = integrity.checksums.cursor();
         self.scan(&integrity.log, entries, |record| slots.contradict(record).unwrap_or(false))
     }

@@ -29,10 +29,9 @@ use crate::{MessageStore, StoreConfig, StoreError};
 /// Damaged records stay in the log, and keep their offsets. `progress` receives the checked and total bytes of the log.
 ///
 /// # Errors
-/// [`StoreError::LogFaults`] if a file of the log is missing or invalid, if a start would cut the log although it was closed
-/// cleanly, or if Apache's broker deleted and recreated a topic more
-/// than once; nothing is changed then. Also the errors of [`MessageStore::open`]; calling it again, or opening the
-/// store, resumes the rebuild.
+/// [`StoreError::LogFaults`] if a file of the log is missing or invalid, if a start would cut the log although it was
+/// closed cleanly, or if Apache's broker deleted and recreated a topic more than once; nothing is changed then. Also
+/// the errors of [`MessageStore::open`]; calling it again, or opening the store, resumes the rebuild.
 pub fn rebuild(
     config: &StoreConfig,
     fs: &Arc<dyn Fs>,

@@ -115,8 +115,8 @@ pub fn verify(
     Ok(verifier.report)
 }
 
-/// Checks the commit log alone and shows every intact record to `see`. Damage that recovery keeps is no fault here; the second result
-/// says whether there is any.
+/// Checks the commit log alone and shows every intact record to `see`. Damage that recovery keeps is no fault here; the
+/// second result says whether there is any.
 pub(super) fn verify_log(
     config: &StoreConfig,
     fs: &Arc<dyn Fs>,
@@ -288,8 +288,8 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Goes through the log as the recovery after a stop that `was_clean` would, and records the faults that it would not get past.
-    /// Returns where the log ends.
+    /// Goes through the log as the recovery after a stop that `was_clean` would, and records the faults that it would
+    /// not get past. Returns where the log ends.
     fn walk_log(
         &mut self,
         was_clean: bool,

@@ -197,7 +197,8 @@ fn with_written<R>(
     seen.unwrap_or(Ok(None))
 }
 
-/// The record at the start of `bytes`, if it is what was written at a position of the log. Every reader decides by this.
+/// The record at the start of `bytes`, if it is what was written at a position of the log. Every reader decides by
+/// this.
 pub(super) fn written<'b>(
     slots: &mut Slots<'_>,
     bytes: &'b [u8],

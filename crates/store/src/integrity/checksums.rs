@@ -8,7 +8,8 @@
 //! They are beside the log, so that its bytes stay Apache's. The flush thread writes them before the records reach the disk.
 //! `checksums.json` names the last record whose checksum is durable. If the log has another record there, a program that does not
 //! know these files has replaced its end, and all are discarded. A missing or damaged checksum accuses no record.
-//! After a crash the later ones count too, up to the flushed position: that is only valid while no other program has written the log.
+//! After a crash the later ones count too, up to the flushed position: that is only valid while no other program has
+//! written the log.
 
 use std::io;
 use std::ops::Range;
@@ -134,8 +135,8 @@ impl StoredChecksums {
 
     /// Continues them for the recovered log. Without usable ones, they begin with the first record from `from` on.
     ///
-    /// A power cut may have taken any of those that were not saved, so they are computed again. That would make a damaged record look
-    /// intact, so they stay as they are up to the end of the `damage` that recovery has found.
+    /// A power cut may have taken any of those that were not saved, so they are computed again. That would make a
+    /// damaged record look intact, so they stay as they are up to the end of the `damage` that recovery has found.
     pub(crate) fn resume(self, log: &LogReader, from: u64, damage: &[Range<u64>]) -> Result<Checksums, StoreError> {
         let Self { mut slots, valid, file, saved } = self;
         let saved = match saved {
@@ -180,7 +181,8 @@ impl Checksums {
         Slots { cursor: self.slots.cursor(), valid: self.start.load(Ordering::Acquire)..u64::MAX }
     }
 
-    /// Removes what a full disk has kept at the start. After another crash it would accuse the records that are stored in its place.
+    /// Removes what a full disk has kept at the start. After another crash it would accuse the records that are stored
+    /// in its place.
     pub(crate) fn remove_leftovers(&self) -> Result<(), LogError> {
         let writer = &mut *self.writer.lock();
         if writer.has_leftovers {

@@ -57,8 +57,8 @@ pub(crate) fn describe_messages(
 }
 
 impl MessageStore {
-    /// Lets each queue skip the offsets that it may have given to damaged records whose queue is unknown. The first put does this, so
-    /// a replica that only copies another log keeps that log's offsets. Blocks if there are any.
+    /// Lets each queue skip the offsets that it may have given to damaged records whose queue is unknown. The first put
+    /// does this, so a replica that only copies another log keeps that log's offsets. Blocks if there are any.
     ///
     /// # Errors
     /// If the queues cannot be written. It can be repeated.

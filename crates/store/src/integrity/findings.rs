@@ -145,11 +145,16 @@ impl Findings {
         self.1.store(state.unidentified.iter().any(|part| !part.is_reserved), Ordering::Release);
     }
 
+    pub(crate) fn has_damaged_ranges(&self) -> bool {
+        !self.0.lock().ranges.is_empty()
+    }
+
     pub(crate) fn has_offsets_to_reserve(&self) -> bool {
         self.1.load(Ordering::Acquire)
     }
 
-    /// The parts whose offsets are not reserved yet. Puts go on waiting until the caller has [finished](Self::offsets_reserved).
+    /// The parts whose offsets are not reserved yet. Puts go on waiting until the caller has
+    /// [finished](Self::offsets_reserved).
     pub(super) fn take_offsets_to_reserve(&self) -> Vec<Unidentified> {
         let mut taken = Vec::new();
         for part in self.0.lock().unidentified.iter_mut().filter(|part| !part.is_reserved) {

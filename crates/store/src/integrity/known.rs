@@ -1,4 +1,5 @@
-//! `damage.json`: the damage in the log that a store knows of. A start reads only the end of the log, and would forget the rest.
+//! `damage.json`: the damage in the log that a store knows of. A start reads only the end of the log, and would forget
+//! the rest.
 //!
 //! It only says where to look. A place that is no longer damaged is ignored.
 

@@ -1,4 +1,5 @@
-//! What the bytes of a damaged record still say. That only identifies its message: no checksum here is long enough to prove a repair.
+//! What the bytes of a damaged record still say. That only identifies its message: no checksum here is long enough to
+//! prove a repair.
 
 use std::ops::Range;
 
@@ -58,8 +59,8 @@ impl Checker<'_> {
     }
 }
 
-/// The records that `bytes`, which are at `at` of the log, may begin with. If one fits as it is, that is the only one. Otherwise they are
-/// all that fit with one bit flipped.
+/// The records that `bytes`, which are at `at` of the log, may begin with. If one fits as it is, that is the only one.
+/// Otherwise they are all that fit with one bit flipped.
 fn readings(bytes: &[u8], at: u64, checksum: Option<Checksum>) -> Vec<Reading> {
     let fitting = |bytes: &[u8]| {
         let record = RecordParts::of(bytes).ok().filter(|record| record.physical_offset() == at as i64)?;
@@ -81,7 +82,8 @@ fn readings(bytes: &[u8], at: u64, checksum: Option<Checksum>) -> Vec<Reading> {
     found
 }
 
-/// Where the head and the trailer are, by the lengths in the head. If one of those is the flipped one, the trailer does not matter.
+/// Where the head and the trailer are, by the lengths in the head. If one of those is the flipped one, the trailer does
+/// not matter.
 fn around_body(bytes: &[u8]) -> [Range<usize>; 2] {
     let length_at = |at| i32_at(bytes, at).and_then(|length| usize::try_from(length).ok()).unwrap_or(0);
     let ipv6_hosts = i32_at(bytes, SYS_FLAG_AT).unwrap_or(0) & (sys_flag::BORN_HOST_V6 | sys_flag::STORE_HOST_V6);
@@ -90,8 +92,8 @@ fn around_body(bytes: &[u8]) -> [Range<usize>; 2] {
     [0..body_at.min(bytes.len()), body_end..length_at(0).min(body_end + TRAILER_BYTES).min(bytes.len())]
 }
 
-/// The length of the record at the start of `bytes`, if one flipped bit is all that is wrong with it. What a crash has kept from the disk
-/// reads as zeros, so a byte that is zero does not count as flipped.
+/// The length of the record at the start of `bytes`, if one flipped bit is all that is wrong with it. What a crash has
+/// kept from the disk reads as zeros, so a byte that is zero does not count as flipped.
 pub(super) fn flipped_record_len(bytes: &[u8], at: u64) -> Option<usize> {
     readings(bytes, at, None).into_iter().find_map(|reading| {
         let record = RecordParts::of(&reading.record).ok()?;

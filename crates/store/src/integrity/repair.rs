@@ -37,7 +37,8 @@ impl MessageStore {
         self.history.integrity.findings.0.lock().attendant = wake;
     }
 
-    /// Announces that call, so that [`follow_log`](Self::follow_log) waits for repairs from now on, and so does every read of known damage.
+    /// Announces that call, so that [`follow_log`](Self::follow_log) waits for repairs from now on, and so does every
+    /// read of known damage.
     pub fn expect_attendance(&self) {
         self.history.integrity.findings.0.lock().expects_attendant = true;
     }

@@ -1,11 +1,14 @@
-//! The reader of a log that nobody is writing to, and whose end is not known yet. Recovery, `verify` and `rebuild` use it.
+//! The reader of a log that nobody is writing to, and whose end is not known yet. Recovery, `verify` and `rebuild` use
+//! it.
 //!
 //! Bytes that fail the [checks](super::check) are either damage or the torn end of the log:
 //!
-//! - Before the flushed position they are damage, unless the log has lost its whole end, so that only zeros are left there.
-//! - After it a crash may have kept any subset of the writes, so intact records behind them prove nothing. They are damage only if
-//!   one [flipped bit](super::remains) explains them.
-//! - Without a flushed position, as after Apache's broker, they are also damage if a record follows that was flushed by its timestamp.
+//! - Before the flushed position they are damage, unless the log has lost its whole end, so that only zeros are left
+//!   there.
+//! - After it a crash may have kept any subset of the writes, so intact records behind them prove nothing. They are
+//!   damage only if one [flipped bit](super::remains) explains them.
+//! - Without a flushed position, as after Apache's broker, they are also damage if a record follows that was flushed by
+//!   its timestamp.
 
 use std::ops::Range;
 
@@ -92,7 +95,8 @@ impl<'a> StoredLog<'a> {
         Ok(is_followed.then_some(value))
     }
 
-    /// The record at the start of `bytes`, which are at `at`, if [`with_record`](Self::with_record) would accept it whatever follows.
+    /// The record at the start of `bytes`, which are at `at`, if [`with_record`](Self::with_record) would accept it
+    /// whatever follows.
     pub(crate) fn plain_record<'b>(
         &self,
         slots: &mut Slots<'_>,
@@ -108,8 +112,8 @@ impl<'a> StoredLog<'a> {
         self.values.flushed_position.and_then(|position| u64::try_from(position).ok())
     }
 
-    /// Whether Apache's store was the last that was closed. One that ran for moments leaves the checkpoint as it was, but the log is
-    /// longer.
+    /// Whether Apache's store was the last that was closed. One that ran for moments leaves the checkpoint as it was,
+    /// but the log is longer.
     pub(crate) fn was_apache_last(&self) -> Result<bool, LogError> {
         let Some(closed_at) = self.flushed_position() else { return Ok(true) };
         let mut checker = self.checker();
@@ -133,7 +137,8 @@ impl<'a> StoredLog<'a> {
 
     /// Whether a valid-looking record can be trusted only after checking what follows it.
     fn is_suspect(&self, record: &MessageRecord<'_>, bytes: &[u8]) -> bool {
-        // By position, or after a clean stop, it is certain what is on disk; by a timestamp that others share it is not.
+        // By position, or after a clean stop, it is certain what is on disk; by a timestamp that others share it is
+        // not.
         let is_certain = self.was_clean || self.values.flushed_position.is_some();
         !(is_certain && self.is_on_disk(record)) && looks_torn(record, bytes)
     }
@@ -153,10 +158,14 @@ impl<'a> StoredLog<'a> {
         Ok(Some(checker.find(at + 1, limit, |_| true)?.unwrap_or(limit)))
     }
 
-    /// Whether the log still reaches the flushed position: it does not end in more zeros there than the length of empty properties,
-    /// or it has a record between `at` and there.
+    /// Whether the log still reaches the flushed position: it does not end in more zeros there than the length of empty
+    /// properties, the length of the record at `at` leads there, or it has a record between `at` and there.
     fn is_written_up_to(&self, checker: &mut Checker<'_>, at: u64, flushed: u64) -> Result<bool, LogError> {
         if checker.log.with_bytes(flushed.saturating_sub(3), 3, |last| last != [0; 3])? == Some(true) {
+            return Ok(true);
+        }
+        let is_last_record = |length: &[u8]| u32::try_from(flushed - at).is_ok_and(|left| length == left.to_be_bytes());
+        if checker.log.with_bytes(at, size_of::<u32>(), is_last_record)? == Some(true) {
             return Ok(true);
         }
         let (mut from, until) = (at + 1, checker.log.end().min(flushed + 1));
@@ -169,8 +178,8 @@ impl<'a> StoredLog<'a> {
         Ok(false)
     }
 
-    /// Looks for a flushed record after `at`: in the same file as far as two records of the largest size reach, and at the start of each
-    /// later file. Records older than the one before `at` are leftovers of an earlier truncation.
+    /// Looks for a flushed record after `at`: in the same file as far as two records of the largest size reach, and at
+    /// the start of each later file. Records older than the one before `at` are leftovers of an earlier truncation.
     fn flushed_record_behind(
         &self,
         checker: &mut Checker<'_>,
@@ -203,6 +212,17 @@ impl<'a> StoredLog<'a> {
         let len = room.min(self.largest_record_bytes()) as usize;
         let found = checker.log.with_bytes(at, len, |bytes| flipped_record_len(bytes, at))?;
         Ok(found.flatten().map(|len| at + len as u64))
+    }
+
+    /// Whether an intact record closely follows the torn one at which the log ends.
+    pub(crate) fn has_record_behind(&self, end: u64, last_timestamp: i64) -> Result<bool, LogError> {
+        let mut checker = self.checker();
+        // The usual end is zeros, which are not worth searching.
+        if checker.log.with_bytes(end, PLACE_BYTES, |head| head != [0; PLACE_BYTES])? != Some(true) {
+            return Ok(false);
+        }
+        let is_newer = |record: &RecordParts<'_>| record.store_timestamp() >= last_timestamp;
+        Ok(checker.find(end + 1, end + 2 * self.largest_record_bytes(), is_newer)?.is_some())
     }
 
     fn largest_record_bytes(&self) -> u64 {

@@ -67,7 +67,8 @@ impl Queue {
     /// however long they are; `is_unit_of` returns whether the log has the record of the unit at an offset. A unit that
     /// extends past `log_end` is damaged, or its record is gone. (`ConsumeQueue#recover`)
     ///
-    /// Returns the last unit that the files had, with its offset, if it is one of those that were not known to be on disk.
+    /// Returns the last unit that the files had, with its offset, if it is one of those that were not known to be on
+    /// disk.
     pub(crate) fn recover(
         &self,
         known: Durability,

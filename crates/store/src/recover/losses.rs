@@ -1,7 +1,9 @@
-//! Gives the messages in damaged parts of the log their queue entries, so that their readers learn of them and no offset is used twice.
+//! Gives the messages in damaged parts of the log their queue entries, so that their readers learn of them and no
+//! offset is used twice.
 //!
-//! A damaged record that can still be read gets its own entry. The others get [placeholders](Unit::placeholder), where a later record
-//! of a queue shows that offsets are missing, or where the queue's files had an entry. What is left then is [`Unidentified`].
+//! A damaged record that can still be read gets its own entry. The others get [placeholders](Unit::placeholder), where
+//! a later record of a queue shows that offsets are missing, or where the queue's files had an entry. What is left then
+//! is [`Unidentified`].
 
 use std::ops::Range;
 use std::sync::Arc;

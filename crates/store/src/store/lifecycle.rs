@@ -41,12 +41,12 @@ const FIRST_CHECKSUMS_BYTES: u64 = 64 * 1024 * 1024;
 
 impl MessageStore {
     /// Locks the directory (created if missing), recovers what is in it, and starts the threads. On a full disk
-    /// messages can be read; puts are refused until there is space for the startup writes. Damaged records stay in the log, and
-    /// [`damage`](Self::damage) lists them.
+    /// messages can be read; puts are refused until there is space for the startup writes. Damaged records stay in the
+    /// log, and [`damage`](Self::damage) lists them.
     ///
     /// # Errors
-    /// [`StoreError::Locked`] if another process or another store has it open, [`StoreError::Log`] for files that are not
-    /// those of a store with this configuration.
+    /// [`StoreError::Locked`] if another process or another store has it open, [`StoreError::Log`] for files that are
+    /// not those of a store with this configuration.
     pub fn open(config: StoreConfig, fs: Arc<dyn Fs>, clock: Arc<dyn Clock>) -> Result<Arc<Self>, StoreError> {
         Self::open_with_ends(config, fs, clock, Vec::new())
     }

@@ -1,4 +1,5 @@
-//! A store starts with damage in its log, after any kind of stop. It keeps the bytes, names the messages, and uses no offset twice.
+//! A store starts with damage in its log, after any kind of stop. It keeps the bytes, names the messages, and uses no
+//! offset twice.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -288,4 +289,24 @@ fn a_truncation_is_not_misled_by_a_damaged_length() {
     assert_eq!(store.max_physical_offset(), record.end);
     store.truncate(record.end - 1).unwrap();
     assert_eq!((store.max_physical_offset(), store.damage()), (record.start, vec![]));
+}
+
+#[test]
+fn damage_that_only_a_checksum_shows_is_still_known_after_a_second_kill() {
+    let scene = Scene::stopped(Stop::Kill);
+    scene.flip(scene.sent[5].record.end - 2, 1);
+    for start in ["first start", "second start"] {
+        let store = open(&scene.fs);
+        scene.assert_lacks(&store, &[5], start);
+        store.flush().unwrap();
+        scene.fs.kill_process();
+    }
+}
+
+#[test]
+fn zeros_in_the_end_of_the_last_flushed_record_do_not_free_its_offset() {
+    let scene = Scene::stopped(Stop::Clean);
+    let end = scene.sent[COUNT - 1].record.end;
+    scene.overwrite(end - 100..end, 0);
+    scene.assert_lacks(&open(&scene.fs), &[COUNT - 1], "a start");
 }

@@ -395,7 +395,7 @@ fn consume_queues_that_cannot_be_written_refuse_puts_until_they_can() {
 }
 
 #[test]
-fn any_truncation_of_the_last_record_cuts_that_record_alone() {
+fn any_truncation_of_the_last_flushed_record_costs_that_record_alone() {
     let fs = FaultFs::new();
     let store = store_on(&fs);
     put(&store, "Topic", 0, b"first").unwrap();
@@ -411,13 +411,15 @@ fn any_truncation_of_the_last_record_cuts_that_record_alone() {
         if torn == record {
             continue;
         }
+        let fs = fs.fork();
         let file = fs.open(Path::new(&segment(0)), OpenMode::ReadWrite).unwrap();
         file.write_all_at(&torn, last.physical_offset as u64).unwrap();
         let store = store_on(&fs);
         assert_eq!(read_all(&store, "Topic", 0), [b"first"], "{kept} bytes kept");
-        // The message put next takes the place of the torn one.
+        // Once its length is there, it counts as damaged and keeps its place. Without that, the log has lost its end.
+        let expected = if kept >= size_of::<u32>() { (ticket.end, 2) } else { (last.physical_offset, 1) };
         let (again, _) = put(&store, "Topic", 0, b"last").unwrap();
-        assert_eq!(again.physical_offset, last.physical_offset);
+        assert_eq!((again.physical_offset, again.queue_offset), expected, "{kept} bytes kept");
         store.close().unwrap();
     }
 }
