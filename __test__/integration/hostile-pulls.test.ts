@@ -117,7 +117,8 @@ describe('a consumer whose broker answers a pull', () => {
     })
     const { cluster, consumer, pulls, reports, bodies, committed } = setting
     const copies = (): NativeFrame[] => cluster.requests.filter(request => request.code === RequestCode.SEND_MESSAGE_V2)
-    await until('all are dealt with', () => pulls.length >= 2 && copies().length >= 2, { everyMs: 5 })
+    const areDealtWith = (): boolean => pulls.length >= 2 && copies().length >= 2 && bodies.length >= 3
+    await until('all are dealt with', areDealtWith, { everyMs: 5 })
     await consumer.shutdown()
     assert.equal(committed().at(-1), '105')
     assert.deepEqual(bodies, ['before', 'compressed', 'behind'])
