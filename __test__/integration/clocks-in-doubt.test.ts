@@ -44,8 +44,20 @@ describe('the clocks of a cluster', { skip }, () => {
     assert.deepEqual(await bodiesOf(admin, 'Orders'), ['paid', 'soon'])
   })
 
-  it('that disagree without a majority let sends and reads go on, and make nothing expire or arrive early', async () => {
+  it('that have all drifted apart let a drained master hand over', async () => {
     await using site = await Site.plan()
+    giveClocks(site, [0, 20, 60])
+    const { admin, nodes } = await site.start()
+    const group = await until('the middle clock leads', async () => {
+      const state = await admin.replicas.get('broker-a')
+      return state.master?.address === nodes[1]!.address && state.replicas.every(({ inSync }) => inSync) && state
+    })
+    const { kept } = await admin.replicas.drain(group.master!.address)
+    assert.deepEqual(kept, [])
+  })
+
+  it('that disagree without a majority let sends and reads go on, and make nothing expire or arrive early', async () => {
+    await using site = await Site.plan({ settings: { recallMessageEnable: true } })
     giveClocks(site, [0, 0, 0])
     const { admin, nodes } = await site.start()
     await createTopic(admin, 'Orders', HOUR_MS)
@@ -60,6 +72,9 @@ describe('the clocks of a cluster', { skip }, () => {
     await using producer = await startProducer(site, PRODUCER)
     await sendNamed(producer, 'Orders', ['paid'])
     await producer.send({ topic: 'Orders', body: 'timer', delayMs: HOUR_MS / 2 })
+    const { recallHandle } = await producer.send({ topic: 'Orders', body: 'recalled', delayMs: HOUR_MS / 4 })
+    const tick = { everyMs: HOUR_MS, message: { topic: 'Orders', body: 'tick' } }
+    await assert.rejects(admin.schedules.set('tick', tick), /while its time is in doubt/)
     await producer.send({ topic: 'Orders', body: 'level', delayTimeLevel: 16 })
     await producer.send({ topic: 'Orders', body: 'soon', delayMs: 1_000 })
     assert.deepEqual(await bodiesOf(admin, 'Orders'), ['paid'])
@@ -68,6 +83,7 @@ describe('the clocks of a cluster', { skip }, () => {
     await site.ready()
     await until('the short delay has passed', async () => (await bodiesOf(admin, 'Orders')).includes('soon'))
     await until('old messages have expired', async () => (await bodiesOf(admin, 'Minute')).length === 0)
+    await until('the recall is accepted', () => producer.recallMessage('Orders', recallHandle!))
     await until('the master has changed', () => admin.replicas.handOver('broker-a'))
     assert.deepEqual(await until('it is read', () => bodiesOf(admin, 'Orders')), ['paid', 'soon'])
 
@@ -76,5 +92,6 @@ describe('the clocks of a cluster', { skip }, () => {
       const bodies = await bodiesOf(admin, 'Orders')
       return ['paid', 'timer', 'level'].every(body => bodies.includes(body))
     })
+    assert.ok(!(await bodiesOf(admin, 'Orders')).includes('recalled'))
   })
 })

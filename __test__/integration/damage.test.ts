@@ -31,7 +31,9 @@ async function fill(server: Server | Cluster): Promise<Admin> {
   return admin
 }
 
-/** The directory of a running broker is what a kill would leave. Its large files that follow from the log are left out. */
+/**
+ * The directory of a running broker is what a kill would leave. Its large files that follow from the log are left out.
+ */
 function copyAsCrashed(running: string, dataDir: string): void {
   cpSync(running, dataDir, { recursive: true, filter: path => !/(index|timerwheel|\.tmp)$/.test(path) })
 }

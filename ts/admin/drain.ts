@@ -100,7 +100,7 @@ class Drain {
       const others = replicas.filter(each => !isOwn(each) && each.alive && each.eligible)
       if (isOwn(master)) {
         this.#led.add(brokerName)
-        const fit = others.filter(({ impaired, draining }) => !impaired && !draining)
+        const fit = others.filter(({ impaired, wrongClock, draining }) => (!impaired || wrongClock) && !draining)
         if (fit.length === 0) {
           kept.push(brokerName)
           continue

@@ -14,6 +14,8 @@ export interface Replica {
   readonly eligible: boolean
   /** True if it is alive but would be a poor master, for example because its disk hangs or its clock is wrong. */
   readonly impaired?: boolean
+  /** True if it is `impaired` only by its clock. It can still take over from a master that is drained. */
+  readonly wrongClock?: boolean
   /** True if it is alive and the master role belongs on its node, which is so only with several replica groups. */
   readonly preferred?: boolean
   /** True if it is alive and its node is being drained. */

@@ -291,6 +291,7 @@ function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
       inSync,
       eligible: 'eligible' in each.members ? each.flag('eligible') : inSync,
       ...(each.flag('impaired') && { impaired: true }),
+      ...(each.flag('wrongClock') && { wrongClock: true }),
       ...(each.flag('preferred') && { preferred: true }),
       ...(each.flag('draining') && { draining: true }),
       ...(each.flag('standby') && { standby: true })

@@ -306,8 +306,8 @@ export class BrokerApi {
   }
 
   /**
-   * CONSUMER_SEND_MSG_BACK (36): redelivers a message to the group later. Apache's broker ignores `failure`. A request that a
-   * rate refuses is repeated until its timeout has passed.
+   * CONSUMER_SEND_MSG_BACK (36): redelivers a message to the group later. Apache's broker ignores `failure`. A request
+   * that a rate refuses is repeated until its timeout has passed.
    */
   async consumerSendMessageBack(
     address: string,

@@ -19,8 +19,10 @@ function findingsOf(usage: QuotaUsage): Finding[] {
   const who = quotaSubject(subject)
   const figures = `${quota} on broker ${brokerName}: ${quotaAmount(quota, used)} of ${quotaAmount(quota, limit)}`
   const raise = `raise it with rocketmq-native quotas set --${who}`
-  if (quota === 'maxBytes' && isRefusing)
-    return [fault(`${who} is full and refuses sends (${figures})`, `purge it, shorten its retention, or ${raise}`)]
+  if (quota === 'maxBytes' && isRefusing) {
+    const remedy = `purge it (with --include-waiting if delayed messages fill it), shorten its retention, or ${raise}`
+    return [fault(`${who} is full and refuses sends, with dropOldest only delayed ones (${figures})`, remedy)]
+  }
   const advice = `if that is not intended, ${raise}`
   if (isRefusing) return [warning(`requests of ${who} are refused by its quota (${figures})`, advice)]
   if (isDropping) return [warning(`${who} drops its oldest messages, read or not (${figures})`, advice)]

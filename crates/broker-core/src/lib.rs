@@ -1,7 +1,8 @@
 //! The broker without a wire protocol (`org.apache.rocketmq.broker`). A front end decodes a request, calls a function of [`ops`] with typed
 //! values, and encodes the result. Errors are [`rocketmq_codec::Refusal`]s, with RocketMQ's status codes.
 //!
-//! Imports point down only: `role`, `ops` and `metrics`, `context`, `group`, `services`, `pipeline`, `lanes`, `meta` and `clients`, `quota`, `stats`, `persist`.
+//! Imports point down only: `role`, `ops` and `metrics`, `context`, `group`, `services`, `pipeline`, `lanes`, `meta`
+//! and `clients`, `quota`, `stats`, `persist`.
 
 #![forbid(unsafe_code)]
 

@@ -157,7 +157,8 @@ pub fn holds_failed_messages(topic: &str) -> bool {
 
 /// Where clients send their message traces by default.
 pub(crate) const TRACE_TOPIC: &str = "RMQ_SYS_TRACE_TOPIC";
-/// The producers that Apache's clients and ours send their traces with have groups with this prefix (`TraceConstants.java`).
+/// The producers that Apache's clients and ours send their traces with have groups with this prefix
+/// (`TraceConstants.java`).
 pub(crate) const TRACE_GROUP_PREFIX: &str = "_INNER_TRACE_PRODUCER";
 /// In a topic with this prefix our tools record which dead letters of a group they have replayed.
 pub(crate) const REPLAY_LOG_PREFIX: &str = "%REPLAY%";

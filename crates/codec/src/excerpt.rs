@@ -19,7 +19,8 @@ pub fn excerpt(input: &str) -> Cow<'_, str> {
 /// The whole text of an error or a log line, with an [`excerpt`] for each overlong word, and cut after 4 KiB.
 ///
 /// Refusals and the log apply it to all that they get, which covers inputs that another library has quoted. It cannot
-/// tell where an input with white space ends, so code that quotes one calls [`excerpt`], which keeps the cause behind it.
+/// tell where an input with white space ends, so code that quotes one calls [`excerpt`], which keeps the cause behind
+/// it.
 pub fn with_excerpts(text: String) -> String {
     if text.len() <= WORD_BYTES {
         return text;

@@ -204,6 +204,11 @@ impl Election<'_> {
         self.report(id).is_some_and(|report| report.impairment.is_some())
     }
 
+    /// Any other impairment takes precedence in a report.
+    pub(crate) fn has_only_wrong_clock(&self, id: i64) -> bool {
+        self.report(id).is_some_and(|report| report.impairment == Some(Impairment::WrongClock))
+    }
+
     /// Whether the role stays with a master that is not the preferred one, because an operator may have chosen it.
     pub(crate) fn is_held(&self) -> bool {
         self.group.is_held != Some(false) && self.group.master.is_some_and(|master| !self.is_preferred(master))
@@ -214,7 +219,11 @@ impl Election<'_> {
         if !self.is_draining(self.group.master?) {
             return self.preferred_successor();
         }
-        self.best_complete(|id, report| self.group.in_sync.contains(&id) && report.is_fit() && !report.is_draining)
+        // A replica with a wrong clock keeps the right time. It ranks last, but is better than a master that stops.
+        self.best_complete(|id, report| {
+            let can_lead = report.is_fit() || report.is_responsive && self.has_only_wrong_clock(id);
+            self.group.in_sync.contains(&id) && can_lead && !report.is_draining
+        })
     }
 
     /// The preferred replica, if the role should move back to it. Nothing moves while a member of the in-sync set

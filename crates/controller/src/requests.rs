@@ -294,6 +294,7 @@ async fn sync_state(node: Arc<Node>, names: Vec<String>) -> Responded {
             broker_name: name.clone(),
             eligible: Some(group.is_complete(*id)),
             impaired: node.decide(&name, &group, |election| election.is_impaired(*id)),
+            wrong_clock: node.decide(&name, &group, |election| election.has_only_wrong_clock(*id)),
             preferred: node.decide(&name, &group, |election| election.is_preferred(*id)),
             draining: node.decide(&name, &group, |election| election.is_draining(*id)),
             standby: node.liveness().is_standby(&name, *id),

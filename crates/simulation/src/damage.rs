@@ -26,8 +26,8 @@ const FLUSHED_POSITION_AT: usize = 4_080;
 
 static TOPICS: AtomicU64 = AtomicU64::new(0);
 
-/// In a cluster that is well. The workloads go on reading, and another node may have to copy the log meanwhile. Whoever finds the
-/// damage, it has to be repaired.
+/// In a cluster that is well. The workloads go on reading, and another node may have to copy the log meanwhile. Whoever
+/// finds the damage, it has to be repaired.
 pub(crate) fn flip_bits(faults: &mut Faults<'_>, host: Host) {
     faults.heal();
     faults.cluster.settle();
@@ -45,8 +45,8 @@ pub(crate) fn flip_bits(faults: &mut Faults<'_>, host: Host) {
     await_repair(faults.cluster, host, flips);
 }
 
-/// A node crashes, and its log is damaged when it starts again, in the records of any topic. Often the others crash with it, so that it
-/// may be elected before its repair. The workloads must miss nothing.
+/// A node crashes, and its log is damaged when it starts again, in the records of any topic. Often the others crash
+/// with it, so that it may be elected before its repair. The workloads must miss nothing.
 pub(crate) fn damage_crashed_replica(faults: &mut Faults<'_>, host: Host) {
     faults.heal();
     faults.cluster.settle();
@@ -71,8 +71,8 @@ pub(crate) fn damage_crashed_replica(faults: &mut Faults<'_>, host: Host) {
     await_repair(faults.cluster, host, flips);
 }
 
-/// A single broker crashes, and has damage in a topic of this fault. It has to start, report exactly those messages, serve all
-/// others, and give new offsets to new ones.
+/// A single broker crashes, and has damage in a topic of this fault. It has to start, report exactly those messages,
+/// serve all others, and give new offsets to new ones.
 pub(crate) fn damage_crashed_broker(faults: &mut Faults<'_>, host: Host) {
     faults.heal();
     faults.cluster.settle();
@@ -128,7 +128,8 @@ fn wait_for_flush(cluster: &Cluster) {
     kernel::sleep(Duration::from_millis(cluster.plan.save_ms + 500));
 }
 
-/// A kill or a power cut. That spares checkpoint and checksums: without them, some damage cannot be detected (internals/storage.md).
+/// A kill or a power cut. That spares checkpoint and checksums: without them, some damage cannot be detected
+/// (internals/storage.md).
 fn crash(faults: &mut Faults<'_>, host: Host) {
     let node = faults.cluster.node(host);
     node.kill();

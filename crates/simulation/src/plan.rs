@@ -21,7 +21,8 @@ pub(crate) struct Plan {
     /// Of each set.
     pub(crate) nodes: Host,
     pub(crate) sync_flush: bool,
-    /// Log files are deleted, so messages move to the archive. No write fails for space then, because that may drop them.
+    /// Log files are deleted, so messages move to the archive. No write fails for space then, because that may drop
+    /// them.
     pub(crate) expires: bool,
     /// They are deleted because a topic floods a log of [`MAX_LOG_BYTES`], and not after two seconds.
     pub(crate) is_flooded: bool,

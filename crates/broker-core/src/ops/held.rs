@@ -1,7 +1,8 @@
 //! A request that gets its response later: a pull, pop or notification, of a queue or of lite topics.
 //!
 //! It reads whenever it is woken, on another thread if that may wait for the disk, until it finds something or its deadline has passed.
-//! While its reader is in debt to the quota for reads, it waits for its turn first. It ends without a read if its client is congested or the broker stops, and is dropped if its channel closes.
+//! While its reader is in debt to the quota for reads, it waits for its turn first. It ends without a read if its
+//! client is congested or the broker stops, and is dropped if its channel closes.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -77,6 +77,17 @@ impl Doubts {
         self.store.save_cutoffs()
     }
 
+    /// The latest right time for one that this broker or an earlier master has given a pop. It is `i64::MAX` while
+    /// that time is still in doubt.
+    pub(crate) fn corrected(&self, given_ms: i64) -> i64 {
+        let doubts = self.store.doubts();
+        let Some(doubt) = doubts.iter().rfind(|doubt| doubt.from_ms <= given_ms) else { return given_ms };
+        match doubt.end {
+            Some(end) => end.corrected(given_ms).min(end.time_ms).max(given_ms),
+            None => i64::MAX,
+        }
+    }
+
     /// Another master may continue the open doubt by its own clock.
     pub(super) fn resigned(&self) {
         *self.lowest_offset_ms.lock() = None;

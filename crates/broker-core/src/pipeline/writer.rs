@@ -14,7 +14,7 @@ use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
 use super::acks::{OnAck, PendingAcks};
 use super::batch::Batch;
-use super::cluster_clock::ClusterClock;
+use super::cluster_clock::{ClusterClock, Trust};
 use super::deduplication::Deduplication;
 use super::doubts::Doubts;
 use super::half_message::LatestEnds;
@@ -221,6 +221,16 @@ impl Writer {
             self.stats.count(&batch.puts, began_ms);
         }
         Ok(ticket)
+    }
+
+    /// Whether timers and schedules have to wait, because the time is in doubt.
+    pub(crate) fn awaits_time(&self) -> bool {
+        match self.doubts.doubted_clock().map(ClusterClock::trust) {
+            None => false,
+            // A master that is set up to work without slaves has only its own clock to go by.
+            Some(Trust::Alone) => self.replicas.are_too_few(),
+            Some(_) => true,
+        }
     }
 
     /// Notes if the store timestamps are ahead of the clock. A doubted clock may be behind, and would make delays end

@@ -1,7 +1,7 @@
 //! Who has used a rate ahead of time. Amounts are the time that the whole rate needs for them.
 //!
-//! The rate repays all parties that are in debt equally, and a party's part repays its clients equally. So a client waits only for its
-//! own debt, and more connections gain a party nothing against the others.
+//! The rate repays all parties that are in debt equally, and a party's part repays its clients equally. So a client
+//! waits only for its own debt, and more connections gain a party nothing against the others.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
@@ -119,8 +119,9 @@ impl Debts {
 
     /// Zero if a request of this cost may run now, and otherwise the time after which any request may.
     ///
-    /// One that its client's share repays within `patience` always may. So that a large message can pass, any other may too, unless
-    /// its party is further behind than that already. A new connection therefore does not buy another large request.
+    /// One that its client's share repays within `patience` always may. So that a large message can pass, any other may
+    /// too, unless its party is further behind than that already. A new connection therefore does not buy another large
+    /// request.
     pub(super) fn until_admitted(&mut self, debtor: Debtor, cost: Duration, patience: Duration) -> Duration {
         let excess = self.parties.total.saturating_sub(patience);
         if excess.is_zero() || self.wait(debtor, cost) <= patience {
@@ -149,6 +150,9 @@ mod tests {
 
     const PATIENCE: Duration = Duration::from_secs(2);
 
+    /// Who makes the request with a number.
+    type DebtorAt = fn(u64) -> Debtor;
+
     fn ms(millis: u64) -> Duration {
         Duration::from_millis(millis)
     }
@@ -157,8 +161,9 @@ mod tests {
         debts.until_admitted(debtor, cost, PATIENCE).is_zero()
     }
 
-    /// What each debtor gets in 1,000 s, if it asks every 10 ms until it is refused. It may be another client each time.
-    fn served<const N: usize>(greedy: [(fn(u64) -> Debtor, Duration); N]) -> [u64; N] {
+    /// What each debtor gets in 1,000 s, if it asks every 10 ms until it is refused. It may be another client each
+    /// time.
+    fn served<const N: usize>(greedy: [(DebtorAt, Duration); N]) -> [u64; N] {
         let (mut debts, mut totals, mut serial) = (Debts::default(), [Duration::ZERO; N], 0);
         for step in 0..100_000 {
             debts.at(ms(step * 10));

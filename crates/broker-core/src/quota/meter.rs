@@ -10,7 +10,8 @@ use super::debts::{Debtor, Debts};
 
 /// What a request is taken to cost while its size is unknown.
 const UNKNOWN_COST: Duration = Duration::from_millis(250);
-/// A request that waits for its turn gets it this long before its client's debt is repaid, so that a late wake-up loses no share.
+/// A request that waits for its turn gets it this long before its client's debt is repaid, so that a late wake-up loses
+/// no share.
 const HEAD_START: Duration = Duration::from_millis(20);
 /// The reported rate is a moving average with this time constant.
 const AVERAGE_SECONDS: f64 = 2.0;

@@ -28,7 +28,8 @@ pub(super) fn recover(writer: &Writer) -> Result<(), Refusal> {
     let (end, is_replica) = (store.max_physical_offset(), meta.config().replication.is_enabled());
     if meta.offsets.position().is_some() && meta.checkpoint.applied().is_some() {
         meta.rewind_change_position(end);
-        // A damaged change would be skipped for good, although a peer is about to repair it. Each role catches up when it begins.
+        // A damaged change would be skipped for good, although a peer is about to repair it. Each role catches up when
+        // it begins.
         let awaits_repair = meta.config().replication.controller_mode && store.damage_counts().waiting > 0;
         if !awaits_repair {
             catch_up(writer)?;

@@ -11,7 +11,6 @@ use crate::group::checkpoints::Reviver;
 use crate::group::{contested, stranded};
 use crate::ops::admin::{catalog_copier, delete};
 use crate::ops::{ack, lite, schedules};
-use crate::pipeline::cluster_clock::{CLOCKS_DISAGREE, ClusterClock, Trust};
 use crate::services::delay_levels;
 use crate::services::runner::start_service;
 use crate::services::transaction_check::TransactionCheck;
@@ -91,15 +90,9 @@ fn by_clock(core: &Core, mut round: impl FnMut(bool) -> Attempt<Duration> + Send
             return round(true);
         }
         // Before the review, so that a doubt that ends in between is not left open in this round.
-        let trust = writer.doubts.doubted_clock().map(ClusterClock::trust);
+        let awaits_time = writer.awaits_time();
         writer.doubts.review(|| writer.clock.now_ms())?;
-        match trust {
-            None => round(false),
-            // It is set up to work without slaves, and so has only its own clock to go by.
-            Some(Trust::Alone) if !writer.replicas.are_too_few() => round(false),
-            Some(Trust::Disputed) => Err(CLOCKS_DISAGREE.into()),
-            Some(_) => Ok(RECHECK),
-        }
+        if awaits_time { Ok(RECHECK) } else { round(false) }
     }))
 }
 

@@ -73,7 +73,8 @@ pub(super) fn read_store<T: serde::de::DeserializeOwned>(
     succeed_with_body(request, out, &serve(&wanted, core)?)
 }
 
-/// Responds with the users that the body names, or with the page `after` a name and the `next` such name. They are encrypted.
+/// Responds with the users that the body names, or with the page `after` a name and the `next` such name. They are
+/// encrypted.
 pub(super) fn users(access: &AccessControl, request: &Command<'_>, out: &mut Vec<u8>, requester: &User) -> Handled {
     let selection = match request.ext.get("after") {
         Some(name) => Selection::After(name.to_owned()),

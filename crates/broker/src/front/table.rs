@@ -14,7 +14,7 @@ use super::permission::{
 };
 use super::placement::{
     BACKLOGS, CHANGES, COPIES, Place, QUERIES, USERS, by_archive, by_position, by_size, by_topic, cluster_change,
-    lag_query, replica_part, reset, topic_query, user_list,
+    lag_query, recall, replica_part, reset, topic_query, user_list,
 };
 use super::{
     admin_groups, admin_offsets, admin_quotas, admin_retention, admin_schedules, admin_settings, admin_stats,
@@ -160,7 +160,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         CONSUMER_SEND_MSG_BACK => {
             row(Data, SUB, &[GROUP, RecordAt("offset")], send::consumer_send_msg_back).on(by_position)
         }
-        RECALL_MESSAGE => row(Data, PUB, &[TOPIC], send::recall_message),
+        RECALL_MESSAGE => row(Data, PUB, &[TOPIC], send::recall_message).on(recall),
         END_TRANSACTION => row(Data, PUB, &[RecordAt("commitLogOffset")], send::end_transaction),
         SEND_REPLY_MESSAGE => row(Data, PUB, &[TOPIC], reply_message::send_reply_message),
         SEND_REPLY_MESSAGE_V2 => row(Data, PUB, &[Topic("b")], reply_message::send_reply_message),

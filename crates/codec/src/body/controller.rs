@@ -101,6 +101,9 @@ pub struct ReplicaIdentity {
     /// Not Apache's: it is alive, but would be a poor master.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub impaired: bool,
+    /// Not Apache's: it is impaired only by its clock.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub wrong_clock: bool,
     /// Not Apache's: it is alive, and the master role belongs on its node.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub preferred: bool,

@@ -19,8 +19,8 @@ use crate::tls::TlsSession;
 /// A small read, for [`Limits::busy_poll`]: a few requests from a peer that waits for its responses. A pipelining peer
 /// sends more at a time.
 const LITTLE_BYTES: usize = 1024;
-/// After a connection has been served for this long, the others get their turn. The runtime alone would allow 128 bursts
-/// in a row. It is real time, because it shares the CPU, whatever the server's clock shows.
+/// After a connection has been served for this long, the others get their turn. The runtime alone would allow 128
+/// bursts in a row. It is real time, because it shares the CPU, whatever the server's clock shows.
 const TURN: Duration = Duration::from_micros(500);
 
 impl Connection {

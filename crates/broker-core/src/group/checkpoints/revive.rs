@@ -106,6 +106,7 @@ impl Reviver {
             self.blocks_retention_since_ms = None;
         } else if now_ms - *self.blocks_retention_since_ms.get_or_insert(now_ms) >= RETENTION_GRACE_MS
             || store.writable().is_err()
+            || store.lacks_space()?
         {
             for checkpoint in with_messages_before(store, in_flight, wanted, 64 * CHUNK)? {
                 in_flight.reschedule(&checkpoint, now_ms.min(checkpoint.due_ms));

@@ -1,4 +1,5 @@
-//! The rate at which a user reads. A read is charged when its size is known, and the next one of the same reader waits until that is repaid.
+//! The rate at which a user reads. A read is charged when its size is known, and the next one of the same reader waits
+//! until that is repaid.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -84,7 +85,8 @@ pub(crate) fn refuse(core: &Core, account: &Account, reader: Option<Reader<'_>>)
     super::refuse_for(core, account, Limit::ReadBytesPerSecond, purpose)
 }
 
-/// Checks a lookup or a peek. These are not held, so they pass until their reader is as far ahead as a request may wait.
+/// Checks a lookup or a peek. These are not held, so they pass until their reader is as far ahead as a request may
+/// wait.
 pub fn check_lookup(core: &Core, reader: Option<Reader<'_>>) -> Result<(), Refusal> {
     let Some(reader) = reader else { return Ok(()) };
     let is_admitted = reader.meter().admits(reader.payer, None, MAX_WAIT, core.connection_clock().uptime());

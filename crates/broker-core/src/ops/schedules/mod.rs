@@ -164,6 +164,15 @@ fn change(
     if plans.get(name).map(|plan| &plan.schedule) == edited.as_ref() {
         return Ok(());
     }
+    // Its runs would count from a time that may be behind, and so be made up for as soon as that is corrected.
+    if edited.is_some() && core.writer.awaits_time() {
+        let broker = &core.config().broker_name;
+        let remark = format!(
+            "broker {broker} cannot set schedule {name} while its time is in doubt; synchronize the replicas' clocks, or start \
+             another replica"
+        );
+        return Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark));
+    }
     let mut former = plans.remove(name);
     if let Some(former) = &mut former {
         fire_due(core, name, former, now_ms);

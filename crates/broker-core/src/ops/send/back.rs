@@ -25,8 +25,8 @@ use crate::pipeline::writer::Ticket;
 /// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).
 const FIRST_RETRY_LEVEL: i32 = 3;
 
-/// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left. Also returns the
-/// size of the copy in bytes.
+/// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left. Also
+/// returns the size of the copy in bytes.
 pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<(Ticket, usize), Refusal> {
     store_copy(core, back).inspect(|_| core.waiters.wake_arrived(&mut Vec::new()))
 }

@@ -8,14 +8,17 @@ use base64::{Engine, alphabet};
 use rocketmq_codec::message::properties;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::{Refusal, response_code};
+use rocketmq_store::IndexKey;
 
 use crate::config::BrokerConfig;
 use crate::context::Core;
 use crate::names;
 use crate::pipeline::batch::InnerMessage;
+use crate::pipeline::blocking::check_may_block;
 use crate::pipeline::deduplication::release;
-use crate::pipeline::delivery::Delivery;
+use crate::pipeline::delivery::{Delivery, read_record};
 use crate::pipeline::parsed_properties::push;
+use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 
 /// Java's `Base64.getUrlEncoder` and `getUrlDecoder`.
@@ -57,7 +60,11 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
         return Err(illegal("recall failed, broker service not available"));
     }
     let now_ms = core.clock.now_ms();
-    let left_ms = handle.deliver_ms.saturating_sub(now_ms);
+    let mut deliver_ms = handle.deliver_ms;
+    if deliver_ms <= now_ms && may_be_postponed(core) {
+        deliver_ms = postponed_to(core, &handle)?.unwrap_or(deliver_ms);
+    }
+    let left_ms = deliver_ms.saturating_sub(now_ms);
     if left_ms <= 0 || left_ms >= core.meta.config().timer_max_delay_sec.saturating_mul(1_000) {
         return Err(illegal("recall failed, timestamp invalid"));
     }
@@ -67,7 +74,7 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
         (name::TAGS, "_RECALL_TAG_"),
         (name::TIMER_DEL_UNIQKEY, &*delete_key(&core.meta.config(), &handle.topic, &handle.message_id)),
         (name::UNIQ_KEY, &handle.message_id),
-        (name::TIMER_DELIVER_MS, &handle.deliver_ms.to_string()),
+        (name::TIMER_DELIVER_MS, &deliver_ms.to_string()),
         (name::BORN_TIMESTAMP, &now_ms.to_string()),
     ] {
         push(&mut text, name, value);
@@ -85,6 +92,32 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
     }
     let ticket = delivery.commit()?;
     Ok((handle.message_id, ticket))
+}
+
+/// Whether a timer may wait beyond the time in its handle, because a clock that was behind has counted its delay. A
+/// recall then searches the key index.
+pub fn may_be_postponed(core: &Core) -> bool {
+    !core.store.doubts().is_empty()
+}
+
+/// The latest delivery time among the copies of a timer. One that was postponed has its right time there.
+fn postponed_to(core: &Core, handle: &RecallHandle) -> Result<Option<i64>, Refusal> {
+    /// A timer is stored again about once in two days, and the newest copies are found first.
+    const MAX_COPIES: usize = 8;
+    check_may_block()?;
+    let key = IndexKey::Unique(&handle.message_id);
+    let found = core.store.query(names::TIMER_TOPIC, key, MAX_COPIES, 0, i64::MAX).map_err(store_error)?;
+    let mut buffer = Vec::new();
+    let mut latest_ms = None;
+    for position in found.physical_offsets {
+        let Some(copy) = read_record(&core.store, position, &mut buffer)? else { continue };
+        let [topic, id, time] =
+            properties::get_each(&copy.properties, [name::REAL_TOPIC, name::UNIQ_KEY, name::TIMER_DELIVER_MS]);
+        if topic == Some(&handle.topic) && id == Some(&handle.message_id) {
+            latest_ms = latest_ms.max(time.and_then(|time| time.parse().ok()));
+        }
+    }
+    Ok(latest_ms)
 }
 
 /// The key by which a marker names the recalled message (`TimerMessageStore#buildDeleteKey`).

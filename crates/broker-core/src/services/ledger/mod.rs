@@ -1,7 +1,7 @@
 //! The ledger: how many bytes a topic has, live in the commit log, in the archive, and waiting in other topics.
 //!
-//! The store counts the first two, and its full disk asks it directly. Nothing here is saved or replicated: each replica
-//! counts from its own log, for the topics that it is asked about.
+//! The store counts the first two, and its full disk asks it directly. Nothing here is saved or replicated: each
+//! replica counts from its own log, for the topics that it is asked about.
 
 mod records;
 mod waiting;
@@ -50,7 +50,8 @@ impl Ledger {
         Self { writer, timers, waiting: Mutex::default(), is_outdated: false.into(), counted: Mutex::default() }
     }
 
-    /// Lets the waiting messages be counted afresh, because the log was cut or another broker has delivered them so far.
+    /// Lets the waiting messages be counted afresh, because the log was cut or another broker has delivered them so
+    /// far.
     pub(crate) fn outdate(&self) {
         self.is_outdated.store(true, Ordering::Release);
     }

@@ -112,7 +112,8 @@ impl Records {
         self.insert(Key::Half { origin }, record);
     }
 
-    /// Removes the timers that were due by a time, and of each level the messages before its first `undelivered` offset.
+    /// Removes the timers that were due by a time, and of each level the messages before its first `undelivered`
+    /// offset.
     pub(super) fn remove_delivered(&mut self, delivered_ms: i64, undelivered: impl Fn(i32) -> i64) {
         self.remove_where(timers_until(delivered_ms), |_, record| record.due_ms <= delivered_ms);
         for level in self.levels().collect::<Vec<_>>() {

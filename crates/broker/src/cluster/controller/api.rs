@@ -241,7 +241,8 @@ impl ControllerApi {
         // Locked first, so that the position is not older than the idle epoch.
         let standing = self.standing.lock();
         let (ReplicaGroupHeader { cluster_name, broker_name }, end) = (self.group(), core.store.max_physical_offset());
-        // Without its archive, during a fresh copy or before a repair it cannot lead at once, so any other replica comes first.
+        // Without its archive, during a fresh copy or before a repair it cannot lead at once, so any other replica
+        // comes first.
         let awaits_repair = !core.meta.is_master() && core.store.damage_counts().waiting > 0;
         let is_incomplete = core.store.is_archive_incomplete() || core.store.is_copying_afresh() || awaits_repair;
         let can_write = core.writer.replicas.fitness.can_write() && !is_incomplete;

@@ -35,7 +35,8 @@ use clock::ClockCheck;
 const MAX_RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// After a hint, a request in flight gets this long: its controller may be the machine that failed.
 const HINT_PATIENCE: Duration = Duration::from_millis(100);
-/// How long an elected replica waits for the repair of its damage. A complete replica that runs supplies a copy or takes over by then.
+/// How long an elected replica waits for the repair of its damage. A complete replica that runs supplies a copy or
+/// takes over by then.
 const REPAIR_PATIENCE: Duration = Duration::from_secs(5);
 const ACKS_ALONE: &str = "until a slave has copied its log, this master acknowledges sends alone, as it did as a single broker, \
     and cannot fail over; `peers wait` shows the progress";
@@ -281,7 +282,8 @@ impl Member<'_> {
         Ok(assigned.master.is_some())
     }
 
-    /// Whether a replica that is elected does not lead yet, because its readers would wait for damage and its queues may lack offsets.
+    /// Whether a replica that is elected does not lead yet, because its readers would wait for damage and its queues
+    /// may lack offsets.
     fn awaits_repair(&mut self, change: &RoleChange) -> bool {
         let core = &self.api.node.core;
         if !matches!(change, RoleChange::Lead) || core.store.damage_counts().waiting == 0 {
