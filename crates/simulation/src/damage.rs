@@ -33,8 +33,11 @@ pub(crate) fn flip_bits(faults: &mut Faults<'_>, host: Host) {
     faults.cluster.settle();
     let disk = faults.cluster.node(host).disk.clone();
     let mut places: Vec<_> = (0..number(1..6)).filter_map(|_| disk.place_in_log()).collect();
+    let queue_flips = number(0..4);
     // The files of a queue also have the entries of expired messages, which nothing reads.
-    places.extend((0..number(0..4)).filter(|_| !faults.cluster.plan.expires).filter_map(|_| disk.place_in_queue()));
+    if !faults.cluster.plan.expires {
+        places.extend((0..queue_flips).filter_map(|_| disk.place_in_queue()));
+    }
     wait_for_flush(faults.cluster);
     let flips: Vec<_> = places.into_iter().filter_map(|(path, at)| disk.flip(path, at)).collect();
     if one_in(2) {

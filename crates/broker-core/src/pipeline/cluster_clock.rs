@@ -13,10 +13,6 @@ use std::time::{Duration, Instant};
 use rocketmq_codec::header::{ClockVerdict, MAX_CLOCK_SKEW_MS};
 use rocketmq_env::{Clock, TimerId};
 
-/// What a [dispute](Trust::Disputed) means to an operator.
-pub const CLOCKS_DISAGREE: &str = "the replicas' clocks disagree, and none has a majority, so delayed messages, retries, \
-    schedules and expiry wait; synchronize the clocks, or start another replica";
-
 /// What is known about the time that the clock keeps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trust {

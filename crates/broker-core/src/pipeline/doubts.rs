@@ -1,5 +1,5 @@
 //! Records which messages a master stores while its time is in doubt, so that none of them expires or is delivered
-//! early if that time turns out to be behind. The record is a change in the log, so it precedes them on every replica.
+//! early if that time is behind. The record is a change in the log, so it precedes them on every replica.
 
 use std::sync::Arc;
 

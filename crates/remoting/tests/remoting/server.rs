@@ -33,7 +33,9 @@ impl Service for Echo {
                 self.marked_burst.store(number, Ordering::SeqCst);
             }
             if command.body == b"costly" {
-                std::thread::sleep(Duration::from_millis(1));
+                for step in 0..2_000_000_u32 {
+                    std::hint::black_box(step);
+                }
                 burst.pause_if_turn_is_over();
             }
             if command.body == b"login" {

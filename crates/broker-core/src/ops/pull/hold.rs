@@ -28,7 +28,9 @@ pub fn pull_or_hold(
     let resets = core.waiters.resets();
     let accepted = accept(core, &request)?;
     let (fields, channel) = (&request.header, &Arc::clone(&request.channel));
-    if let Some(turn) = reads::next_turn(core, request.reader()).filter(|_| accepted.reset.is_none()) {
+    if let Some(turn) = reads::next_turn(core, request.reader())
+        && accepted.reset.is_none()
+    {
         let permitted = &accepted.permitted;
         let (min, max) =
             core.store.offsets(&*permitted.topic.queue(&core.store, fields.queue_id).map_err(store_error)?);

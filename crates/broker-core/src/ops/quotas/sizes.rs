@@ -142,7 +142,11 @@ fn request(core: &Core, permission: Arc<Mutex<Permission>>, wake: Unparker) {
 
 fn drop_oldest(core: &Core, account: &Account, (role, generation): (&Confirmation, u64)) -> Attempt {
     let (Core { store, meta, writer, .. }, topic) = (core, account.name());
-    let Some(bytes) = target(core, account).filter(|_| meta.quotas.generation() == generation) else { return Ok(()) };
+    let Some(bytes) = target(core, account) else { return Ok(()) };
+    // This is checked after the target is read, so that the target comes from the quotas that the replicas confirmed.
+    if meta.quotas.generation() != generation {
+        return Ok(());
+    }
     // What a failover may still truncate must not push out messages that the next master keeps.
     let unconfirmed = (store.max_physical_offset().saturating_sub(core.waiters.confirmed())).max(0).unsigned_abs();
     let position = store.position_keeping(topic, bytes + unconfirmed)?;

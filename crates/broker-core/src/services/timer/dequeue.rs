@@ -166,7 +166,7 @@ fn due_ms(message: &MessageRecord<'_>) -> i64 {
     requested_ms(&message.properties, message.store_timestamp).unwrap_or(i64::MAX).min(slot_end_ms(message))
 }
 
-/// The same for a message that was stored by a clock that turned out to be behind; `None` for all others.
+/// When a message that was stored in doubt is due, allowing for the clock's error; `None` for all others.
 fn due_after_doubt(writer: &Writer, message: &MessageRecord<'_>) -> Option<i64> {
     let doubt = writer.store.doubt_about(message.physical_offset)?;
     let latest_ms = requested_ms(&message.properties, doubt.time_ms).ok()?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rocketmq_broker_core::pipeline::cluster_clock::{CLOCKS_DISAGREE, ClusterClock, Reading, Trust};
+use rocketmq_broker_core::pipeline::cluster_clock::{ClusterClock, Reading, Trust};
 use rocketmq_codec::header::{ClockReading, ClockVerdict, ReplicaGroupHeader};
 use rocketmq_codec::{EncodeHeader, FrameWriter};
 use rocketmq_remoting::OwnedCommand;
@@ -72,7 +72,10 @@ impl<'a> ClockCheck<'a> {
     fn report(&self, broker_name: &str, seconds: i64) {
         match self.reported {
             Finding::Right => self.node.inform("this machine's clock agrees with the other replicas again".to_owned()),
-            Finding::Disputed => self.node.warn(format!("broker {broker_name}: {CLOCKS_DISAGREE}")),
+            Finding::Disputed => self.node.warn(format!(
+                "broker {broker_name}: the replicas' clocks disagree, and none has a majority, so delayed messages, retries, \
+                 schedules and expiry wait; synchronize the clocks, or start another replica"
+            )),
             Finding::Wrong => self.node.warn(format!(
                 "this machine's clock is {} s {} the time of the replicas of broker {broker_name}, which this broker keeps \
                  using; it leaves the master role to another replica if one can take it; synchronize the clock with NTP",
