@@ -145,6 +145,22 @@ export declare class NativeNameServer {
   abandon(): void
 }
 
+/** A restore into an empty directory, which runs on a thread of its own. */
+export declare class NativeRestore {
+  /** Begins it with the state of a broker's backup. */
+  constructor(directory: string, state: Buffer)
+  /** Passes the next bytes of the log and the archive. Resolves to false if the restore has failed; `finish` says why. */
+  write(parts: Array<Buffer>): Promise<boolean>
+  /** Ends the input, and waits until the store is closed. */
+  finish(): Promise<void>
+}
+
+/** Checks the complete records at the start of `bytes`, which begin at `position` of a log. */
+export declare function checkBackupRecords(position: number, bytes: Uint8Array): NativeCheckedRecords
+
+/** Reads the state of a broker's backup, as a restore does. */
+export declare function checkBackupState(state: Uint8Array): void
+
 /** What would become of a broker with these settings, as JSON. Without the `topics` of a running one, it reads the files. */
 export declare function checkMigration(settings: string, topics?: Buffer | undefined | null): Buffer
 
@@ -153,6 +169,9 @@ export declare function compress(kind: string, level: number, body: Uint8Array):
 
 /** The same for several bodies, on one thread of the pool. */
 export declare function compressAsync(kind: string, level: number, bodies: Array<Buffer>): Promise<Array<Buffer>>
+
+/** The CRC-32 of the bytes that gave `crc`, followed by `bytes`. That of no bytes is 0. */
+export declare function continueCrc32(crc: number, bytes: Uint8Array): number
 
 /** The CRC of a message body: CRC-32 without its top bit. */
 export declare function crc32(bytes: Uint8Array): number
@@ -244,6 +263,14 @@ export interface NativeControllerOptions {
   brokers?: number
 }
 
+/** What `checkBackupRecords` has read. */
+export interface NativeCheckedRecords {
+  bytes: number
+  records: number
+  /** How many of the records stand in for messages that were lost to damage. */
+  fillers: number
+}
+
 /** Whom requests are signed for. */
 export interface NativeCredentials {
   accessKey: string
@@ -270,13 +297,6 @@ export interface NativeFrame {
   remark?: string
   extFields: Record<string, string>
   body: Buffer
-}
-
-/** A file of a backup with the log from `start` to `end`. */
-export interface NativeLogFile {
-  path: string
-  start: number
-  end: number
 }
 
 /** Where the commit log begins and ends, and up to where it is on disk. */
@@ -449,9 +469,6 @@ export declare function rebuildStore(store: NativeStorePaths, onProgress: (arg: 
 
 /** Cuts the log of a stopped replica at `position`, and takes it out of its cluster. */
 export declare function rejoinStore(store: NativeStorePaths, position?: number | undefined | null): Promise<unknown>
-
-/** Fills an empty directory from the files of one broker's backup. `on_progress` receives the bytes of each file that is done. */
-export declare function restoreStore(directory: string, state: string, log: Array<NativeLogFile>, archive: Array<string>, onProgress: (arg: number) => void): Promise<unknown>
 
 /**
  * Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A

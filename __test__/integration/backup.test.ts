@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { listBrokers } from '../../ts/console/brokers.js'
 import { openFile } from '../../ts/durable-files.js'
-import { Admin, type ServerOptions, VirtualClock, startServer } from '../../ts/index.js'
-import { TemporaryDirectory } from '../interop/helpers/owned.js'
+import { type Admin, VirtualClock, startServer } from '../../ts/index.js'
 import { until } from '../interop/helpers/until.js'
+import { filesOf, open, paths, restoredBodies } from './helpers/backups.js'
 import { Cli, cli } from './helpers/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from './helpers/clients.js'
 import { flipBit } from './helpers/damage.js'
@@ -28,36 +28,6 @@ import { Site, succeeds } from './helpers/site.js'
 import { bodiesIn } from './helpers/stored.js'
 
 const topic = 'Orders'
-
-/** A server with its administrator and a producer. */
-async function open(options: ServerOptions) {
-  const server = await startServer(options)
-  const admin = new Admin({ namesrvAddr: server.nameServerAddress })
-  await admin.start()
-  const producer = await startProducer(server)
-  return {
-    server,
-    admin,
-    producer,
-    backUp: (directory: string, ...flags: string[]) =>
-      succeeds(['backup', directory, '-n', server.nameServerAddress, ...flags]),
-    async [Symbol.asyncDispose]() {
-      for (const each of [producer, admin, server]) await each.shutdown()
-    }
-  }
-}
-
-function paths() {
-  const directory = new TemporaryDirectory()
-  const [backup, data, other] = ['backup', 'data', 'other'].map(name => join(directory.path, name))
-  return { backup: backup!, data: data!, other: other!, [Symbol.dispose]: () => directory[Symbol.dispose]() }
-}
-
-/** The files of a backup with the times of their last change. */
-function filesOf(backup: string): Map<string, number> {
-  const names = readdirSync(backup, { recursive: true, encoding: 'utf8' }).filter(name => /\.[\da-f]{64}$/.test(name))
-  return new Map(names.map(name => [name, statSync(join(backup, name)).mtimeMs]))
-}
 
 /** As the console shows it. */
 async function lastBackup({ admin }: { admin: Admin }): Promise<number> {
@@ -115,7 +85,7 @@ describe('a backup', { concurrency: 2 }, () => {
     await until('they expire', async () => (await bodiesOf(restored.admin, topic)).length === 0)
   })
 
-  it('adds only what is new, changes no file, and follows a log that a restore has replaced', async () => {
+  it('adds only what is new, changes no file, and keeps the snapshots that a restore has gone back from', async () => {
     using at = paths()
     await using source = await open({ config: SMALL_FILES })
     await createTopic(source.admin, topic)
@@ -132,11 +102,10 @@ describe('a backup', { concurrency: 2 }, () => {
     await succeeds(['restore', at.backup, '--data', at.data, '--snapshot', first!])
     await using restored = await open({ dataDir: at.data })
     await sendTexts(restored.producer, topic, ['instead', 'of that'])
-    assert.match((await restored.backUp(at.backup, '--keep', '0s')).stderr, /removed 2 older snapshots/)
-    assert.equal(filesOf(at.backup).size, before.size + 1)
-    await succeeds(['restore', at.backup, '--data', at.other])
-    await using again = await open({ dataDir: at.other })
-    assert.deepEqual(await bodiesOf(again.admin, topic), ['first', 'instead', 'of that'])
+    const { lines, stderr } = await restored.backUp(at.backup, '--keep', '0s')
+    assert.match(stderr, /had another store/)
+    assert.deepEqual(await restoredBodies(at.backup, topic, '--snapshot', lines[0]!), ['first', 'instead', 'of that'])
+    assert.deepEqual(await restoredBodies(at.backup, topic, '--snapshot', '2'), ['first', 'second'])
   })
 
   it('is refused with a damaged or missing file, and by a directory with data', async () => {

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { BackupDirectory } from '../../ts/backup/directory.js'
+import { Catalog } from '../../ts/backup/catalog.js'
+import { openRepository } from '../../ts/backup/open.js'
 import { readRecord } from '../../ts/data-directory/record.js'
 import { Admin, Broker, MessageStore, type ServerOptions, startServer } from '../../ts/index.js'
 import { brokerConf } from '../../ts/server/broker.js'
@@ -304,10 +305,10 @@ describe('the restored directory of a secured server', () => {
   it('needs users if the backup is of an earlier release, and has some', async () => {
     using at = paths()
     await backUpSecured(at.backup, undefined)
-    const backups = new BackupDirectory(at.backup)
-    const snapshot = (await backups.latestIntact())!
+    using backups = await openRepository(at.backup, undefined)
+    const snapshot = await backups.readSnapshot((await Catalog.load(backups)).snapshots[0]!.file)
     const brokers = snapshot.brokers.map(({ protection: _protection, ...earlier }) => earlier)
-    await backups.addSnapshot({ ...snapshot, brokers })
+    await backups.addSnapshot(2, { ...snapshot, brokers })
     await succeeds(['restore', at.backup, '--data', at.data])
     await assert.rejects(startServer({ dataDir: at.data }), /required users:/)
     await (

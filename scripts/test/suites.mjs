@@ -40,7 +40,8 @@ const LONGEST_FILES = [
   ...INTEROP_CORE,
   'interop/store-directory',
   'simulation/first-seeds',
-  ...integration('cli', 'admin-commands', 'schedules', 'retention', 'drain', 'backup', 'damage', 'store-cli')
+  ...integration('cli', 'admin-commands', 'schedules', 'retention', 'drain', 'damage', 'store-cli'),
+  ...integration('backup', 'backup-snapshots')
 ]
 
 const allFiles = readdirSync('__test__', { recursive: true })

@@ -1,36 +1,22 @@
-/** Verifies a backup, and makes the data directory of a node from it. */
+/** Makes the data directory of a node from a backup. */
 import { existsSync } from 'node:fs'
-import { readFile, readdir, rm } from 'node:fs/promises'
+import { readdir, rm, rmdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { RESTORED_SETTINGS, UNFINISHED_RESTORE } from '../data-directory/files.js'
 import { groupDirectory } from '../data-directory/groups.js'
 import { type Protection, strictest, updateRecord } from '../data-directory/record.js'
 import { makePrivateDirectory, syncDirectory, writePrivateFile } from '../durable-files.js'
-import { counted } from '../format.js'
-import { restoreStore, tryLock } from '../native.js'
+import { toError } from '../errors.js'
+import { NativeRestore, tryLock } from '../native.js'
 import { brokerConf } from '../server/broker.js'
-import {
-  type BackupDirectory,
-  type BackupFile,
-  type BrokerBackup,
-  DAMAGED,
-  type Snapshot,
-  bytesOf,
-  filesOf,
-  isCalled,
-  stemOf
-} from './directory.js'
+import { type Repository, isFileFault } from './repository.js'
+import { type BrokerBackup, type Snapshot, bytesOf } from './snapshot.js'
+import { paddedLog } from './verify.js'
+
+/** The addon gets at least this much at once, because each call passes two threads. */
+const WRITE_BYTES = 1024 * 1024
 
 type Progress = (done: number, total: number) => void
-
-/** The snapshot whose name or time starts with `wanted`, or the latest. @throws Error if there is none */
-export async function findSnapshot(directory: BackupDirectory, wanted = ''): Promise<Snapshot> {
-  const names = await directory.snapshots()
-  const name = names.findLast(each => isCalled(each, wanted))
-  if (name !== undefined) return directory.readSnapshot(name)
-  if (names.length === 0) throw new Error(`${directory.root} has no complete backup: run "backup" until it ends`)
-  throw new Error(`${directory.root} has no snapshot ${wanted}; the latest is ${stemOf(names.at(-1)!)}`)
-}
 
 /**
  * The brokers of one node: all replica groups of the node whose first group is `name`, or else that broker alone.
@@ -63,50 +49,6 @@ export function protectionOf(brokers: readonly BrokerBackup[]): Protection {
   return strictest([{ users: hasUsers, tls: false }, ...brokers.map(({ protection }) => protection)])
 }
 
-/** The files of all snapshots, each once, or only those of some brokers. A damaged snapshot stands for its files. */
-export async function filesOfAllSnapshots(
-  directory: BackupDirectory,
-  brokerNames: readonly string[] | undefined
-): Promise<BackupFile[]> {
-  const files = new Map<string, BackupFile>()
-  for (const name of await directory.snapshots()) {
-    if ((await directory.check(name)) !== undefined) {
-      files.set(name, { name, bytes: 0 })
-      continue
-    }
-    const { brokers } = await directory.readSnapshot(name)
-    const wanted = brokers.filter(({ brokerName }) => brokerNames?.includes(brokerName) ?? true)
-    for (const file of filesOf(wanted)) files.set(file.name, file)
-  }
-  return [...files.values()]
-}
-
-/** Whether an object of this broker's archive was damaged when it was copied. */
-export function hasDamagedArchive({ archive }: BrokerBackup): boolean {
-  return archive.some(({ name }) => stemOf(name).endsWith(DAMAGED))
-}
-
-/** Reads each of these files. @throws Error if one is missing or damaged */
-export async function verifyBackup(
-  directory: BackupDirectory,
-  files: readonly BackupFile[],
-  onProgress: Progress,
-  onFault: (fault: string) => void
-): Promise<void> {
-  const faults: string[] = []
-  const total = bytesOf(files)
-  let done = 0
-  for (const { name } of files) {
-    const fault = await directory.check(name, count => onProgress((done += count), total))
-    if (fault !== undefined) faults.push(fault)
-  }
-  if (faults.length === 0) return
-  for (const fault of faults) onFault(fault)
-  throw new Error(
-    `the backup lacks ${counted(faults.length, 'intact file')}. Get another copy, or choose another --snapshot; while the cluster runs, delete what is damaged and take a new backup`
-  )
-}
-
 /** @throws Error if it has anything but the remains of a restore */
 export async function checkEmpty(dataDir: string): Promise<void> {
   const entries = await contentOf(dataDir)
@@ -116,55 +58,117 @@ export async function checkEmpty(dataDir: string): Promise<void> {
     )
 }
 
-/** No broker starts on the directory before this has ended. After an interruption it starts over. @throws as {@link checkEmpty} */
+/**
+ * No broker starts on the directory before this has ended. After an interruption it starts over. The files are checked
+ * as they arrive, and if one is damaged, the directory is left empty or absent, as it was found.
+ *
+ * @throws as {@link checkEmpty}
+ */
 export async function restoreNode(
-  directory: BackupDirectory,
-  { brokers, nameServer }: Omit<Snapshot, 'time'>,
+  repository: Repository,
+  snapshot: Omit<Snapshot, 'time'>,
   dataDir: string,
   onProgress: Progress
 ): Promise<void> {
   await checkEmpty(dataDir)
+  const isNew = !existsSync(dataDir)
   await makePrivateDirectory(dataDir)
-  const lock = tryLock(join(dataDir, UNFINISHED_RESTORE))
+  const marker = join(dataDir, UNFINISHED_RESTORE)
+  const lock = tryLock(marker)
   if (lock === null) throw new Error(`another restore is writing to ${dataDir}`)
   try {
     await syncDirectory(dataDir)
-    for (const entry of await contentOf(dataDir))
-      if (entry !== UNFINISHED_RESTORE) await rm(join(dataDir, entry), { recursive: true })
-    const total = bytesOf(filesOf(brokers))
-    let done = 0
-    const replicaGroups = brokers.map(({ brokerName }) => brokerName)
-    for (const [index, broker] of brokers.entries()) {
-      const root = groupDirectory(dataDir, index)
-      await restoreBroker(directory, broker, root, count => onProgress((done += count), total))
-      await updateRecord(root, { madeBy: 'restore', replicaGroups, requires: protectionOf(brokers) })
-    }
-    if (nameServer !== undefined)
-      await writePrivateFile(join(dataDir, 'namesrv', 'kvConfig.json'), JSON.stringify(nameServer))
-  } finally {
-    lock.release()
+    await removeRemains(dataDir)
+    await fillNode(repository, snapshot, dataDir, onProgress).finally(() => lock.release())
+  } catch (cause) {
+    if (!isFileFault(cause)) throw cause
+    await removeRemains(dataDir)
+    await rm(marker)
+    if (isNew) await rmdir(dataDir)
+    const advice = 'Get another copy of that file, or choose another --snapshot; --verify says which ones are intact'
+    throw new Error(`${cause.message}, so nothing was restored. ${advice}`, { cause })
   }
-  await rm(join(dataDir, UNFINISHED_RESTORE))
+  await rm(marker)
   await syncDirectory(dataDir)
 }
 
+async function removeRemains(dataDir: string): Promise<void> {
+  for (const entry of await contentOf(dataDir))
+    if (entry !== UNFINISHED_RESTORE) await rm(join(dataDir, entry), { recursive: true })
+}
+
+async function fillNode(
+  repository: Repository,
+  { brokers, nameServer }: Omit<Snapshot, 'time'>,
+  dataDir: string,
+  onProgress: Progress
+): Promise<void> {
+  const total = bytesOf(brokers.flatMap(({ log, archive }) => [...log, ...archive]))
+  let done = 0
+  const replicaGroups = brokers.map(({ brokerName }) => brokerName)
+  for (const [index, broker] of brokers.entries()) {
+    const root = groupDirectory(dataDir, index)
+    await restoreBroker(repository, broker, root, bytes => onProgress((done += bytes), total))
+    await updateRecord(root, { madeBy: 'restore', replicaGroups, requires: protectionOf(brokers) })
+  }
+  if (nameServer !== undefined)
+    await writePrivateFile(join(dataDir, 'namesrv', 'kvConfig.json'), JSON.stringify(nameServer))
+}
+
 async function restoreBroker(
-  directory: BackupDirectory,
-  { state, users, log, archive, settings }: BrokerBackup,
+  repository: Repository,
+  broker: BrokerBackup,
   root: string,
   onBytes: (count: number) => void
 ): Promise<void> {
-  await restoreStore(
-    root,
-    directory.path(state.name),
-    log.map(({ name, start, end }) => ({ path: directory.path(name), start, end })),
-    archive.map(({ name }) => directory.path(name)),
-    onBytes
-  )
-  if (users !== undefined)
-    await writePrivateFile(join(root, 'config', 'users.json'), [await readFile(directory.path(users.name))])
+  const { brokerName, state, users, settings } = broker
+  const usersFile = users === undefined ? undefined : await repository.readWhole(users)
+  const store = new NativeRestore(root, await repository.readWhole(state))
+  const [input] = await Promise.allSettled([feed(store, messagesOf(repository, broker, onBytes))])
+  // The store is closed in any case. If the input has failed, the store's complaint about its early end says less.
+  const [output] = await Promise.allSettled([store.finish()])
+  if (input.status === 'rejected') throw input.reason
+  if (output.status === 'rejected') {
+    const cause: unknown = output.reason
+    throw new Error(`broker ${brokerName} cannot be restored into ${root}: ${toError(cause).message}`, { cause })
+  }
+  if (usersFile !== undefined) await writePrivateFile(join(root, 'config', 'users.json'), [usersFile])
   const comment = '# The settings of the broker that was backed up. They are the defaults of this directory.'
   await writePrivateFile(join(root, RESTORED_SETTINGS), comment + brokerConf(settings))
+}
+
+/** The log and the archive as the addon takes them, file by file. */
+async function* messagesOf(
+  repository: Repository,
+  { log, archive }: BrokerBackup,
+  onBytes: (count: number) => void
+): AsyncGenerator<AsyncIterable<Buffer>, void, void> {
+  for await (const { file, chunks } of repository.readAll(log)) {
+    yield paddedLog(file, chunks)
+    onBytes(file.bytes)
+  }
+  for await (const { file, chunks } of repository.readAll(archive)) {
+    yield chunks
+    onBytes(file.bytes)
+  }
+}
+
+/** If the store fails, the current file is still read to its end, because its damage may be the cause. */
+async function feed(store: NativeRestore, files: AsyncIterable<AsyncIterable<Buffer>>): Promise<void> {
+  for await (const chunks of files) {
+    let parts: Buffer[] = []
+    let bytes = 0
+    for await (const chunk of chunks) {
+      parts.push(chunk)
+      bytes += chunk.length
+      if (bytes < WRITE_BYTES) continue
+      await store.write(parts)
+      parts = []
+      bytes = 0
+    }
+    const isTaken = await store.write(parts)
+    if (!isTaken) return
+  }
 }
 
 async function contentOf(dataDir: string): Promise<string[]> {

@@ -9,6 +9,11 @@ import type { RemotingCommand } from '../remoting/types.js'
 /** The first line of a state (`role/backup.rs`). */
 export interface Summary {
   readonly brokerName: string
+  /** The id of its log. A broker of an earlier release tells neither this nor the next two. */
+  readonly store?: string
+  readonly messages?: number
+  /** The time of the state that it was last backed up with, or restored from. */
+  readonly lastBackupMs?: number | null
   readonly groups: readonly string[]
   readonly settings: Readonly<Record<string, string>>
   readonly hasUsers: boolean

@@ -7,9 +7,12 @@ import { ResponseBody } from '../admin/response-body.js'
 import { ConnectionError, RouteError, TimeoutError, toError } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { pause } from '../timers.js'
-import { BrokerCopy } from './broker-copy.js'
-import type { BackupDirectory, BrokerBackup, Snapshot } from './directory.js'
+import { copyBroker } from './broker-copy.js'
+import type { Catalog, ListedSnapshot } from './catalog.js'
+import { Series } from './series.js'
+import type { BrokerBackup, Snapshot } from './snapshot.js'
 import { OutdatedState, Source } from './source.js'
+import { Uploads } from './uploads.js'
 
 /** With the pauses between them, enough for a failover or a restart. */
 const MAX_ATTEMPTS = 20
@@ -28,51 +31,64 @@ export interface BackupOptions extends BrokerChoice {
 
 /** A backup that is complete. */
 export interface TakenBackup {
-  readonly name: string
+  readonly listed: ListedSnapshot
   readonly snapshot: Snapshot
-  /** Of messages. */
-  readonly copiedBytes: number
+  /** Of the messages that no earlier backup had. */
+  readonly newBytes: number
 }
 
-/** The caller holds the lock of the directory. @throws RouteError if a replica group has no master */
-export async function takeBackup(
-  admin: Admin,
-  directory: BackupDirectory,
-  options: BackupOptions
-): Promise<TakenBackup> {
-  let [copiedBytes, hasBegun] = [0, false]
+/** The caller holds the lock of the repository. @throws RouteError if a replica group has no master */
+export async function takeBackup(admin: Admin, catalog: Catalog, options: BackupOptions): Promise<TakenBackup> {
+  let newBytes = 0
+  let hasBegun = false
   for (let attempt = 1; ; attempt++) {
     try {
       const sources = await openSources(admin, options)
       hasBegun = true
       // Older snapshots are removed by this time, so one clock that is ahead must not set it.
       const time = new Date(Math.min(Date.now(), ...sources.map(({ summary }) => summary.timeMs))).toISOString()
-      const objects = await Promise.all(sources.map(source => source.objects()))
-      const sizes = [
-        ...sources.map(({ summary }) => summary.logEnd - summary.logStart),
-        ...objects.flat().map(({ bytes }) => bytes)
-      ]
-      const [total, brokers] = [sizes.reduce((sum, bytes) => sum + bytes, 0), new Array<BrokerBackup>()]
-      let done = 0
-      const onBytes = (count: number, isNew: boolean): void => {
-        if (isNew) copiedBytes += count
-        options.onProgress((done += count), total)
-      }
-      for (const [index, source] of sources.entries()) {
-        const copy = new BrokerCopy(source, directory, onBytes, options.onWarning)
-        brokers.push({ time, ...(await copy.run(objects[index]!, options.password)) })
-      }
-      brokers.push(...(await notCopied(directory, brokers, options.forgotten)))
+      const copied = await copyBrokers(sources, catalog, options, bytes => (newBytes += bytes))
+      const brokers = [...copied.map(broker => ({ time, ...broker })), ...(await notCopied(catalog, sources, options))]
       const snapshot = { time, brokers, nameServer: await nameServerState(admin) }
-      const name = await directory.addSnapshot(snapshot)
+      const file = await catalog.repository.addSnapshot(catalog.nextNumber, snapshot)
       await Promise.all(sources.map(source => reportComplete(source, options)))
-      return { name, snapshot, copiedBytes }
+      return { listed: catalog.add(file, snapshot), snapshot, newBytes }
     } catch (error) {
       if (!hasBegun || attempt === MAX_ATTEMPTS || !mayPass(error)) throw error
       options.onWarning(`going on from a new state: ${toError(error).message}`)
       await pause(RETRY_PAUSE_MS)
     }
   }
+}
+
+/** Resolves once all their files are stored. */
+async function copyBrokers(
+  sources: readonly Source[],
+  catalog: Catalog,
+  options: BackupOptions,
+  onNewBytes: (bytes: number) => void
+): Promise<Omit<BrokerBackup, 'time'>[]> {
+  const objects = await Promise.all(sources.map(source => source.objects()))
+  const sizes = [
+    ...sources.map(({ summary }) => summary.logEnd - summary.logStart),
+    ...objects.flat().map(({ bytes }) => bytes)
+  ]
+  const total = sizes.reduce((sum, bytes) => sum + bytes, 0)
+  let done = 0
+  const onProgress = (bytes: number, newBytes: number): void => {
+    done += bytes
+    onNewBytes(newBytes)
+    options.onProgress(done, total)
+  }
+  await using uploads = new Uploads(catalog)
+  const brokers: Omit<BrokerBackup, 'time'>[] = []
+  for (const [index, source] of sources.entries()) {
+    const context = { source, repository: catalog.repository, uploads, onProgress, onWarning: options.onWarning }
+    const series = new Series(catalog.copiesOf(source.summary.brokerName))
+    brokers.push(await copyBroker(context, objects[index]!, series, options.password))
+  }
+  await uploads.finish()
+  return brokers
 }
 
 /** The backup is good whether or not the broker learns of it. */
@@ -85,12 +101,24 @@ async function reportComplete(source: Source, { onWarning }: BackupOptions): Pro
 
 /** A broker that is down or was not asked for keeps its last backup, which may be the only copy of its messages. */
 async function notCopied(
-  directory: BackupDirectory,
-  copied: readonly BrokerBackup[],
-  forgotten: readonly string[]
+  catalog: Catalog,
+  sources: readonly Source[],
+  { forgotten, onWarning }: BackupOptions
 ): Promise<BrokerBackup[]> {
-  const done = new Set([...forgotten, ...copied.map(({ brokerName }) => brokerName)])
-  return (await directory.latestIntact())?.brokers.filter(({ brokerName }) => !done.has(brokerName)) ?? []
+  const done = new Set([...forgotten, ...sources.map(({ summary }) => summary.brokerName)])
+  const others = catalog.snapshots.at(-1)?.copies.filter(({ brokerName }) => !done.has(brokerName)) ?? []
+  const brokers: BrokerBackup[] = []
+  for (const newest of others) {
+    const { brokerName } = newest
+    const complete = catalog.copiesOf(brokerName).findLast(({ lacking }) => lacking === 0)
+    if (complete === undefined) onWarning(`broker ${brokerName} was not copied, and has no complete earlier backup`)
+    // Even an incomplete copy stays listed, so that its remaining files are not pruned.
+    const copy = complete ?? newest
+    const { file } = catalog.snapshots.find(({ copies }) => copies.includes(copy))!
+    const snapshot = await catalog.repository.readSnapshot(file)
+    brokers.push({ ...snapshot.brokers.find(broker => broker.brokerName === brokerName)!, store: copy.store })
+  }
+  return brokers
 }
 
 function mayPass(error: unknown): boolean {

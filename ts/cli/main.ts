@@ -19,7 +19,9 @@ import { replicasCommand } from './admin/replicas.js'
 import { schedulesCommand } from './admin/schedules.js'
 import { topicsCommand } from './admin/topics.js'
 import { usersCommand } from './admin/users.js'
-import { backupCommand, restoreCommand } from './backup.js'
+import { backupCommand, backupKeyCommand } from './backup/backup.js'
+import { restoreCommand } from './backup/restore.js'
+import { snapshotsCommand } from './backup/snapshots.js'
 import { brokerCommand } from './broker.js'
 import { checkMigrationCommand } from './check-migration.js'
 import { consumeCommand } from './consume.js'
@@ -62,6 +64,8 @@ const administration = [
   readyCommand(),
   drainCommand(),
   backupCommand(),
+  backupKeyCommand(),
+  snapshotsCommand(),
   restoreCommand(),
   siteCommand(),
   applyCommand(),

@@ -27,4 +27,4 @@ pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
 pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
 pub use rocketmq_broker_core::role::lite_export::export_lite_topics;
 pub use rocketmq_broker_core::role::migration::Report as MigrationReport;
-pub use rocketmq_broker_core::role::restore::{BackupFiles, restore};
+pub use rocketmq_broker_core::role::restore::{check_state, restore};

@@ -1,5 +1,6 @@
 //! The N-API addon: conversion between JavaScript and the crates below, no decisions.
 
+mod backup;
 mod channels;
 mod clock;
 mod codec;

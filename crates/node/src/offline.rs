@@ -1,14 +1,13 @@
-//! Work on a stopped directory after a loss: restoring a backup, and moving between two sites.
+//! Work on a stopped directory: locking it, and moving between two sites.
 
 use std::error::Error;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use napi::bindgen_prelude::{Buffer, Function};
-use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
-use napi::{Env, Result, Status, Task};
+use napi::bindgen_prelude::Buffer;
+use napi::{Env, Result, Task};
 use napi_derive::napi;
-use rocketmq_broker::{BackupFiles, rejoin, restore, take_over, unreplicated_from};
+use rocketmq_broker::{rejoin, take_over, unreplicated_from};
 use rocketmq_env::{Clocks, File, Fs, OsFs, SystemClock};
 
 use crate::directory::NativeStorePaths;
@@ -59,42 +58,6 @@ impl NativeLock {
 #[napi(catch_unwind)]
 pub fn try_lock(path: String) -> Result<Option<NativeLock>> {
     Ok(OsFs.try_lock(Path::new(&path)).map_err(|error| failure(&error))?.map(|file| NativeLock { file: Some(file) }))
-}
-
-/// A file of a backup with the log from `start` to `end`.
-#[napi(object)]
-pub struct NativeLogFile {
-    pub path: String,
-    pub start: i64,
-    pub end: i64,
-}
-
-/// Fills an empty directory from the files of one broker's backup. `on_progress` receives the bytes of each file that is done.
-#[napi(catch_unwind, ts_return_type = "Promise<unknown>")]
-pub fn restore_store(
-    directory: String,
-    state: String,
-    log: Vec<NativeLogFile>,
-    archive: Vec<String>,
-    on_progress: Function<'_, i64, ()>,
-) -> Result<Promised<Offline>> {
-    let progress: ThreadsafeFunction<i64, (), i64, Status, false, true> =
-        on_progress.build_threadsafe_function::<i64>().weak::<true>().build()?;
-    let files = BackupFiles {
-        state: state.into(),
-        log: log.into_iter().map(|file| (file.path.into(), file.start, file.end)).collect(),
-        archive: archive.into_iter().map(PathBuf::from).collect(),
-    };
-    Ok(offline(move |fs, clocks| {
-        let report = |bytes| _ = progress.call(bytes as i64, ThreadsafeFunctionCallMode::NonBlocking);
-        restore(Path::new(&directory), &files, fs, clocks, report).map(|()| None)
-    }))
-}
-
-/// Decrypts the users that a broker has sent for a backup; `null` if this is not the password of the request.
-#[napi(catch_unwind)]
-pub fn unseal_users(password: String, sealed: Buffer) -> Option<String> {
-    rocketmq_auth::unseal(&password, &sealed)
 }
 
 /// Makes the store of a stopped standby that of a single broker, and returns the store time of its last record.

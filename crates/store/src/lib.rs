@@ -81,4 +81,4 @@ pub use rocketmq_codec::message::HostAddr;
 pub use rocketmq_log::{FlushDone, FlushError};
 pub use runs::{RunFile, Runs};
 pub use size_limits::SizeLimits;
-pub use store::{FRESH_COPY_FILE, IncomingObject, MessageStore, ObjectName, Tail};
+pub use store::{CheckedCopy, FRESH_COPY_FILE, IncomingObject, MessageStore, ObjectName, Tail, check_copy};

@@ -9,6 +9,7 @@ mod topic_retention;
 mod truncate;
 
 pub use archive_copy::{IncomingObject, ObjectName};
+pub use copy::{CheckedCopy, check_copy};
 pub use fresh_copy::{FRESH_COPY_FILE, Tail};
 pub(crate) use lifecycle::Parts;
 

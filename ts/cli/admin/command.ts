@@ -118,7 +118,7 @@ export type ReportGap = (line: string) => void
  * @param format receives the terminal width
  */
 export async function show<T>(
-  { json, watch }: AdminCommandOptions,
+  { json, watch }: Pick<AdminCommandOptions, 'json' | 'watch'>,
   load: (report: ReportGap) => Promise<T>,
   format: (result: T, width: number) => string[]
 ): Promise<void> {

@@ -63,6 +63,18 @@ impl TableCheckpoint {
         id
     }
 
+    /// Writes the id of the log if the file lacks it, and leaves the position as it is. Blocks.
+    pub(crate) fn save_log_id(&self) -> std::io::Result<()> {
+        let file = self.file.lock();
+        let saved = self.saved.lock().clone();
+        let content = Content { log_id: self.log_id(), position: saved.position };
+        if content != saved {
+            file.persist(&json::to_vec_pretty(&content)).map_err(std::io::Error::other)?;
+            *self.saved.lock() = content;
+        }
+        Ok(())
+    }
+
     /// For a slave whose log the master's continues.
     pub(crate) fn adopt(&self, log_id: Option<String>, position: i64) {
         *self.current.lock() = Content { position: Some(position), log_id };

@@ -24,6 +24,15 @@ const ATTEMPTS: usize = 10;
 #[serde(rename_all = "camelCase")]
 pub(super) struct Summary {
     broker_name: String,
+    /// The id of the log, which all its replicas share. An emptied or restored store gets a new one.
+    #[serde(default)]
+    store: String,
+    /// How many messages can be read from its topics, without the system's own.
+    #[serde(default)]
+    messages: i64,
+    /// The time of the state that it was last backed up with, or restored from.
+    #[serde(default)]
+    last_backup_ms: Option<i64>,
     /// The replica groups of its node; empty if it is alone.
     groups: Vec<String>,
     /// See [`BrokerConfig::portable_settings`](crate::config::BrokerConfig::portable_settings).
@@ -39,7 +48,7 @@ pub(super) struct Summary {
     /// See [`LogRequest::term`].
     term: String,
     log_file_bytes: u64,
-    log_start: i64,
+    pub(super) log_start: i64,
     pub(super) log_end: i64,
 }
 
@@ -98,6 +107,9 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
     let config = core.config();
     let summary = Summary {
         broker_name: config.broker_name.clone(),
+        store: durable_log_id(core)?,
+        messages: count_messages(core),
+        last_backup_ms: core.meta.last_backup.lock().time_ms,
         groups: config.placement.groups.clone(),
         settings: config.portable_settings(),
         has_users: config.security.acl.authentication_enabled && !config.is_further_group(),
@@ -118,6 +130,19 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
     let lines =
         [serde_json::to_vec(&summary)?, serde_json::to_vec(&State { tables, progress, cluster, snapshots })?, tail];
     Ok(lines.join(&b'\n'))
+}
+
+/// A crash after the first backup must not give the log another id, because that would start another series.
+fn durable_log_id(core: &Core) -> io::Result<String> {
+    let id = core.meta.checkpoint.name_log();
+    core.meta.checkpoint.save_log_id()?;
+    Ok(id)
+}
+
+fn count_messages(Core { store, meta, .. }: &Core) -> i64 {
+    let is_counted = |topic: &str| meta.topics.contains(topic) && !meta.topics.is_system_topic(topic);
+    let queues = store.queues().into_iter().filter(|queue| is_counted(queue.topic()));
+    queues.map(|queue| store.offsets(&queue)).map(|(first, end)| end - first).sum()
 }
 
 /// Records that a backup of the state with this time is complete, and returns an empty body. Slaves copy the time. Blocks.

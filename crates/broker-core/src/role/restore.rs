@@ -1,10 +1,10 @@
 //! Makes the store of a single broker from a [backup](super::backup), in the steps in which a new slave copies its master.
 
-use std::path::{Path, PathBuf};
+use std::io::{BufRead, Read};
+use std::path::Path;
 use std::sync::Arc;
 
 use rocketmq_env::{Clocks, Fs};
-use rocketmq_store::io_at;
 
 use super::Runtime;
 use super::archive::NOT_STARTED;
@@ -18,31 +18,38 @@ use crate::meta::progress::Progress;
 
 const MALFORMED: &str = "the backup is malformed";
 
-/// The files of one broker's backup.
-#[derive(Debug, Clone)]
-pub struct BackupFiles {
-    /// As [`state`](super::backup::state) has made it.
-    pub state: PathBuf,
-    /// Pages of the log in their order, each file with the positions of its first record and of the next file's.
-    pub log: Vec<(PathBuf, i64, i64)>,
-    /// Each has the description of an object in its first line, and then its bytes.
-    pub archive: Vec<PathBuf>,
+/// A [state](super::backup::state), taken apart.
+struct Parsed<'a> {
+    summary: Summary,
+    state: State,
+    config: BrokerConfig,
+    /// The bytes of the snapshots that `state` lists.
+    snapshots: &'a [u8],
 }
 
-/// Fills the empty directory `root`. `progress` receives the bytes of each file that is done. Blocks.
-pub fn restore(
-    root: &Path,
-    files: &BackupFiles,
-    fs: &Arc<dyn Fs>,
-    clocks: &Clocks,
-    progress: impl Fn(usize),
-) -> Attempt {
-    let read = |path: &PathBuf| fs.read(path, u64::MAX / 2).map_err(io_at("read", path));
-    let bytes = read(&files.state)?;
-    let (summary, rest) = first_line(&bytes)?;
-    let (state, mut rest) = first_line(rest)?;
-    let (summary, state): (Summary, State) = (serde_json::from_slice(summary)?, serde_json::from_slice(state)?);
+fn parse<'a>(root: &Path, bytes: &'a [u8]) -> Attempt<Parsed<'a>> {
+    let (summary, rest) = first_line(bytes)?;
+    let (state, snapshots) = first_line(rest)?;
+    let summary: Summary = serde_json::from_slice(summary)?;
+    let state: State = serde_json::from_slice(state)?;
+    if state.snapshots.iter().map(|(_, len)| len).sum::<usize>() != snapshots.len() {
+        return Err(MALFORMED.into());
+    }
     let config = BrokerConfig::new(root).with_settings(&summary.settings)?;
+    Ok(Parsed { summary, state, config, snapshots })
+}
+
+/// Reads the tables, progress and settings of a [state](super::backup::state), as a restore does.
+pub fn check_state(state: &[u8]) -> Attempt {
+    parse(Path::new(""), state).map(drop)
+}
+
+/// Fills the empty directory `root`. Blocks.
+///
+/// `messages` has the whole log of the state, with the padding of its blanks. The objects of the archive follow, each
+/// with its description in a line before it.
+pub fn restore(root: &Path, state: &[u8], messages: &mut dyn BufRead, fs: &Arc<dyn Fs>, clocks: &Clocks) -> Attempt {
+    let Parsed { summary, state, config, snapshots: mut rest } = parse(root, state)?;
     Runtime::offline(config, fs, clocks, |runtime| {
         let store = &runtime.core.store;
         // Its settings are in force already, as those of the backup. Nodes that join later get them from the record.
@@ -50,27 +57,8 @@ pub fn restore(
         runtime.core.meta.cluster.changed();
         // The tables are newer than the whole log. Without the log's id, no former replica takes this store for its master's.
         runtime.adopt_tables(Tables { position: Some(summary.log_end), log_id: None, ..state.tables })?;
-        for (path, start, end) in &files.log {
-            let mut records = read(path)?;
-            let stored = records.len();
-            // The blank at the end of a log file is stored without its padding.
-            records.resize(usize::try_from(end - start)?, 0);
-            runtime.append_copy(*start, &records, &mut Copied::default())?;
-            progress(stored);
-        }
-        if store.max_physical_offset() != summary.log_end {
-            return Err(format!("{MALFORMED}: its log does not end at {}", summary.log_end).into());
-        }
-        let deferred = runtime.defer_lite_indexing();
-        for path in &files.archive {
-            let bytes = read(path)?;
-            let (description, content) = first_line(&bytes)?;
-            let mut object = store.receive_object(serde_json::from_slice(description)?)?;
-            object.append(content)?;
-            runtime.adopt_object(object)?;
-            progress(bytes.len());
-        }
-        drop(deferred);
+        append_log(runtime, &summary, messages)?;
+        adopt_archive(runtime, messages)?;
         if store.is_archive_incomplete() {
             store.set_archive_incomplete(false)?;
         }
@@ -86,9 +74,48 @@ pub fn restore(
         }
         runtime.adopt_progress(Progress { backup_ms: Some(summary.time_ms), ..state.progress })?;
         store.set_restored_ms(Some(NOT_STARTED));
-        progress(bytes.len());
         Ok(store.save_cutoffs()?)
     })
+}
+
+fn append_log(runtime: &Runtime, summary: &Summary, messages: &mut dyn BufRead) -> Attempt {
+    let mut log = messages.take(u64::try_from(summary.log_end - summary.log_start)?);
+    let mut position = summary.log_start;
+    // A read may end within a record.
+    let mut pending = Vec::new();
+    while let bytes @ [_, ..] = log.fill_buf()? {
+        pending.extend_from_slice(bytes);
+        let read = bytes.len();
+        log.consume(read);
+        let appended = runtime.append_copy(position, &pending, &mut Copied::default())?;
+        pending.drain(..appended);
+        position += appended as i64;
+    }
+    if runtime.core.store.max_physical_offset() != summary.log_end {
+        return Err(format!("{MALFORMED}: its log does not end at {}", summary.log_end).into());
+    }
+    Ok(())
+}
+
+fn adopt_archive(runtime: &Runtime, messages: &mut dyn BufRead) -> Attempt {
+    let _deferred = runtime.defer_lite_indexing();
+    loop {
+        let mut description = Vec::new();
+        if messages.read_until(b'\n', &mut description)? == 0 {
+            return Ok(());
+        }
+        let mut object = runtime.core.store.receive_object(serde_json::from_slice(&description)?)?;
+        let mut content = messages.take(object.size());
+        while let bytes @ [_, ..] = content.fill_buf()? {
+            object.append(bytes)?;
+            let read = bytes.len();
+            content.consume(read);
+        }
+        if object.next_position().is_some() {
+            return Err(format!("{MALFORMED}: the archive of topic {} is cut short", object.topic()).into());
+        }
+        runtime.adopt_object(object)?;
+    }
 }
 
 fn first_line(bytes: &[u8]) -> Result<(&[u8], &[u8]), &'static str> {

@@ -122,6 +122,11 @@ impl IncomingObject<'_> {
         &self.description.topic
     }
 
+    /// How many bytes it has when it is complete.
+    pub fn size(&self) -> u64 {
+        self.description.bytes
+    }
+
     /// The position of the next bytes; `None` when it has all.
     pub fn next_position(&self) -> Option<u64> {
         self.draft.as_ref().map(Draft::len).filter(|len| *len < self.description.bytes)

@@ -18,6 +18,7 @@ use crate::record::find_record;
 use crate::recover::{Run, Units};
 use crate::unit::Unit;
 
+const DAMAGED_RECORD: &str = "the record is damaged";
 const OTHER_FILE_SIZE: &str = "the files have another size; all replicas need the same mappedFileSizeCommitLog";
 
 impl MessageStore {
@@ -160,14 +161,11 @@ impl MessageStore {
 
     /// The record, or the blank rest of a file, at the start of `bytes`; `None` while it is incomplete.
     fn next_piece<'b>(&self, position: i64, bytes: &'b [u8]) -> Result<Option<&'b [u8]>, StoreError> {
-        let (Some(len), Some(magic)) = (i32_at(bytes, 0), i32_at(bytes, 4)) else { return Ok(None) };
-        let (len, file_bytes) = (i64::from(len), self.config.commit_log_segment_bytes as i64);
-        if !matches!(magic, MAGIC_V1 | MAGIC_V2 | BLANK_MAGIC) || len < BLANK_BYTES as i64 {
-            return Err(StoreError::BadCopy { position, why: "no record starts there" });
-        }
-        let left = file_bytes - position % file_bytes;
-        let fits = if magic == BLANK_MAGIC { len == left } else { len + BLANK_BYTES as i64 <= left };
-        if fits { Ok(bytes.get(..len as usize)) } else { Err(StoreError::BadCopy { position, why: OTHER_FILE_SIZE }) }
+        let Some(len) = piece_len(position, bytes)? else { return Ok(None) };
+        let file_bytes = self.config.commit_log_segment_bytes as i64;
+        let left = (file_bytes - position % file_bytes) as usize;
+        let fits = if is_blank(bytes) { len == left } else { len + BLANK_BYTES <= left };
+        if fits { Ok(bytes.get(..len)) } else { Err(StoreError::BadCopy { position, why: OTHER_FILE_SIZE }) }
     }
 
     /// Appends records with one write, up to a blank or to the first message of a queue.
@@ -189,7 +187,7 @@ impl MessageStore {
         {
             let position = position + done as i64;
             let Some(record) = whole_record(piece, position as u64) else {
-                return Err(StoreError::BadCopy { position, why: "the record is damaged" });
+                return Err(StoreError::BadCopy { position, why: DAMAGED_RECORD });
             };
             if record.queue_offset == 0 && has_queue_offset(record.sys_flag) {
                 if done > 0 {
@@ -272,6 +270,48 @@ impl MessageStore {
         let old = self.queues.find(&first.topic, first.queue_id).filter(|queue| queue.max_offset() > 0);
         old.map_or(Ok(()), |old| self.repeat_deletion(&first.topic, old.max_physical_offset()))
     }
+}
+
+/// What [`check_copy`] has read.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct CheckedCopy {
+    /// Those of the complete records. The caller passes the rest again when it has more.
+    pub bytes: usize,
+    /// How many records that were.
+    pub records: u32,
+    /// How many of them stand in for messages that were lost to damage.
+    pub fillers: u32,
+}
+
+/// Checks the records in `bytes`, which start at `position` of a log, as [`MessageStore::append_copy`] would.
+///
+/// # Errors
+/// [`StoreError::BadCopy`] at the first one that is damaged.
+pub fn check_copy(position: i64, bytes: &[u8]) -> Result<CheckedCopy, StoreError> {
+    let mut checked = CheckedCopy::default();
+    loop {
+        let position = position + checked.bytes as i64;
+        let rest = &bytes[checked.bytes..];
+        let Some(piece) = piece_len(position, rest)?.and_then(|len| rest.get(..len)) else { return Ok(checked) };
+        checked.bytes += piece.len();
+        if is_blank(piece) {
+            continue;
+        }
+        if whole_record(piece, position as u64).is_none() {
+            return Err(StoreError::BadCopy { position, why: DAMAGED_RECORD });
+        }
+        checked.records += 1;
+        checked.fillers += u32::from(RecordParts::of(piece).is_ok_and(|record| is_filler(&record)));
+    }
+}
+
+/// The length of the record or blank at the start of `bytes`; `None` while its head is incomplete.
+fn piece_len(position: i64, bytes: &[u8]) -> Result<Option<usize>, StoreError> {
+    let (Some(len), Some(magic)) = (i32_at(bytes, 0), i32_at(bytes, 4)) else { return Ok(None) };
+    if !matches!(magic, MAGIC_V1 | MAGIC_V2 | BLANK_MAGIC) || len < BLANK_BYTES as i32 {
+        return Err(StoreError::BadCopy { position, why: "no record starts there" });
+    }
+    Ok(Some(len as usize))
 }
 
 /// The record at the start of `bytes`, if it is complete, its CRC is valid and its physical offset is `at`.

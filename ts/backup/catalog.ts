@@ -1,0 +1,141 @@
+/** What a repository has: its files, and a summary of each snapshot. */
+import { type Repository, isFileFault } from './repository.js'
+import { type Copy, Series, inferredStore, isInferredFrom } from './series.js'
+import {
+  BROKERS,
+  type BackupFile,
+  type BrokerBackup,
+  SNAPSHOTS,
+  type Snapshot,
+  bytesOf,
+  filesOf,
+  stemOf
+} from './snapshot.js'
+
+/** How many snapshots are downloaded at once, unless they are large. */
+const BATCH_FILES = 16
+const BATCH_BYTES = 4 * 1024 * 1024
+
+/** A snapshot without its lists of files, of which many would not fit into memory. */
+export interface ListedSnapshot {
+  readonly file: BackupFile
+  /** Its number and its time, as users name it. */
+  readonly stem: string
+  readonly time: string
+  readonly copies: readonly Copy[]
+}
+
+/** A snapshot that cannot be read, with the reason. */
+export interface UnreadableSnapshot {
+  readonly file: BackupFile
+  readonly fault: string
+}
+
+/** Whether all files that it lists are there, with their sizes. */
+export function isComplete({ copies }: ListedSnapshot): boolean {
+  return copies.every(({ lacking }) => lacking === 0)
+}
+
+/** The snapshots of a repository at one moment. */
+export class Catalog {
+  /** The sizes of the brokers' files, by name. */
+  readonly files = new Map<string, number>()
+  /** Oldest first. */
+  readonly snapshots: ListedSnapshot[] = []
+  readonly unreadable: UnreadableSnapshot[] = []
+
+  private constructor(readonly repository: Repository) {}
+
+  /** @throws Error if the key does not fit */
+  static async load(repository: Repository): Promise<Catalog> {
+    const catalog = new Catalog(repository)
+    // A snapshot is written after its files, so in this order one that is being added never looks incomplete.
+    const snapshots: BackupFile[] = []
+    for await (const file of repository.list(SNAPSHOTS)) snapshots.push(file)
+    for await (const { name, bytes } of repository.list(BROKERS)) catalog.files.set(name, bytes)
+    snapshots.sort((a, b) => (a.name < b.name ? -1 : 1))
+    for (const batch of inBatches(snapshots)) {
+      const outcomes = await Promise.allSettled(batch.map(file => repository.readSnapshot(file)))
+      for (const [index, outcome] of outcomes.entries()) {
+        const file = batch[index]!
+        if (outcome.status === 'fulfilled') catalog.add(file, outcome.value)
+        else if (isFileFault(outcome.reason)) catalog.unreadable.push({ file, fault: outcome.reason.message })
+        else throw outcome.reason
+      }
+    }
+    return catalog
+  }
+
+  /** The number of the next snapshot. */
+  get nextNumber(): number {
+    const numbers = [...this.snapshots, ...this.unreadable].map(({ file }) => Number.parseInt(stemOf(file.name)))
+    return numbers.reduce((highest, number) => Math.max(highest, number), 0) + 1
+  }
+
+  /** Takes note of a snapshot whose number is the highest so far. */
+  add(file: BackupFile, { time, brokers }: Snapshot): ListedSnapshot {
+    const stem = stemOf(file.name)
+    const listed = { file, stem, time, copies: brokers.map(broker => this.#copyOf(stem, broker)) }
+    let index = this.snapshots.length
+    while (index > 0 && isOlder(listed, this.snapshots[index - 1]!)) index--
+    this.snapshots.splice(index, 0, listed)
+    return listed
+  }
+
+  /** The copies of a broker, oldest first. */
+  copiesOf(brokerName: string): Copy[] {
+    return this.snapshots.flatMap(({ copies }) => copies.filter(copy => copy.brokerName === brokerName))
+  }
+
+  /** The series of each broker, as the snapshots are now. */
+  series(): Map<string, Series> {
+    const names = new Set(this.snapshots.flatMap(({ copies }) => copies.map(({ brokerName }) => brokerName)))
+    return new Map([...names].map(name => [name, new Series(this.copiesOf(name))]))
+  }
+
+  #copyOf(snapshot: string, broker: BrokerBackup): Copy {
+    const { brokerName, time, groups, continues = [], stateMs, messages, log } = broker
+    const files = filesOf([broker])
+    return {
+      snapshot,
+      brokerName,
+      time,
+      store: broker.store ?? this.#inferStore(broker),
+      groups,
+      continues,
+      stateMs,
+      messages,
+      bytes: bytesOf(files),
+      lacking: files.filter(({ name, bytes }) => this.files.get(name) !== bytes).length,
+      firstFile: log.at(0),
+      lastFile: log.at(-1)
+    }
+  }
+
+  #inferStore(broker: BrokerBackup): string {
+    const earlier = this.copiesOf(broker.brokerName).findLast(copy => isInferredFrom(copy, broker))
+    return earlier?.store ?? inferredStore(broker.state.name)
+  }
+}
+
+/**
+ * Whether a snapshot is older than one with a lower number. The numbers start again on a new backup machine, and a sync
+ * tool may have joined both directories. A clock alone could be wrong, so the log has to say the same.
+ */
+function isOlder(snapshot: ListedSnapshot, other: ListedSnapshot): boolean {
+  if (snapshot.time >= other.time) return false
+  const isAhead = (copy: Copy, own: Copy): boolean =>
+    copy.store === own.store && (copy.lastFile?.end ?? 0) > (own.lastFile?.end ?? 0)
+  return snapshot.copies.some(own => other.copies.some(copy => isAhead(copy, own)))
+}
+
+function* inBatches(files: readonly BackupFile[]): Generator<BackupFile[], void, void> {
+  let batch: BackupFile[] = []
+  for (const file of files) {
+    batch.push(file)
+    if (batch.length < BATCH_FILES && bytesOf(batch) < BATCH_BYTES) continue
+    yield batch
+    batch = []
+  }
+  yield batch
+}

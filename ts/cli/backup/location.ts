@@ -1,0 +1,62 @@
+/** What the commands for backups share: their place, and their key. */
+import { createReadStream } from 'node:fs'
+import { Argument, type Command, InvalidArgumentError } from 'commander'
+import type { KeySource } from '../../backup/cipher.js'
+import type { Repository } from '../../backup/repository.js'
+import { toError } from '../../errors.js'
+import { directoryPath } from '../arguments.js'
+import { inUtf8 } from '../encoding.js'
+
+/** The flag that {@link withLocation} adds. */
+export interface KeyFlags {
+  readonly keyFile?: string
+}
+
+const KEY_VARIABLE = 'ROCKETMQ_BACKUP_KEY'
+const MAX_KEY_FILE_BYTES = 64 * 1024
+
+/** Adds the argument that names the backups, and the flag for their key. */
+export function withLocation(command: Command): Command {
+  const location = new Argument('<directory>', 'directory of the backups, or s3://bucket/prefix')
+  return command
+    .addArgument(location.argParser(parseLocation))
+    .option('--key-file <file>', `the key of encrypted backups (default: the key in ${KEY_VARIABLE}, if set)`)
+}
+
+/** @throws Error if the key is invalid */
+export async function openLocation(location: string, flags: KeyFlags): Promise<Repository> {
+  const { openRepository } = await import('../../backup/open.js')
+  return openRepository(location, await keyOf(flags))
+}
+
+/** Another scheme would silently become a local directory, which is lost together with its machine. */
+function parseLocation(text: string): string {
+  const scheme = /^([a-z][a-z\d+.-]+):\//i.exec(text)?.[1]
+  if (scheme === undefined) return directoryPath(text)
+  if (text.startsWith('s3://')) return text
+  throw new InvalidArgumentError('It must be a directory or s3://bucket/prefix, also for other providers.')
+}
+
+/** An empty variable counts as a key, so that a secret that is missing cannot turn encryption off. */
+async function keyOf({ keyFile }: KeyFlags): Promise<KeySource | undefined> {
+  if (keyFile !== undefined) return { text: await readKeyFile(keyFile), origin: keyFile }
+  const text = process.env[KEY_VARIABLE]
+  return text === undefined ? undefined : { text, origin: KEY_VARIABLE }
+}
+
+async function readKeyFile(path: string): Promise<string> {
+  if (path.startsWith('AGE-SECRET-KEY-'))
+    throw new Error(`--key-file takes the path of a file; put the key itself into ${KEY_VARIABLE}`)
+  const chunks: Buffer[] = []
+  let bytes = 0
+  try {
+    for await (const chunk of inUtf8(createReadStream(path), undefined)) {
+      bytes += chunk.length
+      if (bytes > MAX_KEY_FILE_BYTES) throw new Error(`it has more than ${MAX_KEY_FILE_BYTES} bytes`)
+      chunks.push(chunk)
+    }
+  } catch (cause) {
+    throw new Error(`the key file ${path} cannot be read: ${toError(cause).message}`, { cause })
+  }
+  return Buffer.concat(chunks).toString()
+}

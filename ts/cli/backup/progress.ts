@@ -1,0 +1,39 @@
+/** Progress and warnings of work that may take hours, and often runs without a terminal. */
+import { size } from '../../format.js'
+import { ProgressBar } from '../progress-bar.js'
+import { percentOf } from '../progress-line.js'
+import { printError, printErrorWrapped } from '../terminal.js'
+
+const LINE_EVERY_MS = 10_000
+
+/** A bar on a terminal. In the log of a job, a line every ten seconds. */
+export class Progress implements Disposable {
+  readonly #bar = new ProgressBar()
+  #lastLineMs = performance.now()
+
+  readonly update = (done: number, total: number): void => {
+    this.#bar.update(done, total)
+    if (process.stderr.isTTY || performance.now() - this.#lastLineMs < LINE_EVERY_MS) return
+    this.#lastLineMs = performance.now()
+    printError(`${percentOf(done, total)} %  ${size(done)} of ${size(total)}`)
+  }
+
+  readonly warn = (text: string): void => {
+    this.#bar.end()
+    printWarning(text)
+  };
+
+  [Symbol.dispose](): void {
+    this.#bar.end()
+  }
+}
+
+/** Shows the progress of `work`, and clears it afterwards. */
+export async function withProgress<T>(work: (progress: Progress) => Promise<T>): Promise<T> {
+  using progress = new Progress()
+  return await work(progress)
+}
+
+export function printWarning(text: string): void {
+  printErrorWrapped(`warning: ${text}`)
+}

@@ -1,0 +1,46 @@
+/** `restore --verify` */
+import type { Catalog, ListedSnapshot } from '../../backup/catalog.js'
+import { matching } from '../../backup/choose.js'
+import { chooseNode } from '../../backup/restore.js'
+import { type BrokerBackup, filesOf } from '../../backup/snapshot.js'
+import { Verification } from '../../backup/verify.js'
+import { counted } from '../../format.js'
+import { done } from '../admin/command.js'
+import { print } from '../terminal.js'
+import { type ChoiceFlags, wishOf } from './choice.js'
+import { printWarning, withProgress } from './progress.js'
+import { warnOfGaps } from './report.js'
+
+/** Checks all snapshots, or the one that the flags name. @throws Error if a file is missing or damaged */
+export async function verifySnapshots(catalog: Catalog, flags: ChoiceFlags): Promise<void> {
+  const wish = wishOf(flags)
+  const isAll = wish.text === undefined
+  const snapshots = matching(catalog, wish).slice(isAll ? 0 : -1)
+  const newest = await catalog.repository.readSnapshot(snapshots.at(-1)!.file)
+  const node = flags.broker === undefined ? undefined : chooseNode(newest, flags.broker)
+  const isWanted = (broker: BrokerBackup): boolean => node?.some(each => each.brokerName === broker.brokerName) ?? true
+  const brokersOf = async ({ file }: ListedSnapshot): Promise<BrokerBackup[]> =>
+    (await catalog.repository.readSnapshot(file)).brokers.filter(isWanted)
+  warnOfGaps({ ...newest, brokers: node ?? newest.brokers }, flags.broker)
+  done(`verifying ${snapshots.length === 1 ? `snapshot ${snapshots[0]!.stem}` : `all ${snapshots.length} snapshots`}`)
+  const verification = new Verification(catalog.repository)
+  for (const snapshot of snapshots) for (const broker of await brokersOf(snapshot)) verification.add(broker)
+  const { files, records, fillers, faults } = await withProgress(({ update }) => verification.run(update))
+  if (fillers > 0) printWarning('a log was damaged before it was copied, so the backup lacks some of its messages')
+  const allFaults = [...(isAll ? catalog.unreadable.map(({ fault }) => fault) : []), ...faults.values()]
+  if (allFaults.length === 0) {
+    done(`checked ${counted(files, 'file')}, with ${counted(records, 'record')} of the log`)
+    return print(`all files of ${isAll ? 'the backup' : 'this snapshot'} are intact`)
+  }
+  for (const fault of allFaults) done(fault)
+  let advice = 'Get another copy'
+  for (const snapshot of snapshots.toReversed()) {
+    if (filesOf(await brokersOf(snapshot)).some(({ name }) => faults.has(name))) continue
+    advice = `The newest intact snapshot is ${snapshot.stem}`
+    break
+  }
+  throw new Error(
+    `the backup lacks ${counted(allFaults.length, 'intact file')}. ${advice}; while the cluster runs, delete what is ` +
+      'damaged and take a new backup'
+  )
+}
