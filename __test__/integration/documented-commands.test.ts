@@ -11,7 +11,8 @@ import { main } from './helpers/cli.js'
 import { pagesOfManual } from './helpers/documented-scene.js'
 
 const run = promisify(execFile)
-const NOT_RUN = /^(broker|namesrv|console|consume|ready|drain|site|check-migration|peers|replicas|lite tail)\b|--watch/
+const NOT_RUN =
+  /^(broker|namesrv|console|consume|ready|drain|site|check-migration|peers|replicas|lite tail)\b|--watch|s3:/
 const credentials = { accessKey: 'admin', secretKey: 'a long password' }
 
 /** The arguments of each command in the shell blocks of a page. */
