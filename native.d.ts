@@ -251,6 +251,14 @@ export interface NativeChannelOptions {
   credentials?: NativeCredentials
 }
 
+/** What `checkBackupRecords` has read. */
+export interface NativeCheckedRecords {
+  bytes: number
+  records: number
+  /** How many of the records stand in for messages that were lost to damage. */
+  fillers: number
+}
+
 /** The controller in a name server. */
 export interface NativeControllerOptions {
   /** `host:port` of all name servers. */
@@ -261,14 +269,6 @@ export interface NativeControllerOptions {
   directory: string
   /** How many brokers run in this process, if there are any. Default: 1. */
   brokers?: number
-}
-
-/** What `checkBackupRecords` has read. */
-export interface NativeCheckedRecords {
-  bytes: number
-  records: number
-  /** How many of the records stand in for messages that were lost to damage. */
-  fillers: number
 }
 
 /** Whom requests are signed for. */
