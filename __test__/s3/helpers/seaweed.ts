@@ -1,0 +1,136 @@
+/** A real S3 server on loopback: SeaweedFS, with static keys. */
+import assert from 'node:assert/strict'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  CreateBucketCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  PutObjectCommand,
+  S3Client,
+  paginateListObjectsV2
+} from '@aws-sdk/client-s3'
+import { condaProgram } from '../../interop/helpers/conda.js'
+import { OwnedProcess, TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { freePort } from '../../interop/helpers/ports.js'
+import { until } from '../../interop/helpers/until.js'
+
+export const SEAWEED_VERSION = '4.18'
+export const BUCKET = 'backups'
+/** May list, read, write and delete in {@link BUCKET}. */
+export const WRITER = { accessKeyId: 'writer', secretAccessKey: 'secret-of-the-writer' }
+export const READER = { accessKeyId: 'reader', secretAccessKey: 'secret-of-the-reader' }
+export const ADMIN = { accessKeyId: 'admin', secretAccessKey: 'secret-of-the-admin' }
+
+const ACTIONS = [
+  [ADMIN, ['Admin', 'List', 'Read', 'Write']],
+  [WRITER, ['List', 'Read', 'Write']],
+  [READER, ['List', 'Read']]
+] as const
+
+// The SDK in this process, and in those that it starts, must not find the account or the machine of whoever runs this.
+for (const name of Object.keys(process.env)) if (/^(?:AWS_|ROCKETMQ_S3_)/.test(name)) delete process.env[name]
+Object.assign(process.env, {
+  AWS_EC2_METADATA_DISABLED: 'true',
+  AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
+  AWS_CONFIG_FILE: join(__dirname, 'absent'),
+  AWS_SHARED_CREDENTIALS_FILE: join(__dirname, 'absent')
+})
+
+/** The variables that point a command at a server. */
+export function envOf(endpoint: string, keys = WRITER): Record<string, string | undefined> {
+  return {
+    // A command has to silence that warning by itself.
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: undefined,
+    AWS_ENDPOINT_URL_S3: endpoint,
+    AWS_ACCESS_KEY_ID: keys.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: keys.secretAccessKey
+  }
+}
+
+/** Its methods reach the bucket without the code under test. */
+export class Seaweed {
+  readonly #directory = new TemporaryDirectory()
+  readonly #client: S3Client
+  /** It creates these wherever its directory is, and leaves them when it is killed. */
+  readonly #sockets: string[] = []
+  #process: OwnedProcess | undefined
+
+  /** Resolves when {@link BUCKET} takes objects. */
+  static async start(): Promise<Seaweed> {
+    const port = await freePort()
+    const server = new Seaweed(`http://127.0.0.1:${port}`)
+    await server.#start(port)
+    return server
+  }
+
+  private constructor(readonly endpoint: string) {
+    this.#client = new S3Client({ endpoint, region: 'us-east-1', credentials: ADMIN, maxAttempts: 1 })
+  }
+
+  async #start(port: number): Promise<void> {
+    const path = (name: string): string => join(this.#directory.path, name)
+    const identities = ACTIONS.map(([{ accessKeyId, secretAccessKey }, actions]) => ({
+      name: accessKeyId,
+      credentials: [{ accessKey: accessKeyId, secretKey: secretAccessKey }],
+      actions
+    }))
+    writeFileSync(path('s3.json'), JSON.stringify({ identities }))
+    mkdirSync(path('data'))
+    const flags: Record<string, string | number | boolean> = {
+      dir: path('data'),
+      ip: '127.0.0.1',
+      'ip.bind': '127.0.0.1',
+      'master.telemetry': false,
+      'master.volumeSizeLimitMB': 1024,
+      'volume.max': 100,
+      'volume.minFreeSpace': 0,
+      'filer.localSocket': path('filer.sock'),
+      s3: true,
+      's3.config': path('s3.json'),
+      's3.localSocket': path('s3.sock'),
+      's3.port.iceberg': 0
+    }
+    for (const part of ['s3', 'master', 'volume', 'filer']) {
+      const first = part === 's3' ? port : await freePort()
+      Object.assign(flags, { [`${part}.port`]: first, [`${part}.port.grpc`]: first + 1 })
+      this.#sockets.push(`/tmp/seaweedfs-${part}-grpc-${first + 1}.sock`)
+    }
+    const words = Object.entries(flags).map(([flag, value]) => `-${flag}=${value}`)
+    const weed = await condaProgram('seaweedfs', SEAWEED_VERSION, 'weed')
+    const server = new OwnedProcess(weed, ['server', ...words], { cwd: path(''), env: { TMPDIR: path('') } })
+    this.#process = server
+
+    const create = () => this.#client.send(new CreateBucketCommand({ Bucket: BUCKET }))
+    await until('SeaweedFS creates a bucket', create, { everyMs: 200 }).catch(() => assert.fail(server.output))
+    await until('SeaweedFS stores an object', () => this.put('ready', Buffer.alloc(4096)).then(() => true))
+  }
+
+  /** The keys that start so. */
+  async keys(prefix: string): Promise<string[]> {
+    const keys = []
+    for await (const page of paginateListObjectsV2({ client: this.#client }, { Bucket: BUCKET, Prefix: prefix }))
+      keys.push(...(page.Contents ?? []).map(({ Key }) => Key!))
+    return keys
+  }
+
+  async get(key: string): Promise<Buffer> {
+    const { Body } = await this.#client.send(new GetObjectCommand({ Bucket: BUCKET, Key: key }))
+    return Buffer.from(await Body!.transformToByteArray())
+  }
+
+  async put(key: string, bytes: Buffer): Promise<void> {
+    await this.#client.send(new PutObjectCommand({ Bucket: BUCKET, Key: key, Body: bytes }))
+  }
+
+  async remove(key: string): Promise<void> {
+    await this.#client.send(new DeleteObjectCommand({ Bucket: BUCKET, Key: key }))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#client.destroy()
+    await this.#process?.kill()
+    for (const socket of this.#sockets) rmSync(socket, { force: true })
+    this.#directory[Symbol.dispose]()
+  }
+}
