@@ -305,7 +305,7 @@ describe('the restored directory of a secured server', () => {
   it('needs users if the backup is of an earlier release, and has some', async () => {
     using at = paths()
     await backUpSecured(at.backup, undefined)
-    using backups = await openRepository(at.backup, undefined)
+    using backups = await openRepository(at.backup, undefined, assert.fail)
     const snapshot = await backups.readSnapshot((await Catalog.load(backups)).snapshots[0]!.file)
     const brokers = snapshot.brokers.map(({ protection: _protection, ...earlier }) => earlier)
     await backups.addSnapshot(2, { ...snapshot, brokers })

@@ -57,6 +57,8 @@ function causeFaults(proxy: S3Proxy, ...faults: Fault[]): void {
   proxy.faultOf = ({ isForLock }) => (isForLock ? undefined : faults.shift())
 }
 
+const isForWrongRegion = ({ headers }: S3Request): boolean => !headers.authorization!.includes('/eu-west-3/')
+
 // Several of them wait for timeouts of half a minute.
 describe('a storage on S3', { concurrency: true }, () => {
   before(async () => {
@@ -178,10 +180,9 @@ describe('a storage on S3', { concurrency: true }, () => {
   ])
     it(`learns the region of the bucket from a ${refusal.status}, once`, async () => {
       using at = await open()
-      const isWrong = ({ headers }: S3Request) => !headers.authorization!.includes('/eu-west-3/')
-      at.proxy.faultOf = request => (isWrong(request) ? refusal : undefined)
+      at.proxy.faultOf = request => (isForWrongRegion(request) ? refusal : undefined)
       await at.storage.exclusively(() => at.storage.put('file', SMALL))
-      assert.equal(at.proxy.requests.filter(isWrong).length, 1)
+      assert.equal(at.proxy.requests.filter(isForWrongRegion).length, 1)
     })
 
   it('lets one of several that start together write, and tells the others', async () => {

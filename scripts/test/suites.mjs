@@ -17,7 +17,7 @@ const SLOW_FILES = [
   ...integration('further-set', 'added-groups', 'elections', 'temporary-directory', 'wrong-clock', 'clocks-in-doubt'),
   ...integration('cluster-state', 'secured-take-over'),
   // They go through many kills, restarts or floods.
-  ...integration('grpc-limits', 'changing-group', 'restarts', 'kill-9', 'kill-9-waiting'),
+  ...integration('grpc-limits', 'changing-group', 'restarts', 'kill-9', 'kill-9-waiting', 'backup-table'),
   // They start a process for each command or program of the manual, and use features that have tests of their own.
   ...integration('documented-commands', 'documented-programs', 'examples', 'job-queue-example', 'package'),
   ...integration('secured-commands')

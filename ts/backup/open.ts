@@ -2,9 +2,20 @@
 import { Cipher, type KeySource } from './cipher.js'
 import { DirectoryStorage } from './directory-storage.js'
 import { Repository } from './repository.js'
+import { S3Storage } from './s3/storage.js'
 
-/** @param location a directory, or `s3://bucket/prefix` */
-export async function openRepository(location: string, key: KeySource | undefined): Promise<Repository> {
+/**
+ * @param location a directory, or `s3://bucket/prefix`
+ * @param onNotice gets a line for the user about the lock of a bucket
+ */
+export async function openRepository(
+  location: string,
+  key: KeySource | undefined,
+  onNotice: (text: string) => void
+): Promise<Repository> {
   const cipher = key === undefined ? undefined : await Cipher.open(key)
-  return new Repository(new DirectoryStorage(location), cipher)
+  const storage = location.startsWith('s3://')
+    ? await S3Storage.open(location, onNotice)
+    : new DirectoryStorage(location)
+  return new Repository(storage, cipher)
 }

@@ -11,7 +11,7 @@ import {
   paginateListObjectsV2
 } from '@aws-sdk/client-s3'
 import { condaProgram } from '../../interop/helpers/conda.js'
-import { OwnedProcess, TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { OwnedProcess, TemporaryDirectory, ownedUntilExit } from '../../interop/helpers/owned.js'
 import { freePort } from '../../interop/helpers/ports.js'
 import { until } from '../../interop/helpers/until.js'
 
@@ -52,8 +52,6 @@ export function envOf(endpoint: string, keys = WRITER): Record<string, string | 
 export class Seaweed {
   readonly #directory = new TemporaryDirectory()
   readonly #client: S3Client
-  /** It creates these wherever its directory is, and leaves them when it is killed. */
-  readonly #sockets: string[] = []
   #process: OwnedProcess | undefined
 
   /** Resolves when {@link BUCKET} takes objects. */
@@ -82,7 +80,7 @@ export class Seaweed {
       ip: '127.0.0.1',
       'ip.bind': '127.0.0.1',
       'master.telemetry': false,
-      'master.volumeSizeLimitMB': 1024,
+      'master.volumeSizeLimitMB': 30_000,
       'volume.max': 100,
       'volume.minFreeSpace': 0,
       'filer.localSocket': path('filer.sock'),
@@ -94,11 +92,14 @@ export class Seaweed {
     for (const part of ['s3', 'master', 'volume', 'filer']) {
       const first = part === 's3' ? port : await freePort()
       Object.assign(flags, { [`${part}.port`]: first, [`${part}.port.grpc`]: first + 1 })
-      this.#sockets.push(`/tmp/seaweedfs-${part}-grpc-${first + 1}.sock`)
+      // It creates this wherever its directory is, and leaves it when it is killed.
+      ownedUntilExit(() => rmSync(`/tmp/seaweedfs-${part}-grpc-${first + 1}.sock`, { force: true }))
     }
     const words = Object.entries(flags).map(([flag, value]) => `-${flag}=${value}`)
     const weed = await condaProgram('seaweedfs', SEAWEED_VERSION, 'weed')
-    const server = new OwnedProcess(weed, ['server', ...words], { cwd: path(''), env: { TMPDIR: path('') } })
+    // It would create seven volumes at once, and a new master holds up writes for 15 seconds before the second.
+    const env = { TMPDIR: path(''), WEED_MASTER_VOLUME_GROWTH_COPY_1: '1' }
+    const server = new OwnedProcess(weed, ['server', ...words], { cwd: path(''), env })
     this.#process = server
 
     const create = () => this.#client.send(new CreateBucketCommand({ Bucket: BUCKET }))
@@ -130,7 +131,6 @@ export class Seaweed {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#client.destroy()
     await this.#process?.kill()
-    for (const socket of this.#sockets) rmSync(socket, { force: true })
     this.#directory[Symbol.dispose]()
   }
 }

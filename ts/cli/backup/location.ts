@@ -6,6 +6,7 @@ import type { Repository } from '../../backup/repository.js'
 import { toError } from '../../errors.js'
 import { directoryPath } from '../arguments.js'
 import { inUtf8 } from '../encoding.js'
+import { printErrorWrapped } from '../terminal.js'
 
 /** The flag that {@link withLocation} adds. */
 export interface KeyFlags {
@@ -26,7 +27,7 @@ export function withLocation(command: Command): Command {
 /** @throws Error if the key is invalid */
 export async function openLocation(location: string, flags: KeyFlags): Promise<Repository> {
   const { openRepository } = await import('../../backup/open.js')
-  return openRepository(location, await keyOf(flags))
+  return openRepository(location, await keyOf(flags), printErrorWrapped)
 }
 
 /** Another scheme would silently become a local directory, which is lost together with its machine. */
