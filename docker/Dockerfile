@@ -16,6 +16,9 @@ WORKDIR /source
 COPY . .
 RUN npm ci && npm pack --pack-destination /tmp
 RUN npm install --global --prefix /opt/rocketmq-native --ignore-scripts --legacy-peer-deps /tmp/rocketmq-native-*.tgz
+# Backups to S3 and their encryption need these optional packages. The image gets the versions that were tested.
+RUN npm install --global --prefix /opt/rocketmq-native --ignore-scripts \
+  $(npm ls --parseable --long --depth 0 @aws-sdk/client-s3 age-encryption | cut -d : -f 2)
 
 FROM node:22-bookworm-slim
 COPY --from=build /opt/rocketmq-native /opt/rocketmq-native

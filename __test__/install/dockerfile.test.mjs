@@ -15,6 +15,7 @@ describe('the steps of the Dockerfile', { skip: process.platform !== 'linux' }, 
     const image = mkdtempSync(join(tmpdir(), 'rocketmq-native-image-'))
     t.after(() => rmSync(image, { recursive: true, force: true, maxRetries: 5 }))
     const steps = readFileSync(join(root, 'docker/Dockerfile'), 'utf8')
+      .replaceAll('\\\n', '')
       .replaceAll(/ \/(?:tmp|(opt|data))/g, ` ${image}/$1`)
       .replace('0.0.0.0', '127.0.0.1 --port 0 --name-server-port 0')
       .replace('--grpc-port 8081', '--grpc-port 0')
@@ -41,6 +42,11 @@ describe('the steps of the Dockerfile', { skip: process.platform !== 'linux' }, 
     const place = ['-n', nameServer, '-t', 'Greetings']
     await run('rocketmq-native', 'send', ...place, 'hello')
     assert.match(await run('rocketmq-native', 'consume', ...place, '--from-first', '--count', '1'), /hello/)
+
+    // The optional packages for backups are there. The endpoint is refused only after the SDK has been loaded.
+    assert.match(await run('rocketmq-native', 'backup-key'), /AGE-SECRET-KEY-/)
+    Object.assign(env, { AWS_ENDPOINT_URL_S3: 'invalid', AWS_EC2_METADATA_DISABLED: 'true' })
+    await assert.rejects(run('rocketmq-native', 'snapshots', 's3://bucket'), /the endpoint of S3 must be a URL/)
 
     broker.kill('SIGTERM')
     const [[exitCode]] = await Promise.all([once(broker, 'close'), printed(/everything is on disk/)])
