@@ -1,3 +1,4 @@
+import { backup } from './backup.js'
 import { clusterScenario } from './cluster.js'
 import { deduplication } from './deduplication.js'
 import { drain } from './e2e/drain.js'
@@ -41,6 +42,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   deduplication,
   lite,
   retention,
+  backup,
   quotas,
   memory
 }
