@@ -97,14 +97,17 @@ export class Seaweed {
     }
     const words = Object.entries(flags).map(([flag, value]) => `-${flag}=${value}`)
     const weed = await condaProgram('seaweedfs', SEAWEED_VERSION, 'weed')
-    // It would create seven volumes at once, and a new master holds up writes for 15 seconds before the second.
+    // One volume is enough, and it would create seven.
     const env = { TMPDIR: path(''), WEED_MASTER_VOLUME_GROWTH_COPY_1: '1' }
     const server = new OwnedProcess(weed, ['server', ...words], { cwd: path(''), env })
     this.#process = server
 
     const create = () => this.#client.send(new CreateBucketCommand({ Bucket: BUCKET }))
     await until('SeaweedFS creates a bucket', create, { everyMs: 200 }).catch(() => assert.fail(server.output))
-    await until('SeaweedFS stores an object', () => this.put('ready', Buffer.alloc(4096)).then(() => true))
+    // After its first upload, a new server holds up the next ones for about 15 seconds, and then fails them.
+    const store = (index: number) => this.put(`ready/${index}`, Buffer.alloc(100_000))
+    await until('SeaweedFS stores an object', () => store(0).then(() => true))
+    await until('SeaweedFS stores several at once', () => Promise.all([1, 2, 3, 4, 5, 6].map(store)))
   }
 
   /** The keys that start so. */
