@@ -16,6 +16,7 @@ import { succeeds } from './helpers/site.js'
 const topic = 'Orders'
 const config = { ...SMALL_FILES, brokerName: 'shop' }
 const sha256 = (content: Buffer | string): string => createHash('sha256').update(content).digest('hex')
+const withoutNews = (text: string): string => text.replaceAll(/(?:-[\da-f]{32})?_\d+(?=\.[\da-f]{64})/g, '')
 const pathsOf = (backup: string, folder: string): string[] =>
   [...filesOf(backup).keys()].filter(name => name.includes(folder)).map(name => join(backup, name))
 
@@ -40,7 +41,6 @@ function rewriteSnapshots(backup: string, change: (text: string) => string): voi
 
 /** As an earlier release would have written it: without stores, and without marks and sizes in the names. */
 function toFormat1(backup: string): void {
-  const withoutNews = (text: string): string => text.replaceAll(/(?:-[\da-f]{32})?_\d+(?=\.[\da-f]{64})/g, '')
   for (const path of pathsOf(backup, 'brokers')) renameSync(path, withoutNews(path))
   const unknown = new Set(['store', 'continues', 'stateMs', 'messages'])
   rewriteSnapshots(backup, text => {

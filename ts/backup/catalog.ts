@@ -124,9 +124,11 @@ export class Catalog {
  */
 function isOlder(snapshot: ListedSnapshot, other: ListedSnapshot): boolean {
   if (snapshot.time >= other.time) return false
-  const isAhead = (copy: Copy, own: Copy): boolean =>
-    copy.store === own.store && (copy.lastFile?.end ?? 0) > (own.lastFile?.end ?? 0)
   return snapshot.copies.some(own => other.copies.some(copy => isAhead(copy, own)))
+}
+
+function isAhead(copy: Copy, other: Copy): boolean {
+  return copy.store === other.store && (copy.lastFile?.end ?? 0) > (other.lastFile?.end ?? 0)
 }
 
 function* inBatches(files: readonly BackupFile[]): Generator<BackupFile[], void, void> {
