@@ -52,6 +52,8 @@ export interface QueueLockSet {
   readonly consumerGroup: string
   readonly clientId: string
   readonly mqSet: readonly MessageQueue[]
+  /** Asks our broker to free the locks a few seconds after the connection has closed, instead of a minute. */
+  readonly endsOnClose?: true
 }
 
 /** How a transaction ended (`remoting/protocol/header/EndTransactionRequestHeader.java`). */
@@ -246,7 +248,8 @@ export class BrokerApi {
    */
   async lockBatchMQ(address: string, locks: QueueLockSet, options: WaitOptions): Promise<ReadonlySet<string>> {
     const code = RequestCode.LOCK_BATCH_MQ
-    const { body } = await this.invoke(address, code, {}, options, Buffer.from(JSON.stringify(locks)))
+    const { endsOnClose, ...wanted } = locks
+    const { body } = await this.invoke(address, code, { endsOnClose }, options, Buffer.from(JSON.stringify(wanted)))
     const { lockOKMQSet } = (parseFastJson(body, 'the locked queues') ?? {}) as { lockOKMQSet?: unknown }
     if (!Array.isArray(lockOKMQSet)) {
       throw new ProtocolError(`${address} responded to request ${code} without a lockOKMQSet`)

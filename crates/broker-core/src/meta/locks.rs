@@ -139,6 +139,9 @@ impl RebalanceLockManager {
 
     /// `None` if the lock has expired.
     fn time_left(&self, lock: &LockEntry, now: Duration) -> Option<Duration> {
+        if lock.renewer.as_ref().is_some_and(|renewer| renewer.has_left(&*self.clocks.connections)) {
+            return None;
+        }
         lock.expires.checked_sub(now).or_else(|| lock.renewer.as_ref()?.time_left(LEASE, &*self.clocks.connections))
     }
 

@@ -69,7 +69,14 @@ pub(super) fn lock_batch_mq(Call { core, connection, request, .. }: Call<'_>) ->
         })),
         Err(refusal) => responder.refuse(&refusal),
     };
-    ops::clients::locks::lock(core, &*RemotingChannel::of(connection), json_body(request)?, Box::new(respond))
+    let ends_on_close = request.ext.get("endsOnClose") == Some("true");
+    ops::clients::locks::lock(
+        core,
+        &*RemotingChannel::of(connection),
+        json_body(request)?,
+        ends_on_close,
+        Box::new(respond),
+    )
 }
 
 pub(super) fn unlock_batch_mq(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -13,11 +13,12 @@ use crate::context::Core;
 pub type OnLocked = Box<dyn FnOnce(Result<Vec<MessageQueue>, Refusal>) + Send>;
 
 /// Takes or renews locks. A new holder is confirmed like any change. A renewal is not, so that members keep their queues while
-/// replicas are missing.
+/// replicas are missing. With `ends_on_close` the locks are freed a few seconds after the connection has closed.
 pub fn lock(
     core: &Core,
     channel: &dyn ClientChannel,
     request: LockBatchRequestBody,
+    ends_on_close: bool,
     then: OnLocked,
 ) -> Result<(), Refusal> {
     refuse_on_former_master(core)?;
@@ -28,7 +29,8 @@ pub fn lock(
             return Err(refusal);
         }
     }
-    let renewer = Renewer::new(channel, &**core.connection_clock());
+    let mut renewer = Renewer::new(channel, &**core.connection_clock());
+    renewer.ends_on_close = ends_on_close;
     let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &client_id, Some(&renewer));
     let meta = Arc::clone(&core.meta);
     let settle = Box::new(move |outcome: Result<(), Refusal>| {
