@@ -9,6 +9,20 @@
  */
 export declare const __napiBindingTarget: 'native' | 'wasm32-wasi' | 'wasm32-wasip1'
 
+/** A topic of one broker's backup. */
+export declare class NativeBackedUpTopic {
+  /** Its settings, in the JSON of a broker's response. */
+  config(): string
+  /** The records before this log position belong to a deleted topic of the same name. */
+  deletedTo(): number
+  /** Its messages before this position have expired or were purged. */
+  cutoff(): number
+  /** Its delayed messages before this position were purged. */
+  delayedCutoff(): number
+  /** Whether the lite topic of the record at a log position has expired since that was stored. */
+  hasLiteExpired(name: string, position: number): boolean
+}
+
 /** A broker. */
 export declare class NativeBroker {
   /** `host:port` it listens on. */
@@ -200,6 +214,9 @@ export declare function encodeFrame(frame: NativeFrame): Buffer
 /** Encodes a message record as the commit log has it. */
 export declare function encodeRecordBytes(record: NativeRecord): Buffer
 
+/** Reads a topic from the state of a broker's backup; `null` if the broker had none of this name. */
+export declare function findBackedUpTopic(state: Uint8Array, topic: string): NativeBackedUpTopic | null
+
 /** The position from which the site with these take-overs lacks the log of a former replica; `null` if that has left its cluster. */
 export declare function findUnreplicated(directory: string, takeOvers: Array<Buffer>): Promise<number | null>
 
@@ -304,6 +321,29 @@ export interface NativeLogPositions {
   min: bigint
   max: bigint
   flushed: bigint
+}
+
+/** A record of an object, with the CRC-32 of all its bytes. */
+export interface NativeObjectEntry {
+  position: number
+  size: number
+  crc: number
+}
+
+/** What an object of the archive holds, and where. */
+export interface NativeObjectLayout {
+  topic: string
+  /** The start of the log file that its records come from. */
+  logFile: number
+  runs: Array<NativeObjectRun>
+}
+
+/** Positions in an object of the archive: records from `start`, and their entries from `entriesAt` up to `end`. */
+export interface NativeObjectRun {
+  start: number
+  entriesAt: number
+  end: number
+  count: number
 }
 
 /** A broker's place in a process that runs several replica groups. */
@@ -454,6 +494,12 @@ export declare function openMessageStore(options: NativeStoreOptions, onRecovery
  * a line of.
  */
 export declare function readBrokerConf(conf: string, file?: string | undefined | null): NativeBrokerConf
+
+/** Reads the entries of a run, without those whose positions are damaged. */
+export declare function readObjectEntries(run: NativeObjectRun, entries: Uint8Array): Array<NativeObjectEntry>
+
+/** Reads the description of an object. */
+export declare function readObjectLayout(description: Uint8Array): NativeObjectLayout
 
 /**
  * Whether a broker with this configuration would require users, permissions and TLS. It reads the `tls.properties`

@@ -835,6 +835,7 @@ function __napiStampBindingTarget(exportsObject, target) {
 // linked import resolves to `undefined`.
 module.exports.__napiBindingTarget = __napiStampBindingTarget(nativeBinding, __napiLoadedBindingTarget)
 module.exports = nativeBinding
+module.exports.NativeBackedUpTopic = nativeBinding.NativeBackedUpTopic
 module.exports.NativeBroker = nativeBinding.NativeBroker
 module.exports.NativeChannels = nativeBinding.NativeChannels
 module.exports.NativeClock = nativeBinding.NativeClock
@@ -856,10 +857,13 @@ module.exports.decodeRecordBytes = nativeBinding.decodeRecordBytes
 module.exports.decompress = nativeBinding.decompress
 module.exports.encodeFrame = nativeBinding.encodeFrame
 module.exports.encodeRecordBytes = nativeBinding.encodeRecordBytes
+module.exports.findBackedUpTopic = nativeBinding.findBackedUpTopic
 module.exports.findUnreplicated = nativeBinding.findUnreplicated
 module.exports.limitMemory = nativeBinding.limitMemory
 module.exports.openMessageStore = nativeBinding.openMessageStore
 module.exports.readBrokerConf = nativeBinding.readBrokerConf
+module.exports.readObjectEntries = nativeBinding.readObjectEntries
+module.exports.readObjectLayout = nativeBinding.readObjectLayout
 module.exports.readSecurity = nativeBinding.readSecurity
 module.exports.readSetting = nativeBinding.readSetting
 module.exports.rebuildStore = nativeBinding.rebuildStore

@@ -21,10 +21,13 @@ export {
   decompress,
   encodeFrame,
   encodeRecordBytes,
+  findBackedUpTopic,
   findUnreplicated,
   limitMemory,
   openMessageStore,
   readBrokerConf,
+  readObjectEntries,
+  readObjectLayout,
   readSecurity,
   readSetting,
   rebuildStore,
@@ -39,6 +42,7 @@ export {
   writeLiteQueues
 } from '#binding'
 export type {
+  NativeBackedUpTopic,
   NativeBroker,
   NativeBrokerConf,
   NativeCredentials,
@@ -46,6 +50,8 @@ export type {
   NativeLock,
   NativeMessageStore,
   NativeNameServer,
+  NativeObjectLayout,
+  NativeObjectRun,
   NativePlacement,
   NativeRecord,
   NativeRecoveryProgress,

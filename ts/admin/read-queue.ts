@@ -12,6 +12,8 @@ import type { AdminCallOptions, AdminRequests } from './requests.js'
 export const TOOLS_GROUP = 'TOOLS_CONSUMER'
 /** The pull carries its subscription, because no heartbeat registered one (`common/sysflag/PullSysFlag.java`). */
 const SUBSCRIPTION_FLAG = 0x4
+/** Lets our broker exceed its usual count of messages. Apache's ignores it. */
+const CATCH_UP_FLAG = 0x100
 const PULL_MESSAGES = 32
 /** See `PullRequest.roomBytes`. An export reads all queues of a topic side by side. */
 const ROOM_BYTES = 1024 * 1024
@@ -22,14 +24,15 @@ export async function* readQueue(
   queue: MessageQueue,
   from: Long,
   to: Long,
-  options: AdminCallOptions,
+  options: AdminCallOptions & { readonly messagesPerPull?: number },
   only: { readonly subscription?: string; readonly expressionType?: string; readonly liteTopic?: string } = {}
 ): AsyncGenerator<MessageExt, void, void> {
   const { topic, brokerName, queueId } = queue
   const address = await requests.masterAddress(queue, options)
   const offsetOf = (message: MessageExt): Long =>
     only.liteTopic === undefined ? message.queueOffset : Long.fromNumber(message.liteOffset!)
-  let count = PULL_MESSAGES
+  const { messagesPerPull = PULL_MESSAGES } = options
+  let count = messagesPerPull
   for (let next = from; next.lt(to);) {
     const fields = {
       consumerGroup: TOOLS_GROUP,
@@ -37,7 +40,7 @@ export async function* readQueue(
       queueId,
       queueOffset: next,
       maxMsgNums: count,
-      sysFlag: SUBSCRIPTION_FLAG,
+      sysFlag: SUBSCRIPTION_FLAG | (count > PULL_MESSAGES ? CATCH_UP_FLAG : 0),
       commitOffset: 0,
       suspendTimeoutMillis: 0,
       subVersion: 0,
@@ -70,7 +73,7 @@ export async function* readQueue(
     }
     // Messages that did not fit are fetched again, so the next pull asks for fewer.
     const isCut = batch.messages.length >= ROOM_BYTES
-    count = isCut ? messages.length : Math.min(2 * count, PULL_MESSAGES)
+    count = isCut ? messages.length : Math.min(2 * count, messagesPerPull)
     const nextBeginOffset = isCut ? offsetOf(messages.at(-1)!).add(1) : batch.nextBeginOffset
     // The offset does not advance at the end of the queue.
     if (nextBeginOffset.lte(next)) return

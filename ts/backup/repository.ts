@@ -10,7 +10,7 @@ const NUMBER_DIGITS = 7
 const MARK_DIGITS = 32
 /** Downloads that run ahead are limited by both, so that memory is too. A larger file is streamed in its turn. */
 const AHEAD_FILES = 8
-const AHEAD_BYTES = 36 * 1024 * 1024
+export const AHEAD_BYTES = 36 * 1024 * 1024
 
 /** A file does not have the bytes that were written. */
 export class DamagedFile extends Error {}

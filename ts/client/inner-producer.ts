@@ -22,7 +22,7 @@ const ATTEMPT_MS = 3_000
 const COMPRESS_FROM_BYTES = 4_096
 
 /** The defaults of Java's inner producer (`client/producer/DefaultMQProducer.java`), but each attempt has the whole timeout. */
-const SETTINGS: Omit<SendSettings, 'producerGroup' | 'unitMode'> = {
+export const INNER_SEND_SETTINGS: Omit<SendSettings, 'producerGroup' | 'unitMode'> = {
   namespace: undefined,
   createTopicKey: DEFAULT_TOPIC,
   defaultTopicQueueNums: 4,
@@ -126,7 +126,7 @@ export class InnerProducer implements ProducerInner {
   }
 
   #addSender(producerGroup: string): Sender {
-    const settings = { ...SETTINGS, producerGroup, unitMode: this.#instance.config.unitMode }
+    const settings = { ...INNER_SEND_SETTINGS, producerGroup, unitMode: this.#instance.config.unitMode }
     this.#table ??= new PublishTable(this.#instance, settings)
     const sender = new Sender(this.#instance, settings, this.#table, new BackPressure())
     this.#senders.set(producerGroup, sender)

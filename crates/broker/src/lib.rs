@@ -24,6 +24,7 @@ pub use rocketmq_broker_core::config::{
 };
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
+pub use rocketmq_broker_core::role::backed_up_topic::BackedUpTopic;
 pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
 pub use rocketmq_broker_core::role::lite_export::export_lite_topics;
 pub use rocketmq_broker_core::role::migration::Report as MigrationReport;

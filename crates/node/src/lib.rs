@@ -1,6 +1,7 @@
 //! The N-API addon: conversion between JavaScript and the crates below, no decisions.
 
 mod backup;
+mod backup_topic;
 mod channels;
 mod clock;
 mod codec;

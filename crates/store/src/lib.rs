@@ -56,7 +56,7 @@ mod topic_directories;
 mod unit;
 mod walk;
 
-pub use archive::Description as ObjectDescription;
+pub use archive::{Description as ObjectDescription, ListedRecord, RunLayout, listed_records};
 pub use batch::PutBatch;
 pub use config::{FlushDiskType, RetentionConfig, StoreConfig};
 pub use cutoffs::copies_of;

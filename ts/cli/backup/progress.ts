@@ -8,14 +8,19 @@ const LINE_EVERY_MS = 10_000
 
 /** A bar on a terminal. In the log of a job, a line every ten seconds. */
 export class Progress implements Disposable {
-  readonly #bar = new ProgressBar()
+  readonly #bar: ProgressBar
   #lastLineMs = performance.now()
+
+  /** @param format formats an amount. @default bytes */
+  constructor(private readonly format = size) {
+    this.#bar = new ProgressBar(format)
+  }
 
   readonly update = (done: number, total: number): void => {
     this.#bar.update(done, total)
     if (process.stderr.isTTY || performance.now() - this.#lastLineMs < LINE_EVERY_MS) return
     this.#lastLineMs = performance.now()
-    printError(`${percentOf(done, total)} %  ${size(done)} of ${size(total)}`)
+    printError(`${percentOf(done, total)} %  ${this.format(done)} of ${this.format(total)}`)
   }
 
   readonly warn = (text: string): void => {

@@ -1,19 +1,22 @@
 import { statfs } from 'node:fs/promises'
-import { Command } from 'commander'
+import type { Command } from 'commander'
 import type { Catalog } from '../../backup/catalog.js'
 import { bytesOf, filesOf } from '../../backup/snapshot.js'
 import { size } from '../../format.js'
 import { done } from '../admin/command.js'
 import { directoryPath } from '../arguments.js'
+import { clientCommand } from '../connection.js'
 import { quotedPath } from '../shell.js'
 import { exitOnOutputError, print, printErrorWrapped } from '../terminal.js'
 import { type ChoiceFlags, chooseListed } from './choice.js'
 import { type KeyFlags, openLocation, withLocation } from './location.js'
 import { printWarning, withProgress } from './progress.js'
 import { namesOf, shownTime, warnOfGaps } from './report.js'
+import type { TopicFlags } from './restore-topic.js'
 
-interface RestoreFlags extends ChoiceFlags, KeyFlags {
+interface RestoreFlags extends TopicFlags, KeyFlags {
   readonly data?: string
+  readonly topic?: string
   readonly verify?: true
 }
 
@@ -24,20 +27,28 @@ const NOTES = `
 Fills an empty data directory, and checks each file as it arrives. Start a single
 broker on it, or a node of a new cluster. Retention counts from that start.
 
+With --topic, it instead sends the messages of one topic to a running cluster.
+It skips those that are there already, so it can be repeated.
+
 --snapshot takes a number or a store that "snapshots" shows, or a time such as
 "2026-03-01 14:30", 14:30 or 2h (ago), for the last snapshot up to then.
 
 Examples:
   rocketmq-native restore /backup/mq --data /var/lib/rocketmq
+  rocketmq-native restore /backup/mq --topic Orders -n mq1:9876
   rocketmq-native restore s3://backups/mq --verify`
 
 /** `rocketmq-native restore` */
 export function restoreCommand(): Command {
-  const command = new Command('restore')
-    .summary('make a data directory from a backup')
-    .description('Makes a data directory from a backup.')
+  const command = clientCommand('restore')
+    .summary('bring back a data directory or a topic from a backup')
+    .description('Brings back a data directory or a topic from a backup.')
+  readNameServersOnlyForTopic(command)
   return withLocation(command)
     .option('--data <dir>', 'the data directory to fill; it must be empty', directoryPath)
+    .option('-t, --topic <topic>', 'restore only this topic, into a running cluster')
+    .option('--as <topic>', 'the topic that gets its messages (default: the same name)')
+    .option('-c, --cluster <name>', 'where to create that topic; needed if there are several')
     .option('--snapshot <which>', 'its number, name, store or time (default: the newest complete one)')
     .option('-b, --broker <name>', 'only this broker, with the further replica groups of its node')
     .option('--verify', 'only check the files and records of all snapshots, or of the one in --snapshot')
@@ -45,14 +56,26 @@ export function restoreCommand(): Command {
     .action(restore)
 }
 
+/** An invalid NAMESRV_ADDR must not stop a restore that needs no name server. */
+function readNameServersOnlyForTopic(command: Command): void {
+  const option = command.options.find(({ long }) => long === '--name-server')!
+  const variable = option.envVar!
+  delete option.envVar
+  command.on('option:topic', () => option.env(variable))
+}
+
 async function restore(location: string, flags: RestoreFlags): Promise<void> {
   exitOnOutputError()
-  const { data, verify } = flags
-  if ((data === undefined) === (verify === undefined)) throw new Error('restore needs either --data or --verify')
+  const { data, topic, verify } = flags
+  if ([data, topic, verify].filter(flag => flag !== undefined).length !== 1)
+    throw new Error('restore needs one of --data, --topic and --verify')
+  if (topic === undefined && (flags.as ?? flags.cluster) !== undefined)
+    throw new Error('--as and --cluster work only with --topic')
   const { Catalog } = await import('../../backup/catalog.js')
   using repository = await openLocation(location, flags)
   const catalog = await Catalog.load(repository)
   if (data !== undefined) return await restoreDirectory(catalog, data, flags)
+  if (topic !== undefined) return await (await import('./restore-topic.js')).restoreOneTopic(catalog, topic, flags)
   const { verifySnapshots } = await import('./verify.js')
   await verifySnapshots(catalog, flags)
 }

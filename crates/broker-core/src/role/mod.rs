@@ -1,6 +1,7 @@
 //! The core's lifecycle: open, master or slave, closed.
 
 pub mod archive;
+pub mod backed_up_topic;
 pub mod backup;
 mod change;
 mod driver;

@@ -19,15 +19,15 @@ use crate::meta::progress::Progress;
 const MALFORMED: &str = "the backup is malformed";
 
 /// A [state](super::backup::state), taken apart.
-struct Parsed<'a> {
+pub(super) struct Parsed<'a> {
     summary: Summary,
-    state: State,
+    pub(super) state: State,
     config: BrokerConfig,
     /// The bytes of the snapshots that `state` lists.
-    snapshots: &'a [u8],
+    pub(super) snapshots: &'a [u8],
 }
 
-fn parse<'a>(root: &Path, bytes: &'a [u8]) -> Attempt<Parsed<'a>> {
+pub(super) fn parse<'a>(root: &Path, bytes: &'a [u8]) -> Attempt<Parsed<'a>> {
     let (summary, rest) = first_line(bytes)?;
     let (state, snapshots) = first_line(rest)?;
     let summary: Summary = serde_json::from_slice(summary)?;

@@ -10,6 +10,9 @@ use crate::services::delay_levels::{self, DelayLevels};
 use crate::services::timer;
 use crate::services::transaction_check::Transactions;
 
+/// The part with the snapshot of the lite topics.
+pub(super) const LITE_PART: &str = "liteTopics";
+
 /// A state with its files, whose paths are relative to the store's root.
 pub struct Listed {
     /// Also that of its service, if the driver runs one for it.
@@ -42,7 +45,7 @@ pub static STATES: [Listed; 9] = [
     },
     Listed {
         index: Some(lite::INDEX),
-        part: Some("liteTopics"),
+        part: Some(LITE_PART),
         ..state("lite index", &[lite::FILE], |core| Some(&*core.writer.lite))
     },
 ];

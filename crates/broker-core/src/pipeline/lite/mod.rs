@@ -12,6 +12,7 @@ mod following;
 pub(crate) mod group;
 mod life_cycle;
 pub(crate) mod reading;
+pub(crate) mod starts;
 pub(crate) mod state;
 pub(crate) mod topic;
 

@@ -1,0 +1,135 @@
+/**
+ * Brings one topic of a snapshot back into a running cluster. The target alone says what is still missing, so a restore keeps
+ * no state, and can be repeated at any time.
+ */
+import type { Admin } from '../../admin/admin.js'
+import { BrokerError, ConnectionError, RouteError, TimeoutError, hasCause, toError } from '../../errors.js'
+import { counted } from '../../format.js'
+import { ResponseCode } from '../../remoting/request-code.js'
+import { pause, timers } from '../../timers.js'
+import { LockLapsed, RestoreLock } from './lock.js'
+import { PresentMessages } from './present.js'
+import { LeftOut, type SourceTopic } from './source.js'
+import { type QueueRange, TargetTopic } from './target.js'
+import { TopicWriter, Written } from './writer.js'
+
+/** How long it waits for a broker that has gone away during the restore. */
+const PATIENCE_MS = 60_000
+const RETRY_MS = 500
+
+/** Shows what a restore is doing. */
+export interface TopicProgress {
+  /** A step begins, whose progress counts messages of the target or bytes of the backup. */
+  begin(text: string, unit?: 'messages' | 'bytes'): void
+  readonly update: (done: number, total: number) => void
+}
+
+/** The outcome of a restore. */
+export interface RestoredTopic extends Written {
+  /** Messages that the target had already. */
+  readonly skipped: number
+  readonly leftOut: LeftOut
+}
+
+/** Stores the messages of `source` that an existing topic lacks. @throws Error that says how many were stored before */
+export async function restoreTopic(
+  admin: Admin,
+  source: SourceTopic,
+  topic: string,
+  progress: TopicProgress
+): Promise<RestoredTopic> {
+  const restore = new TopicRestore(admin, source, topic, progress)
+  try {
+    return await restore.run()
+  } catch (error) {
+    const { stored } = restore.written
+    if (stored === 0) throw error
+    throw new Error(
+      `${toError(error).message}; ${counted(stored, 'message')} reached topic ${topic}, and the same command continues with the others`,
+      { cause: error }
+    )
+  }
+}
+
+class TopicRestore {
+  readonly written = new Written()
+  /** Whether all brokers were up at some time. Until then it waits for none, because they may be down for good. */
+  #hasBegun = false
+
+  constructor(
+    private readonly admin: Admin,
+    private readonly source: SourceTopic,
+    private readonly topic: string,
+    private readonly progress: TopicProgress
+  ) {}
+
+  async run(): Promise<RestoredTopic> {
+    let deadlineMs = 0
+    let storedAtFailure: number | undefined
+    for (;;) {
+      try {
+        return await this.#attempt()
+      } catch (error) {
+        if (!this.#hasBegun || !mayPass(error)) throw error
+        if (storedAtFailure !== this.written.stored) {
+          storedAtFailure = this.written.stored
+          deadlineMs = timers.now() + PATIENCE_MS
+          this.progress.begin(`${toError(error).message}; trying again`)
+        }
+        if (timers.now() > deadlineMs) throw error
+      }
+      await pause(RETRY_MS)
+    }
+  }
+
+  async #attempt(): Promise<RestoredTopic> {
+    const { admin, source, topic, progress, written } = this
+    const target = await TargetTopic.open(admin, topic)
+    this.#hasBegun = true
+    await using lock = new RestoreLock(admin.requests, topic)
+    await lock.take(target.masters, () =>
+      progress.begin(
+        `waiting for another restore of topic ${topic}; one that was killed can block it for up to a minute`
+      )
+    )
+    const ranges = await target.ranges()
+    const present = await this.#findPresent(target, ranges)
+    await using writer = new TopicWriter(admin.requests.instance, {
+      target,
+      ranges,
+      configs: source.configs,
+      lock,
+      written
+    })
+    await writer.start()
+    progress.begin(`restoring into topic ${topic}`)
+    const leftOut = new LeftOut()
+    let total = 0
+    for await (const messages of source.read(leftOut, progress.update)) {
+      for (const message of messages) {
+        if (!present.take(total++, message)) writer.add(message)
+        if (writer.isFull) await writer.send()
+      }
+    }
+    await writer.finish()
+    return { ...written, skipped: Math.max(0, total - written.stored), leftOut }
+  }
+
+  async #findPresent(target: TargetTopic, ranges: readonly QueueRange[]): Promise<PresentMessages> {
+    const total = ranges.reduce((sum, { min, max }) => sum + max.sub(min).toNumber(), 0)
+    const present = new PresentMessages(total, () => this.source.read(new LeftOut(), () => undefined))
+    if (total === 0) return present
+    this.progress.begin(`comparing with the ${counted(total, 'message')} that topic ${this.topic} has`, 'messages')
+    let done = 0
+    await present.load(target.read(ranges, () => this.progress.update(++done, total)))
+    return present
+  }
+}
+
+/** Whether a restart or a failover of a broker explains the error. */
+function mayPass(error: unknown): boolean {
+  if (error instanceof RouteError) return error.reason !== 'notFound'
+  if (error instanceof BrokerError)
+    return hasCause(error, 'notMaster') || error.responseCode === ResponseCode.SERVICE_NOT_AVAILABLE
+  return error instanceof LockLapsed || error instanceof ConnectionError || error instanceof TimeoutError
+}

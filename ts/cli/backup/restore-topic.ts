@@ -1,0 +1,113 @@
+/** `restore --topic` */
+import type { Catalog } from '../../backup/catalog.js'
+import { chooseNode } from '../../backup/restore.js'
+import { type RestoredTopic, type TopicProgress, restoreTopic } from '../../backup/topic/restore.js'
+import { SourceTopic } from '../../backup/topic/source.js'
+import { createIfMissing } from '../../backup/topic/target.js'
+import { checkNotSystemTopic, checkTopic } from '../../client/validators.js'
+import { counted, grouped, size } from '../../format.js'
+import { RETRY_PREFIX } from '../../message/topics.js'
+import { PermName } from '../../route/topic-route-data.js'
+import { done, withAdmin } from '../admin/command.js'
+import type { ConnectionFlags } from '../connection.js'
+import { print, printErrorWrapped } from '../terminal.js'
+import { type ChoiceFlags, chooseListed } from './choice.js'
+import { Progress, printWarning } from './progress.js'
+import { shownTime, warnOfGaps } from './report.js'
+
+/** The flags of `restore` that go with `--topic`. */
+export interface TopicFlags extends ChoiceFlags, ConnectionFlags {
+  readonly as?: string
+  readonly cluster?: string
+}
+
+/** A pull of the target may come from a cold disk. */
+const REQUEST_TIMEOUT_MS = 30_000
+
+const NOT_RESTORED =
+  "not restored: the groups' offsets, their retries and dead letters, open transactions, and the topic's schedules, " +
+  'quotas and permissions. The messages have new offsets and store times, so a group may get them again; ' +
+  '"offsets reset" moves it'
+
+/** Shows one step after the other. */
+class Steps implements TopicProgress, Disposable {
+  #progress = new Progress()
+
+  begin(text: string, unit: 'messages' | 'bytes' = 'bytes'): void {
+    this.#progress[Symbol.dispose]()
+    done(text)
+    this.#progress = new Progress(unit === 'bytes' ? size : grouped)
+  }
+
+  readonly update = (count: number, total: number): void => this.#progress.update(count, total);
+
+  [Symbol.dispose](): void {
+    this.#progress[Symbol.dispose]()
+  }
+}
+
+/** Brings a topic of a snapshot back into a running cluster. */
+export async function restoreOneTopic(catalog: Catalog, topic: string, flags: TopicFlags): Promise<void> {
+  const { as: target = topic, cluster } = flags
+  checkRestorable(topic)
+  checkRestorable(target)
+  const source = await findSource(catalog, topic, flags)
+  const restored = await withAdmin(
+    flags,
+    async admin => {
+      const models = [...source.configs.values()]
+      if (await createIfMissing(admin, target, models, cluster)) {
+        done(`created topic ${target} with the settings of the snapshot`)
+        if (models.some(({ perm }) => (perm & PermName.READ) === 0 || (perm & PermName.WRITE) === 0))
+          printWarning(`topic ${target} allows reads and writes, which it did not in the snapshot; see "topics update"`)
+      }
+      using steps = new Steps()
+      return await restoreTopic(admin, source, target, steps)
+    },
+    REQUEST_TIMEOUT_MS
+  )
+  report(restored, target)
+}
+
+function checkRestorable(topic: string): void {
+  checkTopic(topic)
+  checkNotSystemTopic(topic)
+  if (topic.startsWith(RETRY_PREFIX))
+    throw new Error(`topic ${topic} has the retries of a group, which only a restore with --data brings back`)
+}
+
+async function findSource(catalog: Catalog, topic: string, flags: ChoiceFlags): Promise<SourceTopic> {
+  const { repository } = catalog
+  const listed = await chooseListed(catalog, flags)
+  const whole = await repository.readSnapshot(listed.file)
+  const brokers = flags.broker === undefined ? whole.brokers : chooseNode(whole, flags.broker)
+  warnOfGaps({ ...whole, brokers }, flags.broker)
+  const source = await SourceTopic.find(repository, brokers, topic)
+  const older = 'list the snapshots with "snapshots", and pass --snapshot with one from before the deletion'
+  if (source === undefined)
+    throw new Error(`snapshot ${listed.stem} has no topic ${topic}. Check the name; if the topic was deleted, ${older}`)
+  done(`taking snapshot ${listed.stem} of ${shownTime(whole.time)}`)
+  if (source.hasPredecessor)
+    printWarning(
+      `topic ${topic} was deleted and created again before this snapshot. For its earlier messages, ${older}`
+    )
+  return source
+}
+
+function report({ stored, skipped, unconfirmed, leftOut }: RestoredTopic, topic: string): void {
+  print(`stored ${counted(stored, 'message')} in topic ${topic}, and skipped ${grouped(skipped)} that it had already`)
+  if (unconfirmed > 0)
+    printWarning(
+      `the broker has not confirmed the flush or replication of ${counted(unconfirmed, 'message')}; ` +
+        'run this again after a crash or failover'
+    )
+  if (leftOut.damaged > 0)
+    printWarning(`left out ${counted(leftOut.damaged, 'damaged message')}; an older snapshot may have intact copies`)
+  if (leftOut.delayed > 0)
+    printWarning(
+      `left out ${leftOut.hasAllDelayed ? '' : 'at least '}${counted(leftOut.delayed, 'delayed message')} ` +
+        'that had yet to be delivered; a broker on a directory from "restore --data" delivers those'
+    )
+  if (leftOut.expired > 0) done(`left out ${counted(leftOut.expired, 'message')} of lite topics that had expired`)
+  printErrorWrapped(NOT_RESTORED)
+}
