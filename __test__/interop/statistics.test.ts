@@ -164,6 +164,7 @@ describe('of the same work', () => {
     const forOlderExporters = ['brokerVersion', 'getTransferedTps']
     const forDoctor = [
       'authenticationEnabled',
+      'backupOverdueMillis',
       'bindAddress',
       'blockedScheduleCauses',
       'blockedSchedules',

@@ -40,10 +40,18 @@ export function certificateOf(who: string, { certificateExpiryTimestamp, certifi
   return [warning(`${what} expires in ${span(leftMs)}, on ${localTime(expiresMs)}`, advice)]
 }
 
-/** A backup that has stopped running is easily overlooked. */
-export function backupOf(who: string, { lastBackupTimestamp }: Runtime): Finding[] {
+/** A backup that has stopped running is easily overlooked. The broker decides when one is overdue. */
+export function backupOf(who: string, { lastBackupTimestamp, backupOverdueMillis }: Runtime): Finding[] {
   const beganMs = Number(lastBackupTimestamp ?? 0)
-  return beganMs > 0 ? [ok(`${who} was last backed up ${span(Date.now() - beganMs)} ago`)] : []
+  const overdueMs = Number(backupOverdueMillis ?? 0)
+  const last = beganMs > 0 ? `was last backed up ${span(Date.now() - beganMs)} ago` : 'has never been backed up'
+  if (overdueMs === 0) return beganMs > 0 ? [ok(`${who} ${last}`)] : []
+  return [
+    warning(
+      `${who} ${last}, and its backup is overdue by ${span(overdueMs)}`,
+      'run "backup", and check the job that should run it; if you take backups less often, raise backupMaxAgeHours, or set it to 0'
+    )
+  ]
 }
 
 /** A node has its own value of a setting that was not set for the cluster, or was set on that node afterwards. */

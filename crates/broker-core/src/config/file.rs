@@ -121,9 +121,9 @@ const ONCE_IGNORED_OF_USERS: &str = "authenticationMetadataProvider authenticati
 
 /// Settings of Apache's that may have a password or a key in them.
 const SECRETS: [&str; 2] = ["metricsGrpcExporterHeader", "socksProxyConfig"];
-/// Apache's defaults, which programs expect in the list of settings. They act only when somebody sets them.
+/// Defaults that programs expect in the list of settings. Setting one to that value is not the same as leaving it unset.
 const LISTED_WHEN_UNSET: &[(&str, &str)] =
-    &[("popFromRetryProbabilityForPriority", "0"), ("useSeparateRetryQueue", "false")];
+    &[("popFromRetryProbabilityForPriority", "0"), ("useSeparateRetryQueue", "false"), ("backupMaxAgeHours", "192")];
 
 impl BrokerConfigFile {
     /// Reads the text of a `broker.conf`. A value that cannot be honoured is an error; a key without effect a warning.

@@ -134,6 +134,10 @@ pub struct BrokerConfig {
     /// `startAcceptSendRequestTimeStamp`: sends are rejected before this time, in milliseconds since 1970. Default:
     /// `0`.
     pub start_accept_send_request_timestamp: i64,
+    /// `backupMaxAgeHours`: `doctor` and the alert report an overdue backup when the last one began longer ago than
+    /// this, or when there is none after this time. 0 turns that off. Not an Apache setting. Default: 192 (8 days),
+    /// once there has been a backup.
+    pub backup_max_age_hours: Option<u32>,
     /// `longPollingEnable`: a pull on an empty queue waits for new messages. Default: `true`.
     pub long_polling_enable: bool,
     /// `shortPollingTimeMills`: how long a pull on an empty queue waits without long polling, in milliseconds. Default:
@@ -300,6 +304,7 @@ impl BrokerConfig {
             append_topic_for_timer_delete_key: false,
             recall_message_enable: false,
             start_accept_send_request_timestamp: 0,
+            backup_max_age_hours: None,
             long_polling_enable: true,
             short_polling_time_mills: 1_000,
             lite_pull_message_enable: true,

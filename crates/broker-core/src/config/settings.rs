@@ -49,8 +49,8 @@ macro_rules! setting {
     };
 }
 
-/// All of them. `diskFullRatio`, `commitLogMaxBytes`, `commitLogMinBytes`, `diskMinFreeBytes` and `timerWheelFileEnable`
-/// are not Apache's.
+/// All of them. `diskFullRatio`, `commitLogMaxBytes`, `commitLogMinBytes`, `diskMinFreeBytes`, `backupMaxAgeHours` and
+/// `timerWheelFileEnable` are not Apache's.
 pub(crate) const SETTINGS: &[Setting] = &[
     setting!("brokerClusterName", broker_cluster_name),
     setting!("brokerName", broker_name),
@@ -137,6 +137,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("appendTopicForTimerDeleteKey", append_topic_for_timer_delete_key, while running),
     setting!("recallMessageEnable", recall_message_enable, while running),
     setting!("startAcceptSendRequestTimeStamp", start_accept_send_request_timestamp, while running),
+    setting!("backupMaxAgeHours", backup_max_age_hours, while running),
     setting!("longPollingEnable", long_polling_enable, while running),
     setting!("shortPollingTimeMills", short_polling_time_mills, while running),
     setting!("litePullMessageEnable", lite_pull_message_enable, while running),

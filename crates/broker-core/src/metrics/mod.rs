@@ -1,5 +1,6 @@
 //! Read-only views of the broker for monitoring, administrators and the front ends.
 
+mod backup_age;
 pub mod clients;
 pub mod cluster;
 pub mod consume_stats;

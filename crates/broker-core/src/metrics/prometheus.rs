@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use rocketmq_codec::language_code;
 
+use super::backup_age::backup_overdue_ms;
 use super::cluster::ClusterView;
 use super::lag::write_lags;
 use super::quotas::write_quotas;
@@ -94,6 +95,8 @@ fn write_node(core: &Core, page: &mut Page, certificates: &BTreeMap<String, i64>
     }
     let seconds = core.meta.last_backup.lock().time_ms.unwrap_or(0) as f64 / 1_000.0;
     page.gauge("rocketmq_last_backup_timestamp_seconds", "When the last complete backup began, or 0", seconds);
+    let seconds = backup_overdue_ms(core) as f64 / 1_000.0;
+    page.gauge("rocketmq_backup_overdue_seconds", "For how long a backup has been overdue, or 0", seconds);
     // Omitted if it cannot be measured.
     let Ok(disk) = core.store.disk_usage() else { return };
     let ratio = |percent: u32| f64::from(percent) / 100.0;

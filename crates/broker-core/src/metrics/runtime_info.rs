@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rocketmq_codec::{Refusal, VERSION};
 
+use super::backup_age::backup_overdue_ms;
 use super::replication::replication_facts;
 use super::schedules::schedule_facts;
 use super::sends::send_facts;
@@ -52,6 +53,7 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
     ];
     table.extend(facts.map(|(key, value)| (key.to_owned(), value)));
     table.insert("lastBackupTimestamp".to_owned(), core.meta.last_backup.lock().time_ms.unwrap_or(0).to_string());
+    table.insert("backupOverdueMillis".to_owned(), backup_overdue_ms(core).to_string());
     if core.meta.config().has_neighbors() {
         table.insert("replicaGroups".to_owned(), core.meta.config().placement.groups.join(";"));
     }

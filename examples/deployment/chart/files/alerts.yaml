@@ -99,6 +99,14 @@ groups:
         annotations:
           summary: '{{ $labels.file }} of broker {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
 
+      # The broker's setting backupMaxAgeHours decides. Only masters count, because a slave may have missed the last backup.
+      - alert: RocketMQBackupOverdue
+        expr: max by (cluster, node_id) (rocketmq_backup_overdue_seconds unless rocketmq_broker_id != 0) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The backup of broker {{ $labels.node_id }} is overdue by {{ $value | humanizeDuration }}.
+
       # A scrape may take 10 s, and its samples have the time of its start.
       - alert: RocketMQClockSkew
         expr: abs(rocketmq_clock_seconds - timestamp(rocketmq_clock_seconds)) > 10 or rocketmq_clock_error_seconds != 0
