@@ -59,7 +59,12 @@ export class Broker {
   static async startWith(
     options: BrokerOptions,
     ownNameServer: NativeNameServer | undefined,
-    group?: { readonly placement: NativePlacement; readonly first: NativeBroker | undefined }
+    group?: {
+      readonly placement: NativePlacement
+      readonly first: NativeBroker | undefined
+      /** The data directory of the first group. */
+      readonly nodeDir?: string
+    }
   ): Promise<Broker> {
     const own = readOptions('Broker', BROKER_OPTIONS, options)
     const { config, configText, grpcPort, tls, auth, nameServerCredentials, onEvent, onRecovery, clock } = own
@@ -76,7 +81,9 @@ export class Broker {
       const store = locateStore({ configText: givenText }, readBrokerConf(givenText).storePathRootDir)
       const located = givenText + brokerConf(store.settings)
       const warnings = checkStart(store, located, own.allowUnsecured)
-      const conf = restoredDefaults(store.root) + (await directoryDefaults(readBrokerConf(located))) + located
+      // A group that was added after a restore has no settings of its own, and takes those of the first.
+      const restored = restoredDefaults(store.root) || restoredDefaults(group?.nodeDir ?? store.root)
+      const conf = restored + (await directoryDefaults(readBrokerConf(located))) + located
       checkLog(store, readBrokerConf(conf))
       const { opened: native, lock } = await withLogLock(store, () =>
         startBroker(

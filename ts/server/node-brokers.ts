@@ -41,6 +41,7 @@ export class NodeBrokers {
   ): Promise<NodeBrokers> {
     const node = new NodeBrokers()
     const groups = plans.map(({ brokerName }) => brokerName)
+    const nodeDir = plans[0]!.dataDir
     try {
       for (const [index, { brokerName, dataDir, config }] of plans.entries()) {
         const first = node.#brokers[0]?.native
@@ -48,10 +49,15 @@ export class NodeBrokers {
         const placement = { groups, isPreferred: index % position.of === position.index, founders }
         const onEvent = (line: string): void => options.onEvent?.(`${brokerName}: ${line}`)
         const broker = await (plans.length === 1
-          ? Broker.startWith(options, nameServer, { placement: { groups: [], isPreferred: false, founders }, first })
+          ? Broker.startWith(options, nameServer, {
+              placement: { groups: [], isPreferred: false, founders },
+              first,
+              nodeDir
+            })
           : Broker.startWith({ ...options, config: { ...options.config, ...config }, onEvent }, nameServer, {
               placement,
-              first
+              first,
+              nodeDir
             }))
         stopBeforeRemoval(dataDir, broker.native)
         node.#brokers.push(broker)

@@ -169,7 +169,8 @@ export const SERVER_OPTIONS = {
   /**
    * With `peers` or `join`: the number of replica groups, from 1 to 8 and the same on every node. Every node runs a
    * replica of each group, and the masters are spread over the nodes. Each additional group uses ports 10 higher than
-   * the previous group, and a subdirectory of `dataDir`. The number can be raised, but not lowered.
+   * the previous group, and a subdirectory of `dataDir`. The number can be raised, but not lowered. A restored
+   * directory that starts without `peers` runs all of its groups.
    * @default 1
    */
   replicaGroups: int(1, 1, MAX_REPLICA_GROUPS),

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path'
 import { OWN_LOG } from '../data-directory/files.js'
-import { groupDirectory, letterOf, storedGroups } from '../data-directory/groups.js'
+import { groupDirectory, letterOf, restoredGroupCount, storedGroups } from '../data-directory/groups.js'
 import { ConfigError } from '../errors.js'
 import type { NativeBrokerConf } from '../native.js'
 
@@ -22,11 +22,13 @@ export function groupName(first: string, index: number): string {
 }
 
 /**
- * Plans the `count` replica groups of a node. `first` has the settings of the first group.
+ * Plans the `wanted` replica groups of a node. `first` has the settings of the first group. Without replication, a
+ * restored directory runs all of its groups, each as a single broker.
  *
  * @throws ConfigError if the node has the data of more groups, or their ports do not fit
  */
-export function planGroups(first: NativeBrokerConf, count: number): GroupPlan[] {
+export function planGroups(first: NativeBrokerConf, wanted: number): GroupPlan[] {
+  const count = first.isReplicated ? wanted : restoredGroupCount(first.storePathRootDir)
   checkNoneIsLeftOut(first, count)
   checkPorts(first, count)
   return Array.from({ length: count }, (_, index) => {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LocatedStore } from '../data-directory/locate.js'
 import { ClientStateError, toError } from '../errors.js'
-import { type NativeBrokerConf, readBrokerConf } from '../native.js'
+import { type NativeBrokerConf, readBrokerConf, readSetting } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
 import { type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
 import { asClusterNode } from './cluster-node.js'
@@ -79,12 +79,15 @@ export class Server {
     const { checkStart } = await import('./recorded-start.js')
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
     const store = locateStore(own, temporaryDir)
-    // A restored directory has its own broker name, which a cluster's default name must not replace.
     const restored = restoredDefaults(store.root)
-    const options = await asClusterNode({ ...own, configText: restored + own.configText })
+    // A restored directory has its own broker name, which a cluster's default name must not replace.
+    const name = brokerConf({ brokerName: readSetting(restored, 'brokerName') || undefined })
+    const options = await asClusterNode({ ...own, configText: name + own.configText })
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock, allowUnsecured } = options
     const configText = mergedConf(options, store)
-    const conf = read(configText)
+    // Each broker adds the restored settings of its own group. Those of the first group also stand for the node.
+    const nodeText = restored + configText
+    const conf = read(nodeText)
     const { bindAddress, storePathRootDir, namesrvAddrs } = conf
     const plans = planGroups(conf, options.replicaGroups)
     // The name server must not run for a broker that will be refused.
@@ -97,7 +100,7 @@ export class Server {
       if (namesrvAddrs.length === 0 || peers.length > 0) {
         nameServer = await NameServer.startWith(
           {
-            configText,
+            configText: nodeText,
             host: bindAddress,
             port: nameServerPort,
             peers,

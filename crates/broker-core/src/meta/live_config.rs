@@ -24,7 +24,7 @@ const BLACK_LIST: [&str; 3] = ["brokerConfigPath", "configBlackList", "rocketmqH
 /// A value set at runtime.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Update {
+pub(crate) struct Update {
     value: String,
     /// The value in `broker.conf` at that time. If the file's value changes, it takes precedence.
     instead_of: String,
@@ -138,6 +138,18 @@ impl LiveConfig {
     /// The keys of the settings that were changed on this broker since `broker.conf` was written.
     pub(crate) fn own_keys(&self) -> Vec<String> {
         self.updates.lock().iter().filter(|(_, update)| !update.is_of_cluster).map(|(key, _)| key.clone()).collect()
+    }
+
+    /// The values that were set at runtime, for a backup.
+    pub(crate) fn updates(&self) -> BTreeMap<String, Update> {
+        self.updates.lock().clone()
+    }
+
+    /// Saves the [`updates`](Self::updates) of a backup, whose values are in force already. With them, a restored broker
+    /// that is given the original's `broker.conf` keeps those values, as the original would after a restart.
+    pub(crate) fn restore_updates(&self, updates: BTreeMap<String, Update>) {
+        *self.updates.lock() = updates;
+        self.file.changed("", false);
     }
 
     /// See [`Meta::follow_controllers`](super::Meta::follow_controllers).

@@ -11,6 +11,7 @@ use super::snapshot::{Tables, progress};
 use super::states::{owner_of, states};
 use crate::context::Core;
 use crate::meta::cluster::ClusterRecord;
+use crate::meta::live_config::Update;
 use crate::meta::progress::{Digests, Progress};
 use crate::persist::Table;
 use crate::pipeline::store_error;
@@ -83,6 +84,9 @@ pub(super) struct State {
     /// Earlier releases have none.
     #[serde(default)]
     pub(super) cluster: ClusterRecord,
+    /// The settings that were changed at runtime. Earlier releases have none.
+    #[serde(default)]
+    pub(super) updates: BTreeMap<String, Update>,
     /// The part and the length of each snapshot.
     pub(super) snapshots: Vec<(String, usize)>,
 }
@@ -127,8 +131,8 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
     };
     // A restored server is a new cluster, and has no former site to stop.
     let cluster = ClusterRecord { take_overs: Vec::new(), ..core.meta.cluster.lock().record.clone() };
-    let lines =
-        [serde_json::to_vec(&summary)?, serde_json::to_vec(&State { tables, progress, cluster, snapshots })?, tail];
+    let state = State { tables, progress, cluster, updates: core.meta.live_config.updates(), snapshots };
+    let lines = [serde_json::to_vec(&summary)?, serde_json::to_vec(&state)?, tail];
     Ok(lines.join(&b'\n'))
 }
 

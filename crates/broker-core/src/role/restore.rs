@@ -55,6 +55,7 @@ pub fn restore(root: &Path, state: &[u8], messages: &mut dyn BufRead, fs: &Arc<d
         // Its settings are in force already, as those of the backup. Nodes that join later get them from the record.
         runtime.core.meta.cluster.lock().record = state.cluster;
         runtime.core.meta.cluster.changed();
+        runtime.core.meta.live_config.restore_updates(state.updates);
         // The tables are newer than the whole log. Without the log's id, no former replica takes this store for its master's.
         runtime.adopt_tables(Tables { position: Some(summary.log_end), log_id: None, ..state.tables })?;
         append_log(runtime, &summary, messages)?;
