@@ -1,7 +1,7 @@
 /** The Helm chart, on a real control plane. Its pods run as processes: see `chart/pod-runner.ts`. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, after, before, describe, it } from 'node:test'
@@ -9,9 +9,9 @@ import { parse } from 'yaml'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { until } from '../interop/helpers/until.js'
 import { ControlPlane } from './chart/control-plane.js'
-import type { Service } from './chart/objects.js'
+import type { CronJob, Service, StatefulSet } from './chart/objects.js'
 import { PodRunner } from './chart/pod-runner.js'
-import { CHART, PASSWORDS, Release } from './chart/release.js'
+import { CHART, ON_S3, PASSWORDS, Release } from './chart/release.js'
 
 const on = { enabled: true }
 const EVERYTHING = {
@@ -28,6 +28,11 @@ const EVERYTHING = {
 }
 const ONE_NODE = { replicas: 1, replicaGroups: 1 }
 const OPEN = { tls: { existingSecret: '' }, auth: { existingSecret: '' }, apply: { declaration: { users: null } } }
+const RESTORING = {
+  backup: { ...ON_S3.backup, serviceAccountName: 'backups', extraEnv: [{ name: 'TZ', value: 'UTC' }] },
+  restore: { enabled: true, snapshot: '2026-03-01 12:00' }
+}
+const ON_CLAIM = { location: 'mq', existingClaim: 'backups', schedule: '0 3 * * *' }
 
 const withPassword = (password: unknown) => ({ apply: { declaration: { users: { other: { password } } } } })
 const chartFile = (name: string): string => readFileSync(join(CHART, name), 'utf8')
@@ -92,13 +97,15 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
   it('renders what the API server accepts with strict validation, at the level restricted', async t => {
     const release = await prepare(t, 'strict')
     const others = {
+      ...RESTORING,
       replicaGroups: 8,
       antiAffinity: { mode: 'preferred' },
       priorityClassName: 'high',
       fullnameOverride: 'a'.repeat(52),
       podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null }
     }
-    for (const values of [EVERYTHING, { ...EVERYTHING, ...ONE_NODE }, OPEN, others])
+    const openOnClaim = { ...OPEN, ...ONE_NODE, backup: ON_CLAIM, restore: on }
+    for (const values of [EVERYTHING, { ...EVERYTHING, ...ONE_NODE }, OPEN, others, openOnClaim])
       await release.validate(await release.template(values))
 
     const escalating = await release.template({ securityContext: { allowPrivilegeEscalation: true } })
@@ -124,6 +131,13 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       [{ auth: { nodesUser: 'admin' } }, /must differ/],
       [{ auth: { existingSecret: '' } }, /set auth\.existingSecret/],
       [{ apply: { file: 'topics: {}' } }, /either apply\.declaration or apply\.file/],
+      [{ backup: { schedule: '@daily' } }, /needs backup\.location/],
+      [{ backup: { ...ON_CLAIM, existingClaim: '' } }, /needs backup\.existingClaim/],
+      [{ backup: { ...ON_CLAIM, location: '../data' } }, /location/],
+      [{ backup: { ...ON_CLAIM, keep: '14' } }, /keep/],
+      [{ backup: { ...ON_CLAIM, schedule: '0 3 * * 0' } }, /set config\.backupMaxAgeHours/],
+      [{ restore: on }, /needs backup\.location or restore\.location/],
+      [{ backup: ON_CLAIM, restore: { snapshot: '2026-03-01' } }, /need restore\.enabled/],
       [withPassword('in the open'), /password of user other/],
       [withPassword({ env: 'WITHOUT_SECRET' }), /password of user other/]
     ]
@@ -148,6 +162,93 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     assert.equal(data['declaration.yaml'], file)
     assert.deepEqual(JSON.parse(data['rocketmq-native.json']), JSON.parse(chartFile('files/grafana-board.json')))
     assert.deepEqual(objects.find(each => each.kind === 'PrometheusRule').spec, parse(chartFile('files/alerts.yaml')))
+  })
+
+  it('gives the keys of the backups to the backup and the restore, and not to the broker', async t => {
+    const release = await prepare(t, 'keys')
+    const objects = await release.template(RESTORING)
+    const { spec: cron } = objects.find(({ kind }) => kind === 'CronJob') as CronJob
+    const job = cron.jobTemplate.spec.template.spec
+    const node = (objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet).spec.template.spec
+    assert.deepEqual(
+      [cron.concurrencyPolicy, job.serviceAccountName, node.serviceAccountName],
+      ['Forbid', 'backups', 'backups']
+    )
+    for (const { args, env, envFrom } of [job.containers[0]!, node.initContainers![0]!]) {
+      assert.equal(args[0], 's3://company-backups/mq')
+      assert.deepEqual(envFrom, [{ secretRef: { name: 'mq-s3' } }])
+      assert.match(JSON.stringify(env), /ROCKETMQ_BACKUP_KEY.*mq-backup-key.*AWS_REGION.*eu-central-1/)
+    }
+    assert.doesNotMatch(JSON.stringify(node.containers), /mq-s3|mq-backup-key/)
+
+    const weekly = { backup: { ...ON_CLAIM, schedule: '@weekly' }, config: { backupMaxAgeHours: 170 } }
+    const limitsOf = async (values: object) =>
+      JSON.stringify(await release.template(values)).match(/(?<=backupMaxAgeHours=)\d+/g)
+    assert.deepEqual([await limitsOf({}), await limitsOf(ON_S3), await limitsOf(weekly)], [null, ['26'], ['170']])
+  })
+
+  it('takes backups on a schedule, and starts from one only when all data is gone', async t => {
+    const release = await prepare(t, 'backups')
+    const stringData = { 'backup-key': await release.run(undefined, 'backup-key') }
+    await plane.send('POST', '/api/v1/namespaces/backups/secrets', { metadata: { name: 'key' }, stringData })
+    const backup = { ...ON_CLAIM, encryption: { existingSecret: 'key' } }
+    const values = { replicaGroups: 2, backup, drainTimeoutSeconds: 1 }
+    const cronJob = '/apis/batch/v1/namespaces/backups/cronjobs/mq-backup'
+    const lastRestore = (pod: string) => release.runs('restore').findLast(run => run.pod === pod)!.process
+    const loseVolume = async (pod: string) => {
+      await release
+        .runs('broker')
+        .findLast(run => run.pod === pod)!
+        .process.kill()
+      rmSync(runner.volume('backups', `data-${pod}`), { recursive: true })
+    }
+    const replace = async (pod: string) => {
+      const started = release.runs('broker').length
+      await plane.send('DELETE', `/api/v1/namespaces/backups/pods/${pod}`)
+      await until(`${pod} runs again`, () => release.runs('broker').length > started, { timeoutMs: 150_000 })
+      await release.run('admin', 'ready', runner.withPorts(`${pod}.mq.backups.svc.cluster.local:10911`), '--wait=2m')
+    }
+
+    await t.test('the CronJob takes an encrypted backup as the administrator', async () => {
+      await release.deploy(values, '--wait')
+      await release.run('shop', 'send', '-t', 'Orders', 'saved')
+      await plane.send('PATCH', cronJob, { spec: { schedule: '* * * * *' } })
+      const { process } = await until('it runs', () => release.runs('backup')[0], { timeoutMs: 150_000 })
+      assert.equal(await process.exited(), 0, process.output)
+      assert.match(await release.run('admin', 'doctor'), /broker-b was last backed up/)
+      const location = join(runner.volume('backups', 'backups'), 'mq')
+      await release.start(undefined, 'restore', location, '--verify').failsWith(/key/)
+    })
+
+    await t.test('a new release starts from it, and no backup is taken before that', async () => {
+      for (const pod of ['mq-0', 'mq-1', 'mq-2']) await loseVolume(pod)
+      await release.uninstall()
+      runner.held.add('mq-2')
+      await release.deploy({ ...values, restore: on }, '--no-hooks')
+      await until('mq-0 waits', () => /waiting.*mq-2/s.test(lastRestore('mq-0').output))
+      await until('mq-1 runs', () => release.runs('broker').length === 4)
+      const { jobTemplate } = (await plane.get<CronJob>(cronJob)).spec
+      const job = { metadata: { name: 'early' }, spec: { ...jobTemplate.spec, backoffLimit: 0 } }
+      await plane.send('POST', '/apis/batch/v1/namespaces/backups/jobs', job)
+      const early = await until('it runs', () => release.runs('backup').find(({ pod }) => pod.startsWith('early')))
+      assert.equal(await early.process.exited(), 1, early.process.output)
+
+      runner.held.clear()
+      await release.untilReady(3)
+      await release.run('shop', 'send', '-t', 'Orders', 'after the restore')
+      await release.receives('saved', 'after the restore')
+      assert.ok(existsSync(join(runner.volume('backups', 'data-mq-2'), 'group-b', 'restored.conf')))
+    })
+
+    await t.test('a restart and a replaced volume restore nothing, and need no backup', async () => {
+      rmSync(runner.volume('backups', 'backups'), { recursive: true })
+      await replace('mq-1')
+      assert.match(lastRestore('mq-1').output, /has data/)
+      await loseVolume('mq-0')
+      await replace('mq-0')
+      assert.match(lastRestore('mq-0').output, /copies from its peers/)
+      await release.receives('saved', 'after the restore')
+    })
   })
 
   it('runs three nodes with TLS and users', async t => {

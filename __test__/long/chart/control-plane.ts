@@ -75,7 +75,7 @@ export class ControlPlane {
     )
     this.#run('kube-controller-manager', {
       kubeconfig: this.#kubeconfig,
-      controllers: 'statefulset,job,disruption,serviceaccount,garbagecollector,pvc-protection',
+      controllers: 'statefulset,job,cronjob,disruption,serviceaccount,garbagecollector,pvc-protection',
       'leader-elect': false,
       'secure-port': 0
     })

@@ -23,6 +23,7 @@ export interface Container {
     value?: string
     valueFrom?: { fieldRef?: { fieldPath: string }; secretKeyRef?: { name: string; key: string } }
   }[]
+  readonly envFrom?: { secretRef: { name: string } }[]
   readonly ports?: { name: string; containerPort: number }[]
   readonly volumeMounts?: { name: string; mountPath: string }[]
   readonly readinessProbe?: { httpGet: { path: string; port: string }; timeoutSeconds: number }
@@ -40,12 +41,21 @@ export interface Pod extends KubernetesObject {
   readonly spec: {
     readonly hostname?: string
     readonly subdomain?: string
+    readonly serviceAccountName?: string
     readonly terminationGracePeriodSeconds: number
     readonly initContainers?: Container[]
     readonly containers: Container[]
     readonly volumes: Volume[]
   }
   readonly status: { conditions?: { type: string; status: string }[] }
+}
+
+export interface StatefulSet extends KubernetesObject {
+  readonly spec: { readonly template: Pod }
+}
+
+export interface CronJob extends KubernetesObject {
+  readonly spec: { readonly concurrencyPolicy: string; readonly jobTemplate: { spec: { template: Pod } } }
 }
 
 export interface Service extends KubernetesObject {

@@ -16,6 +16,7 @@ import type { ControlPlane } from './control-plane.js'
 import type { Container, KubernetesObject, Pod, Service, Volume } from './objects.js'
 
 const POLL_MS = 250
+const RESTART_MS = 2_000
 const MAX_GROUPS = 3
 
 /** A command of a pod. */
@@ -35,6 +36,8 @@ export class PodRunner {
   readonly addresses = new Map<string, string>()
   /** While it is set, the brokers' new pods stay pending. */
   isFull = false
+  /** The new pods of these names stay pending. */
+  readonly held = new Set<string>()
   readonly #plane: ControlPlane
   readonly #directory = new TemporaryDirectory()
   readonly #ports = new Map<number, number>()
@@ -65,6 +68,11 @@ export class PodRunner {
     return text.replaceAll(/\b\d{4,5}\b/g, port => String(this.#ports.get(Number(port)) ?? port))
   }
 
+  /** The directory of a claim. A new file system is not empty. */
+  volume(namespace: string, claim: string): string {
+    return join(this.#folder(namespace, claim, 'lost+found'), '..')
+  }
+
   #inBackground(work: Promise<void>): void {
     work.catch((error: unknown) => this.#isClosed || this.errors.push(error))
   }
@@ -79,7 +87,7 @@ export class PodRunner {
     for (; !this.#isClosed; await pause(POLL_MS)) {
       for (const pod of (await this.#plane.get<{ items: Pod[] }>('/api/v1/pods')).items) {
         const isNew = !this.#pods.has(pod.metadata.uid)
-        const isPending = this.isFull && pod.spec.subdomain !== undefined
+        const isPending = (this.isFull && pod.spec.subdomain !== undefined) || this.held.has(pod.metadata.name)
         if (isNew && (isPending || pod.metadata.deletionTimestamp)) continue
         this.#pods.set(pod.metadata.uid, pod)
         if (isNew) this.#inBackground(this.#run(pod, `127.0.0.${this.#pods.size + 1}`))
@@ -108,9 +116,35 @@ export class PodRunner {
     }
 
     const record = await this.#publish(pod, address)
+    const isEnding = () => isDeleted() || this.#isClosed
+    for (const each of pod.spec.initContainers ?? []) await this.#initialize(pod, each, address, isEnding)
+    if (!isEnding()) await this.#serve(pod, address, isEnding, report)
+    if (this.#isClosed) return
+    rmSync(record)
+    await this.#plane.send('DELETE', `${path}?gracePeriodSeconds=0`)
+  }
+
+  /** Repeats an init container of a broker's pod until it succeeds. */
+  async #initialize(pod: Pod, container: Container, address: string, isEnding: () => boolean): Promise<void> {
+    const start = await this.#prepare(pod, container, address)
+    for (; !isEnding(); await pause(RESTART_MS)) {
+      const attempt = start(container.name, [...container.command, ...container.args])
+      while (attempt.running && !isEnding()) await pause(POLL_MS)
+      if (attempt.running) await attempt.kill()
+      if ((await attempt.exited()) === 0) return
+    }
+  }
+
+  async #serve(
+    pod: Pod,
+    address: string,
+    isEnding: () => boolean,
+    report: (status: object) => Promise<unknown>
+  ): Promise<void> {
+    const container = pod.spec.containers[0]!
     const start = await this.#prepare(pod, container, address)
     const server = start(container.name, [...container.command, ...container.args])
-    for (let reported; !isDeleted() && !this.#isClosed; await pause(POLL_MS)) {
+    for (let reported; !isEnding(); await pause(POLL_MS)) {
       const status = (await this.#probe(container, address)) ? 'True' : 'False'
       if (status !== reported) await report({ phase: 'Running', conditions: [{ type: 'Ready', status }] })
       reported = status
@@ -119,8 +153,6 @@ export class PodRunner {
     const deadlineMs = performance.now() + pod.spec.terminationGracePeriodSeconds * 1_000
     if (server.running) await start('preStop', container.lifecycle!.preStop.exec.command).exited()
     await server.stop(deadlineMs - performance.now())
-    rmSync(record)
-    await this.#plane.send('DELETE', `${path}?gracePeriodSeconds=0`)
   }
 
   /** Gives a pod that is not ready its name, if the cluster's DNS would. Returns the file of that record. */
@@ -185,8 +217,7 @@ export class PodRunner {
   async #fill({ metadata }: Pod, volume: Volume, edit: (text: string) => string): Promise<string> {
     const { namespace, uid } = metadata
     const { persistentVolumeClaim: claim, configMap, secret } = volume
-    // A new file system is not empty.
-    if (claim) return join(this.#folder(namespace, claim.claimName, 'lost+found'), '..')
+    if (claim) return this.volume(namespace, claim.claimName)
     const folder = this.#folder(uid, volume.name)
     for (const { key, path } of secret?.items ?? [])
       writeFileSync(join(folder, path), await this.#secret(namespace, secret!.secretName, key))

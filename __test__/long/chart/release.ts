@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseAllDocuments } from 'yaml'
+import { parse, parseAllDocuments } from 'yaml'
 import { createSelfSigned } from '../../../ts/native.js'
 import { Cli } from '../../integration/helpers/cli.js'
 import { repositoryRoot } from '../../interop/helpers/repository.js'
@@ -16,6 +16,8 @@ export const PASSWORDS = { admin: 'of the administrator', nodes: 'of the "nodes"
 
 const manual = readFileSync(join(repositoryRoot, 'docs/kubernetes.md'), 'utf8')
 const EXAMPLE = /^```yaml\n(# values\.yaml\n.*?)^```/ms.exec(manual)![1]!
+/** The manual's further values for backups on S3. */
+export const ON_S3: { backup: object } = parse(/^```yaml\n(# backup\.yaml\n.*?)^```/ms.exec(manual)![1]!)
 
 const isReady = ({ metadata, status }: Pod) =>
   !metadata.deletionTimestamp && status.conditions?.some(each => each.type === 'Ready' && each.status === 'True')

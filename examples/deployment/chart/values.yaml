@@ -71,6 +71,46 @@ apply:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 256Mi }
 
+# A CronJob runs `rocketmq-native backup` (docs/backup.md), if there is a schedule. `restore` reaches its backups with these values too.
+backup:
+  # s3://bucket/prefix, or the name of a directory on existingClaim. Give each release its own.
+  location: ''
+  # A PersistentVolumeClaim for a location that is not on S3. With `restore`, all pods mount it, so it needs ReadWriteMany.
+  existingClaim: ''
+  # Such as '0 3 * * *'. A backup is overdue after 26 hours. For a schedule that skips days, set config.backupMaxAgeHours.
+  schedule: ''
+  # Of the schedule.
+  timeZone: Etc/UTC
+  # Older snapshots are removed after each backup. '' keeps all.
+  keep: 14d
+  encryption:
+    # A Secret with the output of `rocketmq-native backup-key`. Naming one turns encryption on. Keep a copy outside the cluster.
+    existingSecret: ''
+    key: backup-key
+  s3:
+    # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. All its keys become variables.
+    existingSecret: ''
+    region: ''
+    # The URL of a service other than AWS's.
+    endpoint: ''
+  # An existing ServiceAccount with a role for the bucket, in place of s3.existingSecret. With `restore`, the brokers' pods use it too.
+  serviceAccountName: ''
+  # Further variables, in the form of a container's `env`.
+  extraEnv: []
+  # A run is stopped after this time, so that one that hangs does not hold up the next.
+  timeoutSeconds: 21600
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+    limits: { memory: 512Mi }
+
+# Starts a new release from a backup. It never changes a volume with data, and never restores into a cluster that exists.
+restore:
+  enabled: false
+  # A name or a time, as for `restore --snapshot`. By default the newest complete snapshot.
+  snapshot: ''
+  # By default backup.location. Name another to start a copy of a cluster that still takes backups there.
+  location: ''
+
 # Before a pod stops, it hands over its masters and waits at most this long for its clients to move.
 # Its grace period is 60 s longer, for the requests in flight and the last flush.
 drainTimeoutSeconds: 60
@@ -105,7 +145,7 @@ antiAffinity:
   # topology.kubernetes.io/zone spreads the pods over zones.
   topologyKey: kubernetes.io/hostname
 
-# These apply to the Job's pod too.
+# These apply to the Jobs' pods too.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ''

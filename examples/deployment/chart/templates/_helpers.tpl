@@ -19,7 +19,7 @@ app.kubernetes.io/instance: {{ include "rocketmq.name" . | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{/* The brokers' pods, without that of the Job. */}}
+{{/* The brokers' pods, without those of the Jobs. */}}
 {{- define "rocketmq.selector" -}}
 app.kubernetes.io/name: rocketmq-native
 app.kubernetes.io/instance: {{ include "rocketmq.name" . | quote }}
@@ -47,6 +47,9 @@ metricsPromExporterHost={{ .Values.config.metricsPromExporterHost | default "0.0
 {{- range $key, $value := omit .Values.config "metricsPromExporterHost" }}
 {{ $key }}={{ if kindIs "string" $value }}{{ replace "\\" "\\\\" $value }}{{ else }}{{ toJson $value }}{{ end }}
 {{- end }}
+{{- if and (.Values.backup).schedule (not (hasKey .Values.config "backupMaxAgeHours")) }}
+backupMaxAgeHours=26
+{{- end }}
 {{ end }}
 
 {{/* The file for `apply`; empty if nothing is declared. */}}
@@ -54,7 +57,7 @@ metricsPromExporterHost={{ .Values.config.metricsPromExporterHost | default "0.0
 {{- with .Values.apply.declaration }}{{ toYaml . }}{{ else }}{{ .Values.apply.file }}{{ end }}
 {{- end }}
 
-{{/* What the brokers' pods and that of the Job have in common. */}}
+{{/* What the brokers' pods and those of the Jobs have in common. */}}
 {{- define "rocketmq.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -97,5 +100,42 @@ terminationMessagePolicy: FallbackToLogsOnError
   valueFrom:
     secretKeyRef: { name: {{ quote .existingSecret }}, key: {{ quote .adminPasswordKey }} }
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The volume `tls` of a Job, without the nodes' private key. */}}
+{{- define "rocketmq.caVolume" -}}
+- name: tls
+  secret:
+    secretName: {{ quote .Values.tls.existingSecret }}
+    items:
+      - { key: {{ quote .Values.tls.caKey }}, path: ca.crt }
+{{- end }}
+
+{{/* The name of a CronJob has at most 52 characters. */}}
+{{- define "rocketmq.backupName" -}}
+{{ include "rocketmq.name" . | trunc 45 | trimSuffix "-" }}-backup
+{{- end }}
+
+{{/* A location of backups, as the commands take it. */}}
+{{- define "rocketmq.backupLocation" -}}
+{{ if not (hasPrefix "s3://" .) }}/backup/{{ end }}{{ . }}
+{{- end }}
+
+{{/* With these, `backup` and `restore` reach the backups. It takes .Values.backup. */}}
+{{- define "rocketmq.backupEnv" -}}
+{{- if .encryption.existingSecret }}
+- name: ROCKETMQ_BACKUP_KEY
+  valueFrom:
+    secretKeyRef: { name: {{ quote .encryption.existingSecret }}, key: {{ quote .encryption.key }} }
+{{- end }}
+{{- with .s3.region }}
+- { name: AWS_REGION, value: {{ quote . }} }
+{{- end }}
+{{- with .s3.endpoint }}
+- { name: AWS_ENDPOINT_URL_S3, value: {{ quote . }} }
+{{- end }}
+{{- with .extraEnv }}
+{{ toYaml . }}
 {{- end }}
 {{- end }}

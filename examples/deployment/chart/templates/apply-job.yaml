@@ -62,14 +62,7 @@ spec:
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
-        {{- with .Values.tls }}
-        {{- if .existingSecret }}
-        # Without the nodes' private key.
-        - name: tls
-          secret:
-            secretName: {{ quote .existingSecret }}
-            items:
-              - { key: {{ quote .caKey }}, path: ca.crt }
-        {{- end }}
+        {{- if .Values.tls.existingSecret }}
+        {{- include "rocketmq.caVolume" . | nindent 8 }}
         {{- end }}
 {{- end }}

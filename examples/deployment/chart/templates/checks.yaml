@@ -41,6 +41,27 @@
 {{- end }}
 {{- end }}
 
+{{- /* `helm upgrade --reuse-values` passes neither `backup` nor `restore` if the release had no such values. */}}
+{{- $locations := list }}
+{{- with (.Values.backup).schedule }}
+{{- $locations = append $locations (required "backup.schedule needs backup.location" $.Values.backup.location) }}
+{{- $runsDaily := regexMatch "^(@hourly|@daily|@midnight|\\S+ +\\S+( +[*?]){3})$" (trim .) }}
+{{- if not (or $runsDaily (hasKey $.Values.config "backupMaxAgeHours")) }}
+{{- fail "backup.schedule may skip days: set config.backupMaxAgeHours to the hours after which a backup is overdue, such as 170 for a weekly one" }}
+{{- end }}
+{{- end }}
+{{- if (.Values.restore).enabled }}
+{{- $location := .Values.restore.location | default .Values.backup.location }}
+{{- $locations = append $locations (required "restore.enabled needs backup.location or restore.location" $location) }}
+{{- else if or (.Values.restore).snapshot (.Values.restore).location }}
+{{- fail "restore.snapshot and restore.location need restore.enabled, or the nodes would start empty" }}
+{{- end }}
+{{- range $locations }}
+{{- if not (or (hasPrefix "s3://" .) $.Values.backup.existingClaim) }}
+{{- fail (printf "the location %s is not s3://bucket/prefix, so it needs backup.existingClaim" .) }}
+{{- end }}
+{{- end }}
+
 {{- /* `helm template` looks nothing up. The StatefulSet's selector then makes the API server refuse another number of nodes. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $had := dig "spec" "selector" "matchLabels" "rocketmq-native/nodes" $replicas . | int }}

@@ -3,6 +3,11 @@
 {{- $isCluster := gt (int .Values.replicas) 1 }}
 {{- $selector := include "rocketmq.selector" . | fromYaml }}
 {{- $nodes := dict "rocketmq-native/nodes" (toString .Values.replicas) }}
+{{- $restoreFrom := "" }}
+{{- if (.Values.restore).enabled }}
+{{- $restoreFrom = .Values.restore.location | default .Values.backup.location }}
+{{- end }}
+{{- $restoresFromClaim := and $restoreFrom (not (hasPrefix "s3://" $restoreFrom)) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -43,6 +48,61 @@ spec:
             - weight: 100
               podAffinityTerm: {{- toYaml $term | nindent 16 }}
           {{- end }}
+      {{- end }}
+      {{- if $restoreFrom }}
+      {{- with .Values.backup.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      initContainers:
+        # It runs before every start, and decides itself whether there is anything to restore.
+        - name: restore
+          {{- include "rocketmq.container" . | nindent 10 }}
+          command: [rocketmq-native, restore]
+          args:
+            - {{ include "rocketmq.backupLocation" $restoreFrom | quote }}
+            - --data=/data
+            - {{ printf "--broker=%v" .Values.config.brokerName | quote }}
+            {{- with .Values.restore.snapshot }}
+            - {{ printf "--snapshot=%s" . | quote }}
+            {{- end }}
+            - --if-new
+            {{- if $isCluster }}
+            - --peers={{ include "rocketmq.namesrvAddr" . | replace ";" "," }}
+            - --node={{ $host }}:9876
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            {{- if .Values.tls.existingSecret }}
+            - name: ROCKETMQ_TLS_CA
+              value: /etc/rocketmq/tls/ca.crt
+            {{- end }}
+            {{- with .Values.auth }}
+            {{- if .existingSecret }}
+            # Nodes that wait for their cluster know no other user yet.
+            - name: ROCKETMQ_ACCESS_KEY
+              value: {{ quote .nodesUser }}
+            - name: ROCKETMQ_SECRET_KEY
+              valueFrom:
+                secretKeyRef: { name: {{ quote .existingSecret }}, key: {{ quote .nodesPasswordKey }} }
+            {{- end }}
+            {{- end }}
+            {{- include "rocketmq.backupEnv" .Values.backup | nindent 12 }}
+          {{- with .Values.backup.s3.existingSecret }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            {{- if .Values.tls.existingSecret }}
+            - { name: tls, mountPath: /etc/rocketmq/tls, readOnly: true }
+            {{- end }}
+            {{- if $restoresFromClaim }}
+            - { name: backup, mountPath: /backup, readOnly: true }
+            {{- end }}
+            - { name: tmp, mountPath: /tmp }
       {{- end }}
       containers:
         - name: broker
@@ -133,6 +193,10 @@ spec:
               - { key: tls.key, path: tls.key }
               - { key: {{ quote .caKey }}, path: ca.crt }
         {{- end }}
+        {{- end }}
+        {{- if $restoresFromClaim }}
+        - name: backup
+          persistentVolumeClaim: { claimName: {{ quote .Values.backup.existingClaim }}, readOnly: true }
         {{- end }}
         - name: tmp
           emptyDir: {}
