@@ -15,7 +15,7 @@ const SLOW_FILES = [
   // They start several node processes or several clusters.
   ...integration('second-site', 'retention-replicas', 'cluster-identity', 'peers', 'lite-archive', 'retry-once'),
   ...integration('further-set', 'added-groups', 'elections', 'temporary-directory', 'wrong-clock', 'clocks-in-doubt'),
-  ...integration('cluster-state', 'secured-take-over'),
+  ...integration('cluster-state', 'secured-take-over', 'restored-groups'),
   // They go through many kills, restarts or floods.
   ...integration('grpc-limits', 'changing-group', 'restarts', 'kill-9', 'kill-9-waiting', 'backup-table'),
   // They start a process for each command or program of the manual, and use features that have tests of their own.

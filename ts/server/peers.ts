@@ -29,15 +29,17 @@ export const peers = custom<readonly string[]>([], (key, given) => {
     throw new ConfigError(`option ${key} must be a list of host or host:port, not ${quoted(given)}`)
   }
   if (given.length === 0) return []
-  const addresses = parseNameServerList(
-    `option ${key}`,
-    given.map(peer => (/:\d+$/.test(peer) ? peer : `${peer}:${DEFAULT_PORT}`))
-  )
+  const addresses = parseNameServerList(`option ${key}`, given.map(withDefaultPort))
   if (new Set(addresses).size < addresses.length) throw new ConfigError(`option ${key} names a node twice`)
   if (addresses.map(parsePeer).some(({ port }) => port < 1 || port > 65_535))
     throw new ConfigError(`option ${key} needs ports from 1 to 65535`)
   return addresses
 })
+
+/** An entry of `peers` as `host:port`. */
+export function withDefaultPort(peer: string): string {
+  return /:\d+$/.test(peer) ? peer : `${peer}:${DEFAULT_PORT}`
+}
 
 /** An entry of `peers`. */
 export interface Peer {

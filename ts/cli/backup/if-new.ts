@@ -1,0 +1,68 @@
+/** `restore --if-new`, for a script or an init container that runs before every start of a node. */
+import { type Command, Option } from 'commander'
+import type { StartPlan } from '../../backup/first-start.js'
+import { done, withAdmin } from '../admin/command.js'
+import { hosts } from '../arguments.js'
+import type { ConnectionFlags } from '../connection.js'
+import { print } from '../terminal.js'
+
+/** The flags that {@link addIfNewOptions} adds, and those that it uses. */
+export interface IfNewFlags extends Partial<ConnectionFlags> {
+  readonly data?: string
+  readonly ifNew?: true
+  readonly peers?: readonly string[]
+  readonly node?: string
+}
+
+/** What `restore` puts into the data directory. */
+export type Extent = 'all' | 'settings' | 'nothing'
+
+export function addIfNewOptions(command: Command): Command {
+  return command
+    .option(
+      '--if-new',
+      'with --data: succeed without a restore if the directory has data, or the cluster of --peers exists'
+    )
+    .addOption(
+      new Option(
+        '--peers <list>',
+        'with --if-new: all nodes; the first gets the messages once the others run, and they get the settings'
+      ).argParser(hosts)
+    )
+    .option('--node <host>', "this node's entry in --peers")
+}
+
+/** It is `all` without `--if-new`. Prints why there is nothing to restore. @throws Error if the flags do not fit together */
+export async function extentOf(flags: IfNewFlags): Promise<Extent> {
+  const { data, ifNew, peers, node } = flags
+  if (ifNew === undefined) {
+    if (peers !== undefined || node !== undefined) throw new Error('--peers and --node need --if-new')
+    return 'all'
+  }
+  if (data === undefined) throw new Error('--if-new needs --data')
+  switch (await plan(data, flags)) {
+    case 'restoreAll':
+      return 'all'
+    case 'restoreSettings':
+      return 'settings'
+    case 'hasData':
+      print(`${data} has data, so nothing was restored`)
+      return 'nothing'
+    case 'clusterExists':
+      print('the cluster exists, so nothing was restored: this node copies from its peers')
+      return 'nothing'
+  }
+}
+
+async function plan(data: string, flags: IfNewFlags): Promise<StartPlan> {
+  const { planStart } = await import('../../backup/first-start.js')
+  if (flags.peers === undefined && flags.node === undefined) return planStart(data, undefined)
+  const { withDefaultPort } = await import('../../server/peers.js')
+  const peers = (flags.peers ?? []).map(withDefaultPort)
+  const node = withDefaultPort(flags.node ?? '')
+  if (!peers.includes(node)) throw new Error('--node must be one of --peers')
+  const onWaiting = (reason: string): void => done(`waiting: ${reason}`)
+  return withAdmin({ ...flags, nameServer: peers }, ({ requests }) =>
+    planStart(data, { peers, node, requests, onWaiting })
+  )
+}
