@@ -195,6 +195,12 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     const values = { replicaGroups: 2, backup, drainTimeoutSeconds: 1 }
     const cronJob = '/apis/batch/v1/namespaces/backups/cronjobs/mq-backup'
     const lastRestore = (pod: string) => release.runs('restore').findLast(run => run.pod === pod)!.process
+    const backUp = async (name: string) => {
+      const { jobTemplate } = (await plane.get<CronJob>(cronJob)).spec
+      const job = { metadata: { name }, spec: { ...jobTemplate.spec, backoffLimit: 0 } }
+      await plane.send('POST', '/apis/batch/v1/namespaces/backups/jobs', job)
+      return (await until('it runs', () => release.runs('backup').find(({ pod }) => pod.startsWith(name)))).process
+    }
     const loseVolume = async (pod: string) => {
       await release
         .runs('broker')
@@ -227,17 +233,17 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       await release.deploy({ ...values, restore: on }, '--no-hooks')
       await until('mq-0 waits', () => /waiting.*mq-2/s.test(lastRestore('mq-0').output))
       await until('mq-1 runs', () => release.runs('broker').length === 4)
-      const { jobTemplate } = (await plane.get<CronJob>(cronJob)).spec
-      const job = { metadata: { name: 'early' }, spec: { ...jobTemplate.spec, backoffLimit: 0 } }
-      await plane.send('POST', '/apis/batch/v1/namespaces/backups/jobs', job)
-      const early = await until('it runs', () => release.runs('backup').find(({ pod }) => pod.startsWith('early')))
-      assert.equal(await early.process.exited(), 1, early.process.output)
+      const early = await backUp('early')
+      assert.equal(await early.exited(), 1, early.output)
 
       runner.held.clear()
       await release.untilReady(3)
       await release.run('shop', 'send', '-t', 'Orders', 'after the restore')
       await release.receives('saved', 'after the restore')
       assert.ok(existsSync(join(runner.volume('backups', 'data-mq-2'), 'group-b', 'restored.conf')))
+      const next = await backUp('next')
+      assert.equal(await next.exited(), 0, next.output)
+      assert.doesNotMatch(next.output, /warning/)
     })
 
     await t.test('a restart and a replaced volume restore nothing, and need no backup', async () => {

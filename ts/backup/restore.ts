@@ -18,6 +18,9 @@ const WRITE_BYTES = 1024 * 1024
 
 type Progress = (done: number, total: number) => void
 
+/** What a node gets from a backup. With only the `settings`, it copies the rest from its peers. */
+export type Extent = 'all' | 'settings'
+
 /**
  * The brokers of one node: all replica groups of the node whose first group is `name`, or else that broker alone.
  *
@@ -68,7 +71,8 @@ export async function restoreNode(
   repository: Repository,
   snapshot: Omit<Snapshot, 'time'>,
   dataDir: string,
-  onProgress: Progress
+  onProgress: Progress,
+  extent: Extent = 'all'
 ): Promise<void> {
   await checkEmpty(dataDir)
   const isNew = !existsSync(dataDir)
@@ -79,7 +83,7 @@ export async function restoreNode(
   try {
     await syncDirectory(dataDir)
     await removeRemains(dataDir)
-    await fillNode(repository, snapshot, dataDir, onProgress).finally(() => lock.release())
+    await fillNode(repository, snapshot, dataDir, onProgress, extent).finally(() => lock.release())
   } catch (cause) {
     if (!isFileFault(cause)) throw cause
     await removeRemains(dataDir)
@@ -101,14 +105,17 @@ async function fillNode(
   repository: Repository,
   { brokers, nameServer }: Omit<Snapshot, 'time'>,
   dataDir: string,
-  onProgress: Progress
+  onProgress: Progress,
+  extent: Extent
 ): Promise<void> {
   const total = bytesOf(brokers.flatMap(({ log, archive }) => [...log, ...archive]))
   let done = 0
+  const comment = '# The settings of the broker that was backed up. They are the defaults of this directory.'
   const replicaGroups = brokers.map(({ brokerName }) => brokerName)
   for (const [index, broker] of brokers.entries()) {
     const root = groupDirectory(dataDir, index)
-    await restoreBroker(repository, broker, root, bytes => onProgress((done += bytes), total))
+    if (extent === 'all') await restoreBroker(repository, broker, root, bytes => onProgress((done += bytes), total))
+    await writePrivateFile(join(root, RESTORED_SETTINGS), comment + brokerConf(broker.settings))
     await updateRecord(root, { madeBy: 'restore', replicaGroups, requires: protectionOf(brokers) })
   }
   if (nameServer !== undefined)
@@ -121,7 +128,7 @@ async function restoreBroker(
   root: string,
   onBytes: (count: number) => void
 ): Promise<void> {
-  const { brokerName, state, users, settings } = broker
+  const { brokerName, state, users } = broker
   const usersFile = users === undefined ? undefined : await repository.readWhole(users)
   const store = new NativeRestore(root, await repository.readWhole(state))
   const [input] = await Promise.allSettled([feed(store, messagesOf(repository, broker, onBytes))])
@@ -133,8 +140,6 @@ async function restoreBroker(
     throw new Error(`broker ${brokerName} cannot be restored into ${root}: ${toError(cause).message}`, { cause })
   }
   if (usersFile !== undefined) await writePrivateFile(join(root, 'config', 'users.json'), [usersFile])
-  const comment = '# The settings of the broker that was backed up. They are the defaults of this directory.'
-  await writePrivateFile(join(root, RESTORED_SETTINGS), comment + brokerConf(settings))
 }
 
 /** The log and the archive as the addon takes them, file by file. */
@@ -171,7 +176,8 @@ async function feed(store: NativeRestore, files: AsyncIterable<AsyncIterable<Buf
   }
 }
 
-async function contentOf(dataDir: string): Promise<string[]> {
+/** The names in a data directory, without what a new file system has. */
+export async function contentOf(dataDir: string): Promise<string[]> {
   // Its files are named by `join`, which takes `absent/..` for a directory that exists.
   const path = resolve(dataDir)
   return existsSync(path) ? (await readdir(path)).filter(name => name !== 'lost+found') : []

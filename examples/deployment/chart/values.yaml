@@ -106,7 +106,7 @@ backup:
 # Starts a new release from a backup. It never changes a volume with data, and never restores into a cluster that exists.
 restore:
   enabled: false
-  # A name or a time, as for `restore --snapshot`. By default the newest complete snapshot.
+  # A number, a store or a time in UTC, as for `restore --snapshot`. By default the newest complete snapshot.
   snapshot: ''
   # By default backup.location. Name another to start a copy of a cluster that still takes backups there.
   location: ''

@@ -1,6 +1,7 @@
 /** `restore --if-new`, for a script or an init container that runs before every start of a node. */
 import { type Command, Option } from 'commander'
 import type { StartPlan } from '../../backup/first-start.js'
+import type { Extent } from '../../backup/restore.js'
 import { done, withAdmin } from '../admin/command.js'
 import { hosts } from '../arguments.js'
 import type { ConnectionFlags } from '../connection.js'
@@ -13,9 +14,6 @@ export interface IfNewFlags extends Partial<ConnectionFlags> {
   readonly peers?: readonly string[]
   readonly node?: string
 }
-
-/** What `restore` puts into the data directory. */
-export type Extent = 'all' | 'settings' | 'nothing'
 
 export function addIfNewOptions(command: Command): Command {
   return command
@@ -33,7 +31,7 @@ export function addIfNewOptions(command: Command): Command {
 }
 
 /** It is `all` without `--if-new`. Prints why there is nothing to restore. @throws Error if the flags do not fit together */
-export async function extentOf(flags: IfNewFlags): Promise<Extent> {
+export async function extentOf(flags: IfNewFlags): Promise<Extent | 'nothing'> {
   const { data, ifNew, peers, node } = flags
   if (ifNew === undefined) {
     if (peers !== undefined || node !== undefined) throw new Error('--peers and --node need --if-new')

@@ -1,6 +1,7 @@
 import { statfs } from 'node:fs/promises'
 import type { Command } from 'commander'
 import type { Catalog } from '../../backup/catalog.js'
+import type { Extent } from '../../backup/restore.js'
 import { bytesOf, filesOf } from '../../backup/snapshot.js'
 import { size } from '../../format.js'
 import { done } from '../admin/command.js'
@@ -9,12 +10,13 @@ import { clientCommand } from '../connection.js'
 import { quotedPath } from '../shell.js'
 import { exitOnOutputError, print, printErrorWrapped } from '../terminal.js'
 import { type ChoiceFlags, chooseListed } from './choice.js'
+import { type IfNewFlags, addIfNewOptions, extentOf } from './if-new.js'
 import { type KeyFlags, openLocation, withLocation } from './location.js'
 import { printWarning, withProgress } from './progress.js'
 import { namesOf, shownTime, warnOfGaps } from './report.js'
 import type { TopicFlags } from './restore-topic.js'
 
-interface RestoreFlags extends TopicFlags, KeyFlags {
+interface RestoreFlags extends TopicFlags, KeyFlags, Omit<IfNewFlags, 'nameServer'> {
   readonly data?: string
   readonly topic?: string
   readonly verify?: true
@@ -24,8 +26,8 @@ interface RestoreFlags extends TopicFlags, KeyFlags {
 const FORCED_CLEANING_PERCENT = 85
 
 const NOTES = `
-Fills an empty data directory, and checks each file as it arrives. Start a single
-broker on it, or a node of a new cluster. Retention counts from that start.
+Fills an empty data directory, and checks each file as it arrives. Start a
+broker on it, alone or as a node of a new cluster. Retention counts from then.
 
 With --topic, it instead sends the messages of one topic to a running cluster.
 It skips those that are there already, so it can be repeated.
@@ -44,7 +46,7 @@ export function restoreCommand(): Command {
     .summary('bring back a data directory or a topic from a backup')
     .description('Brings back a data directory or a topic from a backup.')
   readNameServersOnlyForTopic(command)
-  return withLocation(command)
+  withLocation(command)
     .option('--data <dir>', 'the data directory to fill; it must be empty', directoryPath)
     .option('-t, --topic <topic>', 'restore only this topic, into a running cluster')
     .option('--as <topic>', 'the topic that gets its messages (default: the same name)')
@@ -52,8 +54,7 @@ export function restoreCommand(): Command {
     .option('--snapshot <which>', 'its number, name, store or time (default: the newest complete one)')
     .option('-b, --broker <name>', 'only this broker, with the further replica groups of its node')
     .option('--verify', 'only check the files and records of all snapshots, or of the one in --snapshot')
-    .addHelpText('after', NOTES)
-    .action(restore)
+  return addIfNewOptions(command).addHelpText('after', NOTES).action(restore)
 }
 
 /** An invalid NAMESRV_ADDR must not stop a restore that needs no name server. */
@@ -71,16 +72,18 @@ async function restore(location: string, flags: RestoreFlags): Promise<void> {
     throw new Error('restore needs one of --data, --topic and --verify')
   if (topic === undefined && (flags.as ?? flags.cluster) !== undefined)
     throw new Error('--as and --cluster work only with --topic')
+  const extent = await extentOf(flags)
+  if (extent === 'nothing') return
   const { Catalog } = await import('../../backup/catalog.js')
   using repository = await openLocation(location, flags)
   const catalog = await Catalog.load(repository)
-  if (data !== undefined) return await restoreDirectory(catalog, data, flags)
+  if (data !== undefined) return await restoreDirectory(catalog, data, flags, extent)
   if (topic !== undefined) return await (await import('./restore-topic.js')).restoreOneTopic(catalog, topic, flags)
   const { verifySnapshots } = await import('./verify.js')
   await verifySnapshots(catalog, flags)
 }
 
-async function restoreDirectory(catalog: Catalog, data: string, flags: ChoiceFlags): Promise<void> {
+async function restoreDirectory(catalog: Catalog, data: string, flags: RestoreFlags, extent: Extent): Promise<void> {
   const { checkEmpty, chooseNode, protectionOf, restoreNode } = await import('../../backup/restore.js')
   const { flagsFor } = await import('../../server/recorded-start.js')
   await checkEmpty(data)
@@ -89,6 +92,10 @@ async function restoreDirectory(catalog: Catalog, data: string, flags: ChoiceFla
   const brokers = chooseNode(whole, flags.broker)
   const snapshot = { ...whole, brokers }
   warnOfGaps(snapshot, flags.broker)
+  if (extent === 'settings') {
+    await restoreNode(catalog.repository, snapshot, data, () => undefined, extent)
+    return print(`restored the settings of snapshot ${listed.stem}; this node copies the messages from the first peer`)
+  }
   const what = `${namesOf(brokers)} of ${shownTime(snapshot.time)}, ${size(bytesOf(filesOf(brokers)))}`
   done(`taking snapshot ${listed.stem}`)
   printErrorWrapped(`restoring ${what}, into ${data}`)
@@ -97,10 +104,10 @@ async function restoreDirectory(catalog: Catalog, data: string, flags: ChoiceFla
   const security = flagsFor(protectionOf(brokers))
   const cluster = `--peers <nodes>${brokers.length > 1 ? ` --replica-groups ${brokers.length}` : ''}`
   print(`restored ${namesOf(brokers)}; start it with`)
-  if (brokers.length === 1) print(`  rocketmq-native broker --data ${quotedPath(data)}${security}`)
+  print(`  rocketmq-native broker --data ${quotedPath(data)}${security}`)
   print(`  rocketmq-native broker --data ${quotedPath(data)}${security} ${cluster}`)
   if (security !== '') print('a cluster also needs the credentials and TLS flags of its nodes')
-  if (snapshot.nameServer !== undefined)
+  if (snapshot.nameServer !== undefined && flags.ifNew === undefined)
     print('for a cluster, restore on every node: each name server keeps the ordered topics by itself')
 }
 

@@ -63,7 +63,7 @@ spec:
             - --data=/data
             - {{ printf "--broker=%v" .Values.config.brokerName | quote }}
             {{- with .Values.restore.snapshot }}
-            - {{ printf "--snapshot=%s" . | quote }}
+            - {{ printf "--snapshot=%v" . | quote }}
             {{- end }}
             - --if-new
             {{- if $isCluster }}
