@@ -197,7 +197,8 @@ export class PodRunner {
       return to + path.slice(from.length)
     }
     const mapped = (text: string) => onLoopback(text).replace(/(?<=^|=)\/.*/, mounted)
-    const env: Record<string, string> = { ...this.dns }
+    const addon = process.env['ROCKETMQ_TEST_ADDON']
+    const env: Record<string, string> = { ...this.dns, ...(addon && { ROCKETMQ_TEST_ADDON: addon }) }
     const expanded = (text: string) => text.replaceAll(/\$\((\w+)\)/g, (all, variable: string) => env[variable] ?? all)
     for (const { name: variable, value, valueFrom } of container.env) {
       const secret = valueFrom?.secretKeyRef

@@ -75,11 +75,15 @@ export class Release {
 
   /** Installs or upgrades it. An error has the output of the pods. */
   async deploy(values: object = {}, ...flags: string[]): Promise<void> {
-    const notes = await this.#helm(['upgrade', '--install'], values, '--timeout=5m', ...flags).catch((error: Error) => {
-      const logs = this.runs().map(({ pod, step, process }) => `${pod}, ${step}:\n${process.output}`)
-      throw new Error([error.message, ...this.#runner.errors, ...logs].join('\n'))
-    })
+    const notes = await this.#helm(['upgrade', '--install'], values, '--timeout=5m', ...flags).catch((error: Error) =>
+      this.#failWithLogs(error)
+    )
     this.#namesrvAddr = this.#runner.withPorts(/namesrvAddr +(\S+)/.exec(notes)![1]!)
+  }
+
+  #failWithLogs(error: Error): never {
+    const logs = this.runs().map(({ pod, step, process }) => `${pod}, ${step}:\n${process.output}`)
+    throw new Error([error.message, ...this.#runner.errors, ...logs].join('\n'))
   }
 
   async uninstall(): Promise<void> {
@@ -94,7 +98,9 @@ export class Release {
 
   async untilReady(count: number): Promise<void> {
     const holds = async () => (await this.#brokers()).filter(isReady).length === count
-    await until(`${count} pods are ready`, holds, { everyMs: 250, timeoutMs: 150_000 })
+    await until(`${count} pods are ready`, holds, { everyMs: 250, timeoutMs: 150_000 }).catch((error: Error) =>
+      this.#failWithLogs(error)
+    )
   }
 
   /** The commands that its pods have started. */
