@@ -59,8 +59,7 @@ async function plan(data: string, flags: IfNewFlags): Promise<StartPlan> {
   const peers = (flags.peers ?? []).map(withDefaultPort)
   const node = withDefaultPort(flags.node ?? '')
   if (!peers.includes(node)) throw new Error('--node must be one of --peers')
-  const onWaiting = (reason: string): void => done(`waiting: ${reason}`)
   return withAdmin({ ...flags, nameServer: peers }, ({ requests }) =>
-    planStart(data, { peers, node, requests, onWaiting })
+    planStart(data, { peers, node, requests, onWaiting: reason => done(`waiting: ${reason}`) })
   )
 }
