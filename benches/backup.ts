@@ -44,6 +44,8 @@ interface Scene {
 
 interface Usage {
   readonly seconds: number
+  /** Until the disk has all that was written. */
+  readonly durableSeconds: number
   readonly residentMb: number
   readonly anonymousMb: number
 }
@@ -66,7 +68,9 @@ async function timed(command: string, words: readonly string[], env: NodeJS.Proc
     anonymousMb = Math.max(anonymousMb, mb('RssAnon'))
   }, SAMPLE_MS)
   assert.equal(await child.exited().finally(() => clearInterval(sampler)), 0, child.output)
-  return { seconds: (performance.now() - began) / 1000, residentMb, anonymousMb }
+  const seconds = (performance.now() - began) / 1000
+  execFileSync('sync')
+  return { seconds, durableSeconds: (performance.now() - began) / 1000, residentMb, anonymousMb }
 }
 
 async function fill(dataDir: string, bytes: number): Promise<Source> {
@@ -134,6 +138,8 @@ async function measure(copy: Copier, source: Source, isOnS3: boolean, key: strin
   return {
     'Backup, MB/s': source.logBytes / 1e6 / backup.seconds,
     'Restore, MB/s': source.logBytes / 1e6 / restore.seconds,
+    'Backup and sync, MB/s': source.logBytes / 1e6 / backup.durableSeconds,
+    'Restore and sync, MB/s': source.logBytes / 1e6 / restore.durableSeconds,
     'Backup, peak RSS in MiB': backup.residentMb,
     'Restore, peak RSS in MiB': restore.residentMb,
     'Restore, peak RSS without mapped files in MiB': restore.anonymousMb

@@ -1,6 +1,7 @@
 /** Encryption in the format of age (https://age-encryption.org/v1), so that `age -d` opens every file too. */
 import { createHmac } from 'node:crypto'
 import type * as Age from 'age-encryption' with { 'resolution-mode': 'import' }
+import { noteGarbage } from './garbage.js'
 
 const HEADER = Buffer.from('age-encryption.org/v1\n')
 const KEY_PREFIX = 'AGE-SECRET-KEY-'
@@ -77,7 +78,9 @@ function streamOf(chunks: AsyncIterator<Buffer> | Iterator<Buffer>): ReadableStr
   })
 }
 
+/** Each chunk leaves its input as garbage, which would otherwise double the memory of a command. */
 function bufferOf(bytes: Uint8Array): Buffer {
+  noteGarbage(bytes.length)
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 

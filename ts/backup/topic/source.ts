@@ -11,7 +11,7 @@ import { AHEAD_BYTES, type Repository } from '../repository.js'
 import { type BackupFile, type BrokerBackup, bytesOf, objectsOf, stemOf, wasDamaged } from '../snapshot.js'
 import { ByteReader } from './byte-reader.js'
 import { DelayedCount } from './delayed.js'
-import { noteGarbage } from './garbage.js'
+import { noteGarbage } from '../garbage.js'
 import { recordsOf, recordsOfDamagedObject, recordsOfObject } from './records.js'
 
 const DESCRIPTIONS_AT_ONCE = 8
