@@ -13,6 +13,8 @@ export declare const __napiBindingTarget: 'native' | 'wasm32-wasi' | 'wasm32-was
 export declare class NativeBackedUpTopic {
   /** Its settings, in the JSON of a broker's response. */
   config(): string
+  /** Whether it had a queue mapping. */
+  isStatic(): boolean
   /** The records before this log position belong to a deleted topic of the same name. */
   deletedTo(): number
   /** Its messages before this position have expired or were purged. */

@@ -79,6 +79,48 @@ describe('snapshots', { concurrency: 2 }, () => {
     assert.equal((await restoredBodies(at.backup, topic)).length, 3)
   })
 
+  it('of a store that has kept its id but lost messages are another series too', async () => {
+    using at = paths()
+    await backUpEach(at.backup, ['a'], at.data)
+    cpSync(at.data, at.other, { recursive: true })
+    await backUpEach(at.backup, ['b'], at.data)
+    await using putBack = await open({ config, dataDir: at.other })
+    await sendTexts(putBack.producer, topic, ['instead', 'of that'])
+    for (const _ of [1, 2]) assert.match((await putBack.backUp(at.backup, '--keep', '0s')).stderr, /had another store/)
+    const rows = await snapshotsIn(at.backup)
+    assert.deepEqual(
+      rows.map(({ messages }) => messages),
+      [1, 2, 3]
+    )
+  })
+
+  it('stay one series when a key is replaced, and when the broker is renamed', async () => {
+    using at = paths()
+    const [oldKey, newKey] = await Promise.all([1, 2].map(async () => (await succeeds(['backup-key'])).stdout))
+    for (const [brokerName, keys] of [
+      ['shop', oldKey!],
+      ['shop', newKey! + oldKey!],
+      ['renamed', newKey!]
+    ] as const) {
+      writeFileSync(at.other, keys)
+      await using source = await open({ config: { ...config, brokerName }, dataDir: at.data })
+      await sendTexts(source.producer, topic, [brokerName])
+      assert.doesNotMatch((await source.backUp(at.backup, '--key-file', at.other, '--keep', '0s')).stderr, /warning/)
+    }
+    assert.equal((await restoredBodies(at.backup, topic, '--key-file', at.other)).length, 3)
+  })
+
+  it('of a forgotten store stay while another broker needs them', async () => {
+    using at = paths()
+    await backUpEach(at.backup, ['a'])
+    await using other = await open({ config: { ...config, brokerName: 'other' } })
+    await other.backUp(at.backup)
+    const lost = (await snapshotsIn(at.backup))[0]!.store
+    await using emptied = await open({ config })
+    assert.match((await emptied.backUp(at.backup, '--forget-store', lost)).stderr, /removed 1 [^]*has left 1 snapshot/)
+    assert.match((await emptied.backUp(at.backup, '--forget-store', lost, '--keep', '0s')).stderr, /removed 2 /)
+  })
+
   it('belong to the store that was restored from the last one, until the original goes on too', async () => {
     using at = paths()
     await backUpEach(at.backup, ['a', 'b'], at.other)
@@ -110,12 +152,16 @@ describe('snapshots', { concurrency: 2 }, () => {
 
   it('of an earlier release are continued by their own store, and by no other', async () => {
     using at = paths()
+    {
+      await using empty = await open({ config, dataDir: at.data })
+      await empty.backUp(at.backup)
+    }
     await backUpEach(at.backup, ['a'], at.data)
     toFormat1(at.backup)
     cpSync(at.backup, at.other, { recursive: true })
     assert.equal((await snapshotsIn(at.backup))[0]!.messages, null)
     await using source = await open({ config, dataDir: at.data })
-    assert.match((await source.backUp(at.backup, '--keep', '0s')).stderr, /with 0 B of new[^]*removed 1 older/)
+    assert.match((await source.backUp(at.backup, '--keep', '0s')).stderr, /with 0 B of new[^]*removed 2 older/)
     assert.deepEqual(await restoredBodies(at.backup, topic), ['a'])
 
     await backUpEach(at.other, ['b'])
@@ -154,6 +200,7 @@ describe('snapshots', { concurrency: 2 }, () => {
     }
     await cli('restore', at.backup, '--verify', '--snapshot', '4d').failsWith(/no snapshot from 4d or before/)
     await cli('restore', at.backup, '--verify', '--snapshot', 'soon').failsWith(/no snapshot soon;/)
+    await cli('restore', at.backup, '--verify', '--snapshot', '0').failsWith(/no snapshot /)
     await cli('snapshots', 'oss://bucket/mq').failsWith(/must be a directory or s3:/)
   })
 

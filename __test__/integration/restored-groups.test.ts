@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import { Admin, startServer } from '../../ts/index.js'
 import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
-import { cli } from './helpers/cli.js'
+import { type Cli, cli } from './helpers/cli.js'
 import { numbered, sendTexts, startProducer } from './helpers/clients.js'
 import { Site, type SiteNode, succeeds } from './helpers/site.js'
 import { bodiesIn } from './helpers/stored.js'
@@ -91,15 +91,19 @@ describe('a backup of two replica groups', () => {
     await cli(...restore(first), '--node', 'other:9876').failsWith(/--node must be one of --peers/)
 
     await using restoring = cli(...restore(first))
-    await succeeds(restore(second))
-    await second.start(site.asCluster)
-    await until('it waits for the third node', () => restoring.stderr.includes(`${third.nameServer} may have`))
-    assert.ok(!existsSync(first.dataDir))
-    await succeeds(restore(third))
-    assert.ok(!existsSync(join(third.dataDir, 'commitlog')))
-    await third.start(site.asCluster)
+    await using settling = cli(...restore(second))
+    await until('both wait for the third node', () =>
+      [restoring, settling].every(({ stderr }) => stderr.includes(`${third.nameServer} may have`))
+    )
+    assert.ok(!existsSync(first.dataDir) && !existsSync(second.dataDir))
+    const startAfter = async (node: SiteNode, command: Cli): Promise<void> => {
+      assert.equal(await command.exited(), 0, command.stderr)
+      assert.ok(!existsSync(join(node.dataDir, 'commitlog')))
+      await node.start(site.asCluster)
+    }
+    const startingFirst = restoring.exited().then(() => first.start(site.asCluster))
+    await Promise.all([startAfter(second, settling), startAfter(third, cli(...restore(third))), startingFirst])
     assert.equal(await restoring.exited(), 0, restoring.stderr)
-    await first.start(site.asCluster)
     await site.ready()
     assert.deepEqual(await bodiesIn(site.admin, topic), saved)
     for (const { brokerName, replicas } of await site.admin.replicas.list()) {
@@ -112,7 +116,11 @@ describe('a backup of two replica groups', () => {
     assert.match((await succeeds(restore(first, gone))).stdout, /has data/)
     // The only node that has kept its directory has no majority.
     for (const { dataDir } of [first, second]) rmSync(dataDir, { recursive: true })
-    await Promise.all([second, third].map(node => node.start(site.asCluster)))
+    await using replaced = cli(...restore(second, gone))
+    await until('it waits for the stopped nodes', () => replaced.stderr.includes('may have newer data'))
+    await third.start(site.asCluster)
+    assert.equal(await replaced.exited(), 0, replaced.stderr)
+    assert.ok(!existsSync(second.dataDir))
     assert.match((await succeeds(restore(first, gone))).stdout, /copies from its peers/)
     assert.ok(!existsSync(first.dataDir))
   })

@@ -113,7 +113,7 @@ export class Catalog {
   }
 
   #inferStore(broker: BrokerBackup): string {
-    const earlier = this.copiesOf(broker.brokerName).findLast(copy => isInferredFrom(copy, broker))
+    const earlier = new Series(this.copiesOf(broker.brokerName)).lasts.findLast(copy => isInferredFrom(copy, broker))
     return earlier?.store ?? inferredStore(broker.state.name)
   }
 }

@@ -2,9 +2,6 @@
 import { counted } from '../format.js'
 import { type Catalog, type ListedSnapshot, isComplete } from './catalog.js'
 
-/** A shorter text is a number, and not the beginning of a time. */
-const YEAR_DIGITS = 4
-
 /** What a user has asked for. */
 export interface Wish {
   /** The number, the store, or the beginning of the name or of the time in it. Without it, the newest is meant. */
@@ -67,9 +64,10 @@ export function describeLack({ copies }: ListedSnapshot): string {
   return `${counted(lacking, 'file')} of it ${lacking === 1 ? 'is' : 'are'} missing or cut short`
 }
 
+/** A number counts only whole, so that 2026-12-3 is not the beginning of 2026-12-31. */
 function isCalled(stem: string, text: string): boolean {
   const time = stem.slice(stem.indexOf('-') + 1)
-  return stem.startsWith(text) || (text.length >= YEAR_DIGITS && time.startsWith(text))
+  return [stem, time].some(name => name.startsWith(text) && !/^\d\d/.test(name.slice(text.length - 1)))
 }
 
 /** The copies that a restore of this broker's node needs. */

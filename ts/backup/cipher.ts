@@ -27,7 +27,7 @@ export class Cipher {
   private constructor(
     private readonly encrypter: Age.Encrypter,
     private readonly decrypter: Age.Decrypter,
-    private readonly firstKey: string,
+    private readonly keys: readonly string[],
     readonly origin: string
   ) {}
 
@@ -48,12 +48,12 @@ export class Cipher {
       // The library's error quotes the key, so it is not passed on.
       throw new Error(`a key in ${origin} is incomplete or mistyped; copy it again`)
     }
-    return new Cipher(encrypter, decrypter, firstKey, origin)
+    return new Cipher(encrypter, decrypter, keys, origin)
   }
 
-  /** A hash in hexadecimal digits that tells nothing about the bytes to anybody without the key. */
-  hash(bytes: Buffer): string {
-    return createHmac('sha256', this.firstKey).update(bytes).digest('hex')
+  /** For each key, a hash in hexadecimal digits that tells nothing about the bytes to anybody without that key. */
+  hashes(bytes: Buffer): string[] {
+    return this.keys.map(key => createHmac('sha256', key).update(bytes).digest('hex'))
   }
 
   async encrypt(parts: readonly Buffer[]): Promise<Buffer[]> {

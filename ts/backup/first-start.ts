@@ -1,14 +1,16 @@
 /**
  * Decides what a restore does that runs before every start of a node, as an init container does.
  *
- * Of the nodes of a cluster only the first gets the messages, so no two can choose different snapshots. The others start
- * at once, and tell it whether a cluster exists. They cannot found one without it.
+ * A node restores only when all its peers have shown that they are empty too. Only the first gets the messages, so no two
+ * can choose different snapshots. The others get the settings, and cannot found a cluster without the first.
  */
 import { controllerAt } from '../admin/controllers.js'
 import type { AdminRequests } from '../admin/requests.js'
 import { UNFINISHED_RESTORE } from '../data-directory/files.js'
+import { toError } from '../errors.js'
 import { pause } from '../timers.js'
 import { contentOf } from './restore.js'
+import { Vacancy, isVacant } from './vacancy.js'
 
 const POLL_MS = 500
 
@@ -26,37 +28,38 @@ export interface Membership {
 /** What a directory gets from the backup, or why it gets nothing. */
 export type StartPlan = 'restoreAll' | 'restoreSettings' | 'hasData' | 'clusterExists'
 
-/** Changes nothing. For the first peer, it waits as long as another one may have data and does not respond. */
+/** Changes nothing. It waits as long as a peer may have data and does not respond. */
 export async function planStart(dataDir: string, membership: Membership | undefined): Promise<StartPlan> {
   const entries = await contentOf(dataDir)
   const isInterrupted = entries.includes(UNFINISHED_RESTORE)
   if (entries.length > 0 && !isInterrupted) return 'hasData'
   if (membership === undefined) return 'restoreAll'
-  const isFirst = membership.peers[0] === membership.node
+  const plan = membership.peers[0] === membership.node ? 'restoreAll' : 'restoreSettings'
   // The decision was made before the interruption, and no broker starts on the directory until the restore has ended.
-  if (isInterrupted) return isFirst ? 'restoreAll' : 'restoreSettings'
+  if (isInterrupted) return plan
+  await using vacancy = new Vacancy(membership.node)
   for (let reported: string | undefined; ; await pause(POLL_MS)) {
-    const { hasCluster, doubt } = await askOthers(membership)
-    if (hasCluster) return 'clusterExists'
-    // Settings do no harm in a cluster that turns out to exist.
-    if (!isFirst) return 'restoreSettings'
-    if (doubt === undefined) return 'restoreAll'
-    if (doubt !== reported) membership.onWaiting(doubt)
-    reported = doubt
+    const ownProblem = await vacancy.announce().catch((error: unknown) => toError(error).message)
+    const others = membership.peers.filter(peer => peer !== membership.node)
+    const findings = await Promise.all(others.map(peer => ask(membership.requests, peer)))
+    if (findings.some(({ hasCluster }) => hasCluster)) return 'clusterExists'
+    const doubt = findings.find(finding => finding.doubt !== undefined)?.doubt
+    if (doubt === undefined) return plan
+    const reason = ownProblem === undefined ? doubt : `${doubt}; this node cannot say that it is empty: ${ownProblem}`
+    if (reason !== reported) membership.onWaiting(reason)
+    reported = reason
   }
 }
 
-/** `doubt` names a peer that has not shown that it is empty. */
-async function askOthers({ peers, node, requests }: Membership): Promise<{ hasCluster: boolean; doubt?: string }> {
-  const others = peers.filter(peer => peer !== node)
-  const statuses = await Promise.all(others.map(peer => controllerAt(requests, peer, {})))
-  if (statuses.some(status => status?.clusterId !== undefined || status?.hasQuorum)) return { hasCluster: true }
-  const index = statuses.findIndex(status => status?.state !== 'waiting')
-  if (index === -1) return { hasCluster: false }
-  const status = statuses[index]
+/** `doubt` says why a peer has not shown that it is empty. */
+async function ask(requests: AdminRequests, peer: string): Promise<{ hasCluster: boolean; doubt?: string }> {
+  if (await isVacant(peer)) return { hasCluster: false }
+  const status = await controllerAt(requests, peer, {})
+  if (status?.clusterId !== undefined || status?.hasQuorum === true) return { hasCluster: true }
+  if (status?.state === 'waiting') return { hasCluster: false }
   const cause =
     status === undefined
       ? 'it refuses these credentials, or runs without --peers'
       : (status.problem ?? `its controller is a ${status.state}`)
-  return { hasCluster: false, doubt: `${others[index]} may have newer data than the backup: ${cause}` }
+  return { hasCluster: false, doubt: `${peer} may have newer data than the backup: ${cause}` }
 }

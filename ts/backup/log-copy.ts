@@ -37,7 +37,7 @@ export async function copyLog(context: CopyContext, knownEnd: number): Promise<L
 }
 
 async function firstThatAgrees(context: CopyContext, files: readonly LogFile[]): Promise<LogFile | undefined> {
-  for (const file of files) if (await agrees(context.source, context.repository, file)) return file
+  for (const file of files) if (await agrees(context.source, context.repository, file, 'current')) return file
   return undefined
 }
 

@@ -31,8 +31,15 @@ export function asLogFile(file: BackupFile): LogFile {
 /**
  * Whether a file has the master's records. Two logs that agree on one record agree before it too, so the last one
  * decides. A file that does not is of another store, or of a history that a failover or a restore has replaced.
+ *
+ * @param key whether the file must have the key with which new ones are written, or may have any that was given
  */
-export async function agrees(source: Source, repository: Repository, file: BackupFile): Promise<boolean> {
+export async function agrees(
+  source: Source,
+  repository: Repository,
+  file: BackupFile,
+  key: 'current' | 'any'
+): Promise<boolean> {
   const stem = parseStem(file)
   if (stem.end > source.summary.logEnd) return false
   if (stem.mark === undefined && repository.isEncrypted) return false
@@ -40,7 +47,8 @@ export async function agrees(source: Source, repository: Repository, file: Backu
     const { records, next, lost } = await source.log(stem.last, stem.end)
     if (lost !== undefined) return await agreesBeforeLoss(source, await repository.readWhole(file), stem, stem.last)
     if (next !== stem.end) return false
-    if (stem.mark !== undefined) return stem.mark === repository.markOf(records)
+    if (stem.mark !== undefined)
+      return key === 'any' ? repository.marksOf(records).includes(stem.mark) : repository.markOf(records) === stem.mark
     const start = stem.last - stem.start
     if (start + records.length !== file.bytes) return false
     return records.equals(await joined(repository.storage.read(file.name, { start, end: file.bytes })))

@@ -8,15 +8,15 @@ export interface Pruning {
   readonly taken: ListedSnapshot
   /** Those of its series that are older are removed. */
   readonly beforeMs: number
-  /** Other series that are removed whatever their age. */
+  /** Other series that no longer keep a snapshot. One that has only those is removed whatever its age. */
   readonly forgottenStores: readonly string[]
 }
 
 /** How many files are removed at once. A bucket takes a round trip for each. */
 const REMOVALS_IN_FLIGHT = 8
 
-/** The caller holds the lock of the repository. @returns how many snapshots it has removed */
-export async function prune(catalog: Catalog, pruning: Pruning): Promise<number> {
+/** The caller holds the lock of the repository. @returns the snapshots that it has removed */
+export async function prune(catalog: Catalog, pruning: Pruning): Promise<ReadonlySet<ListedSnapshot>> {
   const { repository } = catalog
   const [unreadable] = catalog.unreadable
   // Nobody knows which files it needs, and a good copy of it may exist elsewhere.
@@ -38,7 +38,7 @@ export async function prune(catalog: Catalog, pruning: Pruning): Promise<number>
     await Promise.allSettled(removals)
     await Promise.all(removals)
   }
-  return obsolete.size
+  return obsolete
 }
 
 function obsoleteSnapshots(catalog: Catalog, { taken, beforeMs, forgottenStores }: Pruning): Set<ListedSnapshot> {
@@ -50,7 +50,8 @@ function obsoleteSnapshots(catalog: Catalog, { taken, beforeMs, forgottenStores 
       const own = taken.copies.find(copy => copy.brokerName === brokerName) ?? series.heads.at(-1)!
       return series.of(store) === series.of(own.store) ? [] : [series.of(store)]
     })
-    if (foreign.length > 0) return foreign.some(store => forgottenStores.includes(store))
+    if (!foreign.every(store => forgottenStores.includes(store))) return false
+    if (foreign.length > 0 && foreign.length === snapshot.copies.length) return true
     return snapshot !== taken && Date.parse(snapshot.time) < beforeMs
   }
   return new Set(catalog.snapshots.filter(isObsolete))

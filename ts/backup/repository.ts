@@ -55,8 +55,13 @@ export class Repository implements Disposable {
 
   /** Identifies some bytes in the name of a file. It differs with the key, so no file of another key is reused. */
   markOf(bytes: Buffer): string {
-    const hash = this.cipher?.hash(bytes) ?? createHash('sha256').update(bytes).digest('hex')
-    return hash.slice(0, MARK_DIGITS)
+    return this.marksOf(bytes)[0]!
+  }
+
+  /** The marks by all keys, the current one first. */
+  marksOf(bytes: Buffer): string[] {
+    const hashes = this.cipher?.hashes(bytes) ?? [createHash('sha256').update(bytes).digest('hex')]
+    return hashes.map(hash => hash.slice(0, MARK_DIGITS))
   }
 
   /** Encrypts and names a file of a broker. */

@@ -2,12 +2,14 @@
  * Which snapshots of a broker belong together. A series has those of one store, and those of the stores before it whose
  * last snapshot its log continues, as after a restore. A series is called after its newest store.
  */
-import { createHash } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import type { BrokerBackup, LogFile } from './snapshot.js'
 
 /** Begins the id of a store that has not told its own, because its broker is of an earlier release. */
 const INFERRED = 'old-'
 const INFERRED_DIGITS = 8
+const BRANCH = '.'
+const BRANCH_BYTES = 2
 
 /** The summary of one broker in one snapshot. */
 export interface Copy {
@@ -31,6 +33,16 @@ export interface Copy {
 /** An id for a store without one. */
 export function inferredStore(seed: string): string {
   return INFERRED + createHash('sha256').update(seed).digest('hex').slice(0, INFERRED_DIGITS)
+}
+
+/** An id for a store that has the log id of an earlier one, but does not continue that one's last snapshot. */
+export function branchOf(logId: string): string {
+  return `${logId}${BRANCH}${randomBytes(BRANCH_BYTES).toString('hex')}`
+}
+
+/** The id that the broker of a store has told. */
+export function logIdOf(store: string): string {
+  return store.split(BRANCH)[0]!
 }
 
 /** Whether only the log can tell this store from another. */
@@ -64,9 +76,14 @@ export class Series {
     }
   }
 
+  /** The last copy of each store, oldest first. */
+  get lasts(): Copy[] {
+    return [...this.#lasts.values()]
+  }
+
   /** The last copy of each series, oldest first. */
   get heads(): Copy[] {
-    return [...this.#lasts.values()].filter(({ store }) => !this.#successors.has(store))
+    return this.lasts.filter(({ store }) => !this.#successors.has(store))
   }
 
   /** The series that a store belongs to. */

@@ -9,7 +9,8 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { pause } from '../timers.js'
 import { copyBroker } from './broker-copy.js'
 import type { Catalog, ListedSnapshot } from './catalog.js'
-import { Series } from './series.js'
+import { isContinued } from './lineage.js'
+import { Series, logIdOf } from './series.js'
 import type { BrokerBackup, Snapshot } from './snapshot.js'
 import { OutdatedState, Source } from './source.js'
 import { Uploads } from './uploads.js'
@@ -110,6 +111,9 @@ async function notCopied(
   const brokers: BrokerBackup[] = []
   for (const newest of others) {
     const { brokerName } = newest
+    // A store keeps its id when its broker gets another name, as a standby may when it takes over.
+    const renamed = sources.find(({ summary }) => summary.store === logIdOf(newest.store))
+    if (renamed !== undefined && (await isContinued(renamed, catalog.repository, newest))) continue
     const complete = catalog.copiesOf(brokerName).findLast(({ lacking }) => lacking === 0)
     if (complete === undefined) onWarning(`broker ${brokerName} was not copied, and has no complete earlier backup`)
     // Even an incomplete copy stays listed, so that its remaining files are not pruned.

@@ -24,6 +24,12 @@ impl NativeBackedUpTopic {
         serde_json::to_string(&self.topic.config).map_err(|error| failure(&error))
     }
 
+    /// Whether it had a queue mapping.
+    #[napi(catch_unwind)]
+    pub fn is_static(&self) -> bool {
+        self.topic.is_static
+    }
+
     /// The records before this log position belong to a deleted topic of the same name.
     #[napi(catch_unwind)]
     pub fn deleted_to(&self) -> i64 {

@@ -107,6 +107,7 @@ backup:
 restore:
   enabled: false
   # A number, a store or a time in UTC, as for `restore --snapshot`. By default the newest complete snapshot.
+  # Quote a number, or use --set-string, because YAML would read 0000012 as octal.
   snapshot: ''
   # By default backup.location. Name another to start a copy of a cluster that still takes backups there.
   location: ''

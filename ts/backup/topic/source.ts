@@ -7,11 +7,11 @@ import { compareText } from '../../message/message-queue.js'
 import { MessageSysFlag } from '../../message/sys-flag.js'
 import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../../message/topics.js'
 import { type NativeBackedUpTopic, type NativeObjectLayout, findBackedUpTopic, readObjectLayout } from '../../native.js'
+import { noteGarbage } from '../garbage.js'
 import { AHEAD_BYTES, type Repository } from '../repository.js'
 import { type BackupFile, type BrokerBackup, bytesOf, objectsOf, stemOf, wasDamaged } from '../snapshot.js'
 import { ByteReader } from './byte-reader.js'
 import { DelayedCount } from './delayed.js'
-import { noteGarbage } from '../garbage.js'
 import { recordsOf, recordsOfDamagedObject, recordsOfObject } from './records.js'
 
 const DESCRIPTIONS_AT_ONCE = 8
@@ -44,6 +44,7 @@ export class SourceTopic {
   readonly configs: ReadonlyMap<string, TopicConfig>
   /** Whether a topic of this name had been deleted before. */
   readonly hasPredecessor: boolean
+  readonly isStatic: boolean
   readonly #bytes: number
 
   private constructor(
@@ -53,6 +54,7 @@ export class SourceTopic {
   ) {
     this.configs = new Map(shares.map(({ from, state }) => [from.brokerName, configOf(state)]))
     this.hasPredecessor = shares.some(({ state }) => state.deletedTo() > 0)
+    this.isStatic = shares.some(({ state }) => state.isStatic())
     this.#bytes = bytesOf(shares.flatMap(({ objects, log }) => [...objects.flat(), ...log]))
   }
 

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import type { Catalog, ListedSnapshot } from '../../backup/catalog.js'
 import type { Repository } from '../../backup/repository.js'
+import type { Copy } from '../../backup/series.js'
 import { counted, size } from '../../format.js'
 import { type BrokerFlags, changeCommand, done, onBrokers, withAdmin } from '../admin/command.js'
 import { duration } from '../arguments.js'
@@ -87,7 +88,19 @@ async function backUp(repository: Repository, flags: BackupFlags): Promise<void>
   const { prune } = await import('../../backup/prune.js')
   const beforeMs = Date.parse(listed.time) - (flags.keep ?? Infinity)
   const removed = await prune(catalog, { taken: listed, beforeMs, forgottenStores })
-  if (removed > 0) done(`removed ${counted(removed, 'older snapshot')}`)
+  if (removed.size > 0) done(`removed ${counted(removed.size, 'older snapshot')}`)
+  warnOfRemaining(catalog, removed, forgottenStores)
+}
+
+function warnOfRemaining(catalog: Catalog, removed: ReadonlySet<ListedSnapshot>, stores: readonly string[]): void {
+  const allSeries = catalog.series()
+  const isForgotten = ({ brokerName, store }: Copy): boolean => stores.includes(allSeries.get(brokerName)!.of(store))
+  const remaining = catalog.snapshots.filter(snapshot => !removed.has(snapshot) && snapshot.copies.some(isForgotten))
+  if (remaining.length === 0) return
+  printWarning(
+    `--forget-store has left ${counted(remaining.length, 'snapshot')} for the sake of the other brokers in there. Pass ` +
+      'it until --keep has removed their history too, and name all stores that are to go'
+  )
 }
 
 /** Every run warns, because the broker may have lost its data without anybody noticing. @returns their ids */

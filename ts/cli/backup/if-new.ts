@@ -24,7 +24,7 @@ export function addIfNewOptions(command: Command): Command {
     .addOption(
       new Option(
         '--peers <list>',
-        'with --if-new: all nodes; the first gets the messages once the others run, and they get the settings'
+        'with --if-new: all nodes; if all are empty, the first gets the messages and the others the settings'
       ).argParser(hosts)
     )
     .option('--node <host>', "this node's entry in --peers")
@@ -47,7 +47,7 @@ export async function extentOf(flags: IfNewFlags): Promise<Extent | 'nothing'> {
       print(`${data} has data, so nothing was restored`)
       return 'nothing'
     case 'clusterExists':
-      print('the cluster exists, so nothing was restored: this node copies from its peers')
+      print('the cluster exists, so nothing was restored: this node copies from its peers, once those have a master')
       return 'nothing'
   }
 }

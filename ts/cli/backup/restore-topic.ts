@@ -58,6 +58,10 @@ export async function restoreOneTopic(catalog: Catalog, topic: string, flags: To
       const models = [...source.configs.values()]
       if (await createIfMissing(admin, target, models, cluster)) {
         done(`created topic ${target} with the settings of the snapshot`)
+        if (source.isStatic)
+          printWarning(
+            `topic ${topic} was a static topic, and its queue mapping is not restored: ${target} is an ordinary one`
+          )
         if (models.some(({ perm }) => (perm & PermName.READ) === 0 || (perm & PermName.WRITE) === 0))
           printWarning(`topic ${target} allows reads and writes, which it did not in the snapshot; see "topics update"`)
       }

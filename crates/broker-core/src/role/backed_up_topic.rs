@@ -18,6 +18,8 @@ use crate::pipeline::lite::starts::Starts;
 pub struct BackedUpTopic {
     /// Its settings.
     pub config: TopicConfig,
+    /// Whether it had a queue mapping.
+    pub is_static: bool,
     /// The records before this log position belong to a deleted topic of the same name.
     pub deleted_to: i64,
     /// Its messages before this position have expired or were purged.
@@ -44,6 +46,7 @@ impl BackedUpTopic {
         let cutoffs = state.progress.cutoffs.unwrap_or_default();
         Ok(Some(Self {
             config,
+            is_static: state.tables.mappings.contains_key(topic),
             deleted_to: state.progress.deletions.get(topic).copied().unwrap_or(0),
             cutoff: cutoffs.get(topic).copied().unwrap_or(0),
             delayed_cutoff: cutoffs.get(&copies_of(topic)).copied().unwrap_or(0),
