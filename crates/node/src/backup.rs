@@ -110,7 +110,7 @@ impl Task for Finish {
 
     fn compute(&mut self) -> Result<()> {
         let thread = self.0.take().ok_or_else(|| Error::from_reason("the restore has ended already"))?;
-        thread.join().map_err(|_| Error::from_reason("the restore has stopped after an internal error"))?
+        thread.join().map_err(|_printed| Error::from_reason("the restore has stopped after an internal error"))?
     }
 
     fn resolve(&mut self, _: Env, (): ()) -> Result<()> {
