@@ -231,8 +231,8 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       await release.uninstall()
       runner.held.add('mq-2')
       await release.deploy({ ...values, restore: on }, '--no-hooks')
-      await until('mq-0 waits', () => /waiting.*mq-2/s.test(lastRestore('mq-0').output))
-      await until('mq-1 runs', () => release.runs('broker').length === 4)
+      for (const pod of ['mq-0', 'mq-1'])
+        await until(`${pod} waits`, () => /waiting.*mq-2/s.test(lastRestore(pod).output))
       const early = await backUp('early')
       assert.equal(await early.exited(), 1, early.output)
 
