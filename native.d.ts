@@ -57,6 +57,10 @@ export declare class NativeChannels {
   constructor(options: NativeChannelOptions, wake: () => void)
   /** Signs what is submitted from now on for another user, or the same with another key. */
   setCredentials(credentials: NativeCredentials): void
+  /** Uses these certificates for new connections. If it throws, the previous ones stay in use. */
+  setTls(tls: NativeTls): void
+  /** Whether the next request on the channel opens a new connection. */
+  isIdle(channel: number): boolean
   /** The number of the channel to `address`, for `submit`. Connects when first used. */
   channel(address: string): number
   /** Closes the connection of the channel when it has answered what was submitted; it connects again when it is used again. */

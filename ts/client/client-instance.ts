@@ -391,6 +391,7 @@ export class ClientInstance {
     const processor = new ClientRemotingProcessor(this)
     this.remoting.setRequestHandler((address, request) => processor.processRequest(address, request))
     this.remoting.setCloseHandler((address, reason) => this.#closed(address, reason))
+    this.remoting.setFaultHandler(this.report)
     this.#schedule()
     this.#producers.set(CLIENT_INNER_PRODUCER_GROUP, this.innerProducer)
     this.#state = ServiceState.RUNNING

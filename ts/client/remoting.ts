@@ -14,6 +14,7 @@ export type Remoting = Pick<
   | 'pull'
   | 'setRequestHandler'
   | 'setCloseHandler'
+  | 'setFaultHandler'
   | 'leave'
   | 'disconnect'
   | 'close'

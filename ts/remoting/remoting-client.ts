@@ -9,6 +9,7 @@ import {
   TimeoutError,
   toError
 } from '../errors.js'
+import type { ErrorReporter } from '../diagnostics.js'
 import { NativeChannels } from '../native.js'
 import { type CompletionSink, type Failure, CompletionReader, FailureKind } from './completion-reader.js'
 import { retryAfterGoAway } from './go-away.js'
@@ -22,7 +23,7 @@ import { type SessionCredentials, credentialsVersion, revealCredentials } from '
 import { NO_TOKEN, SubmissionWriter } from './submission-writer.js'
 import type { ConnectionClosedEvent } from './remoting-events.js'
 import { connectionClosed, requestTracing, traceRequest } from './remoting-events.js'
-import { revealTls } from './tls-settings.js'
+import { TlsRenewal } from './tls-renewal.js'
 import type {
   ExtField,
   InvokeOptions,
@@ -108,16 +109,19 @@ export class RemotingClient {
   #keepAlive: NodeJS.Timeout | undefined
   #requestHandler: RequestHandler = () => undefined
   #closeHandler: (address: string, reason: string) => void = () => undefined
+  #faultHandler: ErrorReporter = () => undefined
   #closed = false
   readonly #hooks: RPCHooks | undefined
   /** Kept to register them again after a panic. */
   readonly #templates: SendTemplateFields[] = []
   readonly #credentials: SessionCredentials | undefined
   #credentialsVersion = 0
+  readonly #tls: TlsRenewal | undefined
 
   constructor(options: RemotingClientOptions = {}) {
     const { tls, credentials, rpcHooks, namespaceV2 } = options
     if (rpcHooks !== undefined && rpcHooks.length > 0) this.#hooks = new RPCHooks(rpcHooks)
+    if (tls !== undefined) this.#tls = new TlsRenewal(tls)
     this.#credentials = credentials
     if (credentials !== undefined) this.#credentialsVersion = credentialsVersion(credentials)
     this.#namespaceV2 = namespaceV2
@@ -130,7 +134,7 @@ export class RemotingClient {
           maxFrameBytes: options.maxFrameBytes ?? 16 * 1024 * 1024,
           maxPendingRequests: options.maxPendingRequests ?? 65535,
           maxPendingBytes: options.maxPendingBytes ?? 128 * 1024 * 1024,
-          ...(tls === undefined ? {} : { tls: revealTls(tls) }),
+          ...(this.#tls === undefined ? {} : { tls: this.#tls.current }),
           ...(credentials === undefined ? {} : { credentials: revealCredentials(credentials) })
         },
         () => this.#drain()
@@ -182,7 +186,7 @@ export class RemotingClient {
     const channel = this.#channel(address)
     const token = this.#register(waiter)
     this.#submitWritten(channel)
-    this.#callNative(native => native.send(channel.index, template, entries, token, timeoutMs, mayShare))
+    this.#callNative(channel.index, native => native.send(channel.index, template, entries, token, timeoutMs, mayShare))
   }
 
   /** As {@link send}, without responses. `onWritten` may be called at once. */
@@ -190,7 +194,9 @@ export class RemotingClient {
     const channel = this.#channel(address)
     const token = this.#register(waiter)
     this.#submitWritten(channel)
-    const isWritten = this.#callNative(native => native.sendOneway(channel.index, template, entries, token))
+    const isWritten = this.#callNative(channel.index, native =>
+      native.sendOneway(channel.index, template, entries, token)
+    )
     if (isWritten === true) this.#take(token)?.onWritten?.()
   }
 
@@ -248,7 +254,7 @@ export class RemotingClient {
     const token = this.#register(waiter)
     writer.invoke(token, 0, code, this.#withCommon(extFields), body, remark)
     const record = writer.bytes.subarray(0, writer.used)
-    const isWritten = this.#callNative(native => native.submitOneway(channel.index, record))
+    const isWritten = this.#callNative(channel.index, native => native.submitOneway(channel.index, record))
     writer.reset()
     if (isWritten === true) this.#take(token)?.onWritten?.()
   }
@@ -278,6 +284,11 @@ export class RemotingClient {
   /** Called when a connection has ended. */
   setCloseHandler(handler: (address: string, reason: string) => void): void {
     this.#closeHandler = handler
+  }
+
+  /** Called with a failure that concerns no request. */
+  setFaultHandler(handler: ErrorReporter): void {
+    this.#faultHandler = handler
   }
 
   /** Closes the connection to an unused address, once its requests in flight have completed. */
@@ -393,19 +404,28 @@ export class RemotingClient {
 
   #submitWritten({ writer, index }: Channel): void {
     if (writer.used === 0) return
-    this.#callNative(native => native.submit(index, writer.bytes, writer.used))
+    this.#callNative(index, native => native.submit(index, writer.bytes, writer.used))
     writer.reset()
   }
 
   /** After a panic, the requests fail when the channels are replaced. */
-  #callNative<T>(submit: (native: NativeChannels) => T): T | undefined {
+  #callNative<T>(channelIndex: number, submit: (native: NativeChannels) => T): T | undefined {
     if (this.#credentials !== undefined) this.#renewCredentials(this.#credentials)
     try {
-      return this.#hasPanicked ? undefined : submit(this.#native)
+      if (this.#hasPanicked) return undefined
+      if (this.#tls?.hasFiles === true && this.#native.isIdle(channelIndex)) this.#renewTls(this.#tls)
+      return submit(this.#native)
     } catch (error) {
       this.#onPanic(error)
       return undefined
     }
+  }
+
+  /** Passes renewed certificates to the addon. */
+  #renewTls(tls: TlsRenewal): void {
+    const error = tls.check(renewed => this.#native.setTls(renewed))
+    // Later, because the handler may send, and a submission is in progress.
+    if (error !== undefined) void SOON.then(() => this.#faultHandler(error, 'reloading the TLS certificates'))
   }
 
   /** Passes the current keys to the addon. */

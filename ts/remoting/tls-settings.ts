@@ -1,17 +1,10 @@
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import * as nodeTls from 'node:tls'
 import { inspect } from 'node:util'
-import { ConfigError, quoted, toError, unreadable } from '../errors.js'
+import { ConfigError, quoted, toError } from '../errors.js'
 import type { NativeTls } from '../native.js'
-import { type OptionsInput, bool, custom, readOptions } from '../options.js'
-import { isUint8Array } from '../realm.js'
-
-/**
- * PEM data, or the path of a PEM file. A string is PEM data if it contains `-----BEGIN`, directly or after base64
- * decoding. Line breaks may be escaped as `\n`, as is common in environment variables.
- */
-export type PemSource = string | Uint8Array
+import { type OptionsInput, type OptionsOf, bool, custom, readOptions } from '../options.js'
+import { type Pem, type PemSource, readPem } from './pem.js'
 
 /** Client TLS options, named as in `node:tls`. */
 export const TLS_OPTIONS = {
@@ -50,37 +43,42 @@ export const TLS_OPTIONS = {
 /** The object form of the `tls` option. @interface */
 export type TlsOptions = OptionsInput<typeof TLS_OPTIONS>
 
+/** The options, with the content of their certificates and key at one moment. */
+export interface TlsInput extends Omit<OptionsOf<typeof TLS_OPTIONS>, 'ca' | 'cert' | 'key'> {
+  readonly ca: readonly Pem[] | undefined
+  readonly own: { readonly cert: Pem; readonly key: Pem } | undefined
+}
+
 /** Exposes the settings, for the addon only. */
 export let revealTls: (settings: TlsSettings) => NativeTls
 
+/** Exposes what the settings were built from, for their renewal only. */
+export let revealTlsInput: (settings: TlsSettings) => TlsInput
+
 /** Validated TLS settings. The private key is omitted from their inspected form and their JSON. */
 export class TlsSettings {
+  readonly #input: TlsInput
   readonly #native: NativeTls
 
   static {
     revealTls = settings => settings.#native
+    revealTlsInput = settings => settings.#input
   }
 
   /** @throws ConfigError if a certificate or key is unreadable, or they do not match */
   constructor(options: TlsOptions) {
-    const given = readOptions('tls', TLS_OPTIONS, options)
-    const { ca, servername } = given
-    const own = ownCertificate(given.cert, given.key, given.passphrase)
-    const authorities =
-      ca === undefined ? defaultAuthorities() : [ca].flat().flatMap(one => certificates('option tls.ca', one))
-    this.#native = {
-      authorities: authorities.join('\n'),
-      lenient: ca === undefined,
-      ...own,
-      ...(servername === undefined ? {} : { serverName: servername }),
-      verifyCertificate: given.rejectUnauthorized,
-      verifyName: given.checkServerIdentity
+    const { ca, cert, key, ...others } = readOptions('tls', TLS_OPTIONS, options)
+    this.#input = {
+      ...others,
+      own: readOwn(cert, key),
+      ca: ca === undefined ? undefined : [ca].flat().map(one => readPem('option tls.ca', one))
     }
+    this.#native = nativeTlsOf(this.#input)
   }
 
-  /** Whether both have the same settings. */
+  /** Whether both have the same settings. The same files count as equal, even if they were renewed in between. */
   equals(other: TlsSettings): boolean {
-    return formOf(this.#native) === formOf(other.#native)
+    return formOf(this.#native) === formOf(other.#native) || sourcesOf(this.#input) === sourcesOf(other.#input)
   }
 
   /** Omits certificates and keys. */
@@ -107,6 +105,29 @@ export function parseTls(key: string, given: boolean | TlsOptions): TlsSettings 
   throw new ConfigError(`option ${key} must be true, false or an object of TLS options`)
 }
 
+/** @throws ConfigError if a certificate or key is invalid, or they do not match */
+export function nativeTlsOf(input: TlsInput): NativeTls {
+  const { ca, own, servername } = input
+  const identity = own && ownCertificate(own.cert, own.key, input.passphrase)
+  const authorities = ca === undefined ? defaultAuthorities() : ca.flatMap(certificates)
+  return {
+    authorities: authorities.join('\n'),
+    lenient: ca === undefined,
+    ...identity,
+    ...(servername === undefined ? {} : { serverName: servername }),
+    verifyCertificate: input.rejectUnauthorized,
+    verifyName: input.checkServerIdentity
+  }
+}
+
+function sourceOf({ path, text }: Pem): string {
+  return path ?? text
+}
+
+function sourcesOf({ ca, own, ...others }: TlsInput): string {
+  return JSON.stringify([others, ca?.map(sourceOf), own && [own.cert, own.key].map(sourceOf)])
+}
+
 function formOf({ privateKey, ...rest }: NativeTls): string {
   return JSON.stringify([rest, privateKey?.toString('base64')])
 }
@@ -120,30 +141,35 @@ function defaultAuthorities(): readonly string[] {
   if (getCACertificates !== undefined) return getCACertificates('default')
   const extra = process.env['NODE_EXTRA_CA_CERTS']
   const extraCertificates =
-    extra === undefined || extra === '' ? [] : certificates('the environment variable NODE_EXTRA_CA_CERTS', extra)
+    extra === undefined || extra === ''
+      ? []
+      : certificates(readPem('the environment variable NODE_EXTRA_CA_CERTS', extra))
   return [...nodeTls.rootCertificates, ...extraCertificates]
 }
 
-function ownCertificate(
-  cert: PemSource | undefined,
-  key: PemSource | undefined,
-  passphrase: string | undefined
-): Pick<NativeTls, 'certificate' | 'privateKey'> {
-  if (cert === undefined && key === undefined) return {}
+function readOwn(cert: PemSource | undefined, key: PemSource | undefined): TlsInput['own'] {
+  if (cert === undefined && key === undefined) return undefined
   if (cert === undefined || key === undefined) {
     throw new ConfigError('options tls.cert and tls.key must be set together: one of them is missing')
   }
-  const chain = certificates('option tls.cert', cert)
+  return { cert: readPem('option tls.cert', cert), key: readPem('option tls.key', key) }
+}
+
+function ownCertificate(
+  cert: Pem,
+  key: Pem,
+  passphrase: string | undefined
+): Pick<NativeTls, 'certificate' | 'privateKey'> {
+  const chain = certificates(cert)
   const privateKey = readKey(key, passphrase)
   if (!new X509Certificate(chain[0]!).checkPrivateKey(privateKey)) {
-    throw new ConfigError('option tls.key is not the key of the first certificate of tls.cert')
+    throw new ConfigError(`option tls.key is not the key of the first certificate of tls.cert${cert.file}`)
   }
   return { certificate: chain.join('\n'), privateKey: privateKey.export({ type: 'pkcs8', format: 'der' }) }
 }
 
 /** Accepts every key format that OpenSSL reads, including encrypted ones. */
-function readKey(key: PemSource, passphrase: string | undefined): KeyObject {
-  const { pem } = readPem('option tls.key', key)
+function readKey({ text: pem }: Pem, passphrase: string | undefined): KeyObject {
   try {
     return createPrivateKey(passphrase === undefined ? { key: pem } : { key: pem, passphrase })
   } catch (error) {
@@ -158,8 +184,7 @@ function readKey(key: PemSource, passphrase: string | undefined): KeyObject {
 }
 
 /** The certificates of a source, checked, each as PEM. */
-function certificates(name: string, source: PemSource): string[] {
-  const { pem: text, file } = readPem(name, source)
+function certificates({ name, text, file }: Pem): string[] {
   const found = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
   if (found.length === 0) throw new ConfigError(`${name} has no PEM certificate in it${file}`)
   for (const [index, pem] of found.entries()) {
@@ -171,28 +196,4 @@ function certificates(name: string, source: PemSource): string[] {
     }
   }
   return found
-}
-
-/** @returns `file` for error messages: the file that was read, never any PEM data */
-function readPem(name: string, source: PemSource): { pem: string; file: string } {
-  if (isUint8Array(source)) {
-    const text = Buffer.from(source.buffer, source.byteOffset, source.length).toString()
-    return { pem: pemIn(text) ?? text, file: '' }
-  }
-  if (typeof source !== 'string') throw new ConfigError(`${name} must be PEM data or the path of a PEM file`)
-  const given = pemIn(source)
-  if (given !== undefined) return { pem: given, file: '' }
-  try {
-    const text = readFileSync(source, 'utf8')
-    return { pem: pemIn(text) ?? text, file: ` (${source})` }
-  } catch (error) {
-    // No `cause`: it contains the whole presumed file name, which may be a key.
-    throw new ConfigError(`${name} is neither PEM nor a file that can be read: ${unreadable(source, error)}`)
-  }
-}
-
-/** The PEM data in a string, directly or base64-encoded. */
-function pemIn(text: string): string | undefined {
-  const pem = [text, Buffer.from(text, 'base64').toString()].find(each => each.includes('-----BEGIN'))
-  return pem?.replaceAll('\\n', '\n')
 }

@@ -237,6 +237,10 @@ export class FakeRemoting implements Remoting {
     this.closeHandler = handler
   }
 
+  setFaultHandler(): void {
+    // It has no certificates that could fail to load.
+  }
+
   disconnect(address: string): void {
     this.leave(address)
   }

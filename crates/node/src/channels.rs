@@ -160,6 +160,7 @@ pub struct NativeChannels {
     templates: Mutex<Vec<NativeSendTemplate>>,
     serialize_type: SerializeType,
     signer: Mutex<Option<Signer>>,
+    tls: Option<TlsClient>,
 }
 
 guard_finalizer!(NativeChannels);
@@ -183,24 +184,39 @@ impl NativeChannels {
             panic: OnceLock::new(),
         });
         let limits = Limits { max_frame_bytes: options.max_frame_bytes as usize, ..Limits::default() };
+        let tls = options.tls.as_ref().map(|tls| TlsClient::new(tls_options(tls)));
+        let tls = tls.transpose().map_err(|error| invalid(&error))?;
         let channel_options = ChannelOptions {
             limits,
             connect_timeout: Duration::from_millis(u64::from(options.connect_timeout_ms)),
             max_pending_requests: options.max_pending_requests as usize,
             max_pending_bytes: options.max_pending_bytes as usize,
-            tls: options.tls.as_ref().map(tls_client).transpose()?,
+            tls: tls.clone(),
             ..ChannelOptions::default()
         };
         let serialize_type = if options.json_headers { SerializeType::Json } else { SerializeType::RocketMq };
         let channels = Mutex::new(Some(Channels::new(Arc::clone(&handler), loops, clock, channel_options)));
         let signer = Mutex::new(options.credentials.as_ref().map(signer));
-        Ok(Self { handler, channels, templates: Mutex::default(), serialize_type, signer })
+        Ok(Self { handler, channels, templates: Mutex::default(), serialize_type, signer, tls })
     }
 
     /// Signs what is submitted from now on for another user, or the same with another key.
     #[napi(catch_unwind)]
     pub fn set_credentials(&self, credentials: NativeCredentials) {
         *self.signer.lock() = Some(signer(&credentials));
+    }
+
+    /// Uses these certificates for new connections. If it throws, the previous ones stay in use.
+    #[napi(catch_unwind)]
+    pub fn set_tls(&self, tls: NativeTls) -> Result<()> {
+        let client = self.tls.as_ref().ok_or_else(|| Error::new(Status::InvalidArg, "the channels do not use TLS"))?;
+        client.renew(tls_options(&tls)).map_err(|error| invalid(&error))
+    }
+
+    /// Whether the next request on the channel opens a new connection.
+    #[napi(catch_unwind)]
+    pub fn is_idle(&self, channel: u32) -> Result<bool> {
+        Ok(self.channel_at(channel)?.is_idle())
     }
 
     /// The number of the channel to `address`, for `submit`. Connects when first used.
@@ -422,8 +438,8 @@ fn signer(credentials: &NativeCredentials) -> Signer {
     Signer::new(&credentials.access_key, &credentials.secret_key, credentials.security_token.as_deref())
 }
 
-fn tls_client(tls: &NativeTls) -> Result<TlsClient> {
-    let options = TlsClientOptions {
+fn tls_options(tls: &NativeTls) -> TlsClientOptions<'_> {
+    TlsClientOptions {
         authorities: tls.authorities.as_bytes(),
         lenient: tls.lenient,
         certificate: tls.certificate.as_deref().map(str::as_bytes),
@@ -434,8 +450,7 @@ fn tls_client(tls: &NativeTls) -> Result<TlsClient> {
             (true, false) => Verification::NameIgnored,
             (false, _) => Verification::None,
         },
-    };
-    TlsClient::new(options).map_err(|error| invalid(&error))
+    }
 }
 
 fn head(code: i32, opaque: i32) -> Head<'static> {

@@ -455,6 +455,11 @@ impl<H: ChannelHandler> Channel<H> {
         self.shared.handler.batch_ended();
     }
 
+    /// Whether the next submission opens a new connection.
+    pub fn is_idle(&self) -> bool {
+        matches!(self.state.lock().phase, Phase::Idle)
+    }
+
     /// Retires the current connection, if any, because of `reason`: it is closed once its in-flight requests complete.
     /// Later submissions open a new connection.
     pub fn leave(&self, reason: &str) {

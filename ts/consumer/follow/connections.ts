@@ -56,6 +56,7 @@ export class Connections {
       outdated: () => this.#watches.forEach(watch => void watch.refresh())
     })
     remoting.setCloseHandler(address => this.reads.closed(address))
+    remoting.setFaultHandler((error, doing) => this.#statuses().forEach(status => status.report(error, doing)))
     // Our name server announces a topic that was asked for in vain.
     remoting.setRequestHandler((_address, { code, extFields }) => {
       if (code !== RequestCode.GET_ROUTEINFO_BY_TOPIC) return undefined
@@ -109,6 +110,10 @@ export class Connections {
   responded(address: string): void {
     for (const status of this.#notified.get(address) ?? []) status.emit({ type: 'connect', peer: 'broker', address })
     this.#notified.delete(address)
+  }
+
+  #statuses(): Set<ClientStatus> {
+    return new Set([...this.#watches.values()].flatMap(({ listeners }) => [...listeners].map(({ status }) => status)))
   }
 
   #fits(config: ClientConfig, source: NameServerSource): boolean {

@@ -48,7 +48,7 @@ interface Turn {
 export class FollowReader implements RouteListener, AbortListener {
   readonly #following: Following
   readonly #connections: Connections
-  readonly #status: ClientStatus
+  readonly status: ClientStatus
   readonly #stream: Stream
   readonly #watch: RouteWatch
   readonly #turns = new Map<string, Turn>()
@@ -71,8 +71,8 @@ export class FollowReader implements RouteListener, AbortListener {
     this.#following = following
     this.#startsAtEnd = startsAtEnd
     this.#connections = Connections.of(config)
-    this.#status = this.#connections.statusOf(config)
-    this.#stream = { ...following, reads: this.#connections.reads, report: this.#status.report }
+    this.status = this.#connections.statusOf(config)
+    this.#stream = { ...following, reads: this.#connections.reads, report: this.status.report }
     if (startsAtEnd) [following.cursor.sinceMs, this.#beganMs] = [Date.now(), timers.now()]
     this.#watch = this.#connections.watch(wireTopic, this)
     if (this.#watch.isKnown) this.routeChanged()
@@ -120,7 +120,7 @@ export class FollowReader implements RouteListener, AbortListener {
   }
 
   routeFailed(error: Error): void {
-    if (this.#watch.isKnown) return this.#status.report(error, 'refreshing topic routes')
+    if (this.#watch.isKnown) return this.status.report(error, 'refreshing topic routes')
     this.#error = error
     this.#wake?.()
   }
@@ -215,7 +215,7 @@ export class FollowReader implements RouteListener, AbortListener {
       return
     }
     this.#watch.markStale()
-    if (address !== undefined) this.#connections.failed(address, this.#status)
-    if (!isMissing) this.#status.report(error, `following topic ${this.#stream.topic}`)
+    if (address !== undefined) this.#connections.failed(address, this.status)
+    if (!isMissing) this.status.report(error, `following topic ${this.#stream.topic}`)
   }
 }

@@ -1,3 +1,4 @@
+import type { ClientStatus } from '../../client/client-status.js'
 import { Backoff } from '../../client/backoff.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -10,6 +11,8 @@ const FIRST_PAUSE_MS = 50
 const MISSING_PAUSE_MS = 1_000
 
 export interface RouteListener {
+  /** Where the reader's background errors go. */
+  readonly status: ClientStatus
   routeChanged(): void
   routeFailed(error: Error): void
 }

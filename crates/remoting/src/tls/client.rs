@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rocketmq_auth::{AuditLog, SecurityError, TlsConfig};
 use rocketmq_env::Fs;
 use rustls::crypto::ring;
@@ -87,7 +88,7 @@ pub struct TlsClient {
 
 #[derive(Clone)]
 enum ConfigSource {
-    Fixed(Arc<ClientConfig>),
+    Given(Arc<Mutex<Arc<ClientConfig>>>),
     Files(Arc<Reloading<ClientConfig>>),
 }
 
@@ -97,30 +98,21 @@ impl TlsClient {
     /// # Errors
     /// [`TlsError`], naming what is wrong.
     pub fn new(options: TlsClientOptions<'_>) -> Result<Self, TlsError> {
-        let provider = Arc::new(ring::default_provider());
-        let verifier = match options.verification {
-            Verification::None => Verifier::believing(&provider),
-            how => {
-                let (store, authorities) = authorities(options.authorities, options.lenient)?;
-                let verifier = Verifier::new(store, authorities, how == Verification::Full, &provider);
-                verifier.ok_or(TlsError::NoAuthority)?
-            }
-        };
-        // Both versions are those of the provider, so this cannot fail.
-        let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let builder = builder.map_err(TlsError::Certificate)?;
-        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match (options.certificate, options.private_key) {
-            (None, None) => builder.with_no_client_auth(),
-            (Some(certificate), Some(key)) => {
-                let chain = read_pem("certificate of the client", certificate)?;
-                let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.to_vec()));
-                builder.with_client_auth_cert(chain, key).map_err(TlsError::Certificate)?
-            }
-            _ => return Err(TlsError::Half),
-        };
+        let config = Arc::new(Mutex::new(Arc::new(config_of(options)?)));
         let server_name = options.server_name.map(parse_name).transpose()?;
-        Ok(Self { config: ConfigSource::Fixed(Arc::new(config)), server_name })
+        Ok(Self { config: ConfigSource::Given(config), server_name })
+    }
+
+    /// Uses the certificates and key of `options` for the new connections of this client and its clones. A client that
+    /// loads its own files ignores them.
+    ///
+    /// # Errors
+    /// [`TlsError`], naming what is wrong. The previous ones then stay in use.
+    pub fn renew(&self, options: TlsClientOptions<'_>) -> Result<(), TlsError> {
+        if let ConfigSource::Given(config) = &self.config {
+            *config.lock() = Arc::new(config_of(options)?);
+        }
+        Ok(())
     }
 
     /// The client for a server's own connections; `None` unless `tls.enable` is set. Renewed files are reloaded.
@@ -145,14 +137,14 @@ impl TlsClient {
     /// When the certificates that it has loaded from files expire.
     pub fn expiries(&self) -> Expiries {
         match &self.config {
-            ConfigSource::Fixed(_) => Expiries::new(),
+            ConfigSource::Given(_) => Expiries::new(),
             ConfigSource::Files(files) => files.expiries(),
         }
     }
 
     pub(crate) async fn config(&self) -> Arc<ClientConfig> {
         match &self.config {
-            ConfigSource::Fixed(config) => Arc::clone(config),
+            ConfigSource::Given(config) => Arc::clone(&config.lock()),
             ConfigSource::Files(files) => files.get().await,
         }
     }
@@ -172,6 +164,31 @@ impl TlsClient {
 impl fmt::Debug for TlsClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TlsClient").field("server_name", &self.server_name).finish_non_exhaustive()
+    }
+}
+
+fn config_of(options: TlsClientOptions<'_>) -> Result<ClientConfig, TlsError> {
+    let provider = Arc::new(ring::default_provider());
+    let verifier = match options.verification {
+        Verification::None => Verifier::believing(&provider),
+        how => {
+            let (store, authorities) = authorities(options.authorities, options.lenient)?;
+            let verifier = Verifier::new(store, authorities, how == Verification::Full, &provider);
+            verifier.ok_or(TlsError::NoAuthority)?
+        }
+    };
+    // Both versions are those of the provider, so this cannot fail.
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.map_err(TlsError::Certificate)?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+    match (options.certificate, options.private_key) {
+        (None, None) => Ok(builder.with_no_client_auth()),
+        (Some(certificate), Some(key)) => {
+            let chain = read_pem("certificate of the client", certificate)?;
+            let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.to_vec()));
+            builder.with_client_auth_cert(chain, key).map_err(TlsError::Certificate)
+        }
+        _ => Err(TlsError::Half),
     }
 }
 
