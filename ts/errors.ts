@@ -4,6 +4,7 @@
  * @packageDocumentation
  */
 import { type RefusalCause, causeOf, quotaOf } from './causes.js'
+import { asArgument } from './format.js'
 import { isDate, isError } from './realm.js'
 
 /** All values of `RocketMQError.code`. Branch on these, not on error messages. */
@@ -333,7 +334,7 @@ export function asRocketMQError(thrown: unknown): RocketMQError {
 
 /** A suffix that suggests `doctor`, for errors whose cause is visible only on the servers. */
 export function doctorHint(topic?: string): string {
-  const options = `-n <name server>${topic === undefined ? '' : ` -t ${topic}`}`
+  const options = `-n <name server>${topic === undefined ? '' : ` -t ${asArgument(topic)}`}`
   return `; npx rocketmq-native doctor ${options} can diagnose it`
 }
 

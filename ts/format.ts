@@ -6,6 +6,11 @@ export function localTime(ms: number): string {
   return new Date(ms - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19).replace('T', ' ')
 }
 
+/** A topic or group in a command to be copied. A bar would start a pipe, and only double quotes work in every shell. */
+export function asArgument(name: string): string {
+  return name.includes('|') ? `"${name}"` : name
+}
+
 /** 75000 as `1 min`. */
 export function span(ms: number): string {
   const seconds = Math.max(0, ms) / 1_000

@@ -7,6 +7,7 @@ import { setNameServerSource } from './terminal.js'
 /** The flags of every command that connects to a cluster. */
 export interface ConnectionFlags {
   readonly nameServer: readonly string[]
+  readonly namespaceV2?: string
   readonly accessKey?: string
   readonly secretKey?: string
   readonly tls?: true
@@ -17,8 +18,9 @@ export interface ConnectionFlags {
   readonly tlsInsecure?: true
 }
 
-/** The client options that secure a connection. */
+/** The client options of a connection. */
 export interface Connection {
+  readonly namespaceV2?: string | undefined
   readonly credentials?: SessionCredentialsInit | undefined
   readonly tls?: TlsOptions | boolean | undefined
 }
@@ -42,6 +44,7 @@ export function clientCommand(name: string): Command {
       .default(['127.0.0.1:9876'], '127.0.0.1:9876')
       .argParser(addresses)
   )
+  command.option('--namespace-v2 <id>', 'instance id to send with each request (env: ROCKETMQ_NAMESPACE_V2)')
   for (const [flags, description] of Object.entries(SECURITY_FLAGS)) {
     command.addOption(new Option(flags, description).helpGroup('Credentials and TLS:'))
   }
@@ -49,7 +52,7 @@ export function clientCommand(name: string): Command {
 }
 
 /**
- * Credentials and TLS by the flags, else by the environment. An empty variable counts as unset.
+ * The client options by the flags, else by the environment. An empty variable counts as unset.
  *
  * @throws Error when a flag gives half of the credentials, or ROCKETMQ_TLS is not a boolean
  */
@@ -76,5 +79,6 @@ export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.Proces
     rejectUnauthorized: flags.tlsInsecure ? false : undefined
   }
   const usesTls = flags.tls || ['true', '1'].includes(enabled) || Object.values(tls).some(value => value !== undefined)
-  return { credentials, tls: usesTls ? tls : undefined }
+  const namespaceV2 = flags.namespaceV2 ?? variable('NAMESPACE_V2')
+  return { credentials, tls: usesTls ? tls : undefined, namespaceV2 }
 }

@@ -29,6 +29,7 @@ import { consoleCommand } from './console.js'
 import { demoCommand } from './demo.js'
 import { doctorCommand } from './doctor.js'
 import { addHelpCommand } from './help.js'
+import { addNamespaceFlag } from './namespace.js'
 import { namesrvCommand } from './namesrv.js'
 import { sendCommand } from './send.js'
 import { siteCommand } from './site.js'
@@ -90,6 +91,7 @@ const administration = [
 for (const command of servers) program.addCommand(command)
 for (const command of administration) program.addCommand(command.helpGroup('Administration:'))
 for (const command of program.commands) command.helpOption('-h, --help', 'print this help')
+addNamespaceFlag(program)
 addHelpCommand(program)
 /** Prints help or the version. A reader such as `head` may close the pipe early. */
 function writeOut(text: string): void {

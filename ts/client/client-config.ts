@@ -15,7 +15,7 @@ import {
   parseNameServerList,
   systemLookup
 } from './name-server-source.js'
-import { namespaceOfEndpoint } from './namespace.js'
+import { NAMESPACE_RULE, isNamespace, namespaceOfEndpoint } from './namespace.js'
 import type { SessionCredentialsInit } from '../remoting/session-credentials.js'
 import { SessionCredentials, parseCredentials } from '../remoting/session-credentials.js'
 import type { TlsOptions, TlsSettings } from '../remoting/tls-settings.js'
@@ -63,9 +63,7 @@ export const CLIENT_OPTIONS = {
    * @default the instance id in a `namesrvAddr` such as `http://MQ_INST_1_abc.region.example.com:80`, else none
    */
   namespace: custom<string | undefined, string>(undefined, (key, given) => {
-    if (typeof given !== 'string' || !/^[a-zA-Z0-9_-]+$/.test(given)) {
-      throw new ConfigError(`option ${key} must be made of letters, digits, _ and -, not ${quoted(given)}`)
-    }
+    if (!isNamespace(given)) throw new ConfigError(`option ${key} ${NAMESPACE_RULE}, not ${quoted(given)}`)
     return given
   }),
   /**

@@ -9,6 +9,7 @@ import {
   doctorHint,
   toError
 } from '../errors.js'
+import { asArgument } from '../format.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
@@ -199,7 +200,7 @@ function readRoute(topic: string, address: string, body: Buffer): TopicRouteData
   } catch (error) {
     throw new ProtocolError(
       `name server ${address} returned no usable route for topic ${topic}: ${toError(error).message}; check that it is a name ` +
-        `server, and what brokers have registered for the topic (mqadmin topicRoute -n ${address} -t ${topic})`,
+        `server, and what brokers have registered for the topic (mqadmin topicRoute -n ${address} -t ${asArgument(topic)})`,
       { cause: error }
     )
   }

@@ -13,6 +13,14 @@ const SEPARATOR = '%'
 const PREFIXES = [RETRY_PREFIX, DEAD_LETTER_PREFIX]
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_'
 
+/** What {@link isNamespace} requires, for error messages. */
+export const NAMESPACE_RULE = 'must be made of letters, digits, _, - and |'
+
+/** A namespace has the characters of a topic, except for the separator. Tencent's are `<cluster id>|<name>`. */
+export function isNamespace(given: unknown): given is string {
+  return typeof given === 'string' && /^[\w|-]+$/.test(given)
+}
+
 /**
  * The name on the wire. System topics and groups have no namespace. An existing namespace is not added twice, and in a
  * retry or dead-letter topic it follows the prefix (`#wrapNamespace`).

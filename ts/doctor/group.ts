@@ -8,7 +8,7 @@ import type { ConsumeStatus } from '../client/consumer-info.js'
 import { BrokerError, NotSupportedError, toError } from '../errors.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { addressOf } from '../admin/broker-address.js'
-import { counted } from '../format.js'
+import { asArgument, counted } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import type { Deliveries, Progress } from './progress.js'
@@ -174,7 +174,7 @@ function disabledFindings(group: string, where: readonly string[]): Finding[] {
   return [
     fault(
       `group ${group} is disabled on ${where.join(', ')} (consumeEnable=false)`,
-      `rocketmq-native groups update ${group} --enabled`
+      `rocketmq-native groups update ${asArgument(group)} --enabled`
     )
   ]
 }

@@ -3,7 +3,7 @@ import { failureText } from '../admin/failure-reasons.js'
 import { blockingLimit, expiredOf, oldestWaitingOffset } from '../admin/lag-figures.js'
 import type { GroupLag, QueueLag } from '../admin/lag.js'
 import type { AdminCallOptions } from '../admin/requests.js'
-import { counted, grouped, span } from '../format.js'
+import { asArgument, counted, grouped, span } from '../format.js'
 import { toError } from '../errors.js'
 import type { MessageFailure } from '../message/failure.js'
 import { RETRY_PREFIX } from '../message/topics.js'
@@ -129,7 +129,7 @@ export function lossFindings(group: string, before: Progress | undefined, after:
     findings.push(
       warning(
         `group ${group} has ${counted(deadLetters, 'dead letter')}${added > 0 ? `, ${grouped(added)} of them new` : ''}${lastError(after.letterFailure)}`,
-        `rocketmq-native dlq -g ${group} lists them by reason; after the fix, dlq replay -g ${group} ${isLite(after) ? 'sends them to their lite topics again' : '--only-group redelivers them'}`
+        `rocketmq-native dlq -g ${asArgument(group)} lists them by reason; after the fix, dlq replay -g ${asArgument(group)} ${isLite(after) ? 'sends them to their lite topics again' : '--only-group redelivers them'}`
       )
     )
   }
@@ -163,14 +163,14 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
     return [
       warning(
         `${waiting}, the oldest for more than ${span(STUCK_MS)}`,
-        `check that its consumers run; rocketmq-native lite ls -t ${old.queue.topic} -g ${group} --by-lag lists the lite topics that are behind`
+        `check that its consumers run; rocketmq-native lite ls -t ${asArgument(old.queue.topic)} -g ${asArgument(group)} --by-lag lists the lite topics that are behind`
       )
     ]
   }
   // More members would not help then.
   const limit = blockingLimit(after.reported)
   const cause = limit === undefined ? '' : `; it is at its limit of ${limit}`
-  const raise = `rocketmq-native groups update ${group} --${after.reported.limits?.reached === 'rateLimit' ? 'rate-limit' : 'max-in-flight'} raises the limit`
+  const raise = `rocketmq-native groups update ${asArgument(group)} --${after.reported.limits?.reached === 'rateLimit' ? 'rate-limit' : 'max-in-flight'} raises the limit`
   const offsets = new Map(before.queues.map(each => [each.queue.key, oldestWaitingOffset(each, after.reported)]))
   const standing = after.queues.filter(each =>
     oldestWaitingOffset(each, after.reported)?.eq(offsets.get(each.queue.key) ?? -1)

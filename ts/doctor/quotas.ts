@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
 import type { QuotaUsage } from '../admin/quota-settings.js'
-import { quotaAmount, quotaSubject } from '../format.js'
+import { asArgument, quotaAmount, quotaSubject } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 
@@ -18,7 +18,8 @@ function findingsOf(usage: QuotaUsage): Finding[] {
   const { subject, quota, brokerName, used, limit, dropped, isSlowing, isRefusing, isDropping } = usage
   const who = quotaSubject(subject)
   const figures = `${quota} on broker ${brokerName}: ${quotaAmount(quota, used)} of ${quotaAmount(quota, limit)}`
-  const raise = `raise it with rocketmq-native quotas set --${who}`
+  const flag = 'topic' in subject ? `topic ${asArgument(subject.topic)}` : who
+  const raise = `raise it with rocketmq-native quotas set --${flag}`
   if (quota === 'maxBytes' && isRefusing) {
     const remedy = `purge it (with --include-waiting if delayed messages fill it), shorten its retention, or ${raise}`
     return [fault(`${who} is full and refuses sends, with dropOldest only delayed ones (${figures})`, remedy)]

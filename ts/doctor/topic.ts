@@ -5,7 +5,7 @@ import { suggestion } from '../options.js'
 import { whyNoQueue } from '../route/no-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
 import { PermName, publishQueues, subscribeQueues } from '../route/topic-route-data.js'
-import { counted, exactSpan } from '../format.js'
+import { asArgument, counted, exactSpan } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
@@ -21,7 +21,9 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
     findings.push(fault(`topic ${topic} has no writable queues`, whyNoQueue(topic, route, DEFAULT_TOPIC)))
   }
   if (readable.length === 0) {
-    findings.push(fault(`topic ${topic} has no readable queues`, `rocketmq-native topics update ${topic} --perm rw`))
+    findings.push(
+      fault(`topic ${topic} has no readable queues`, `rocketmq-native topics update ${asArgument(topic)} --perm rw`)
+    )
   }
   const halfOpen = route.queueDatas
     .filter(({ perm }) => (perm & PermName.WRITE) === 0)
@@ -30,7 +32,7 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
     findings.push(
       warning(
         `topic ${topic} is not writable on ${halfOpen.join(', ')}`,
-        `rocketmq-native topics update ${topic} --perm rw, unless this is intended`
+        `rocketmq-native topics update ${asArgument(topic)} --perm rw, unless this is intended`
       )
     )
   }
@@ -43,7 +45,7 @@ export async function examineTopic(admin: Admin, topic: string): Promise<Finding
     findings.push(
       fault(
         `queues of topic ${topic} are written to and never read (${where.join('; ')})`,
-        `rocketmq-native topics update ${topic} --read-queues ${Math.max(...unread.map(({ writeQueueNums }) => writeQueueNums))}`
+        `rocketmq-native topics update ${asArgument(topic)} --read-queues ${Math.max(...unread.map(({ writeQueueNums }) => writeQueueNums))}`
       )
     )
   }
@@ -61,7 +63,7 @@ export async function retentionFindings(admin: Admin, topic: string): Promise<Fi
   return [
     warning(
       `the retention of topic ${topic} differs between brokers (${each.join('; ')})`,
-      `rocketmq-native topics update ${topic} --retention <duration>, unless this is intended`
+      `rocketmq-native topics update ${asArgument(topic)} --retention <duration>, unless this is intended`
     )
   ]
 }
@@ -83,6 +85,6 @@ async function unknown(admin: Admin, topic: string): Promise<Finding> {
     routeOf(admin, DEFAULT_TOPIC)
   ])
   const what = `topic ${topic} does not exist${topics.length === 0 ? '' : suggestion(topic, topics)}`
-  const create = `rocketmq-native topics create ${topic}`
+  const create = `rocketmq-native topics create ${asArgument(topic)}`
   return template === undefined ? fault(what, create) : warning(what, `the first message creates it, or ${create}`)
 }

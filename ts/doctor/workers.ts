@@ -2,7 +2,7 @@
 import type { GroupLimits } from '../admin/group-limit-settings.js'
 import { limitsText } from '../client/group-limits.js'
 import { LONGEST_CALL_PROPERTY, SLOW_CALLS_PROPERTY } from '../client/consumer-info.js'
-import { counted, span } from '../format.js'
+import { asArgument, counted, span } from '../format.js'
 import { RETRY_PREFIX } from '../message/topics.js'
 import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
@@ -26,7 +26,7 @@ export function unlimitedBrokers(
     return [
       warning(
         `group ${group} has a limit of ${limitsText(limited, name)} on ${limited.brokerName}, but not on ${lacking.join(', ')}`,
-        `rocketmq-native groups update ${group} ${flag} ${limited[name]}`
+        `rocketmq-native groups update ${asArgument(group)} ${flag} ${limited[name]}`
       )
     ]
   })

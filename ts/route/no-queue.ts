@@ -1,4 +1,5 @@
 import { ClientErrorCode, RouteError, doctorHint } from '../errors.js'
+import { asArgument } from '../format.js'
 import { MASTER_ID, PermName } from './topic-route-data.js'
 import type { QueueData, TopicRouteData } from './topic-route-data.js'
 
@@ -35,7 +36,7 @@ export function whyNoQueue(topic: string, route: TopicRouteData | undefined, cre
   if (route === undefined) {
     return (
       `it does not exist, and no broker creates topics automatically (there is no route of ${createTopicKey}); create it ` +
-      `(mqadmin updateTopic -c <cluster> -t ${topic}), set autoCreateTopicEnable=true on a broker, or start the brokers if ` +
+      `(mqadmin updateTopic -c <cluster> -t ${asArgument(topic)}), set autoCreateTopicEnable=true on a broker, or start the brokers if ` +
       'none is registered with the name server'
     )
   }

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { GroupLag, QueueLag } from '../../admin/lag.js'
 import { blockingLimit, expiredOf, isUnknownGroup, oldestAgeOf } from '../../admin/lag-figures.js'
-import { counted, grouped, span } from '../../format.js'
+import { asArgument, counted, grouped, span } from '../../format.js'
 import { toError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { table, tableOr } from '../table.js'
@@ -208,7 +208,7 @@ export function lagLines(report: GroupReport, width: number): string[] {
     }),
     '',
     `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages/s`,
-    ...(parent === undefined ? [] : [`summed over its lite topics, which "lite ls -t ${parent}" lists`]),
+    ...(parent === undefined ? [] : [`summed over its lite topics, which "lite ls -t ${asArgument(parent)}" lists`]),
     ...(limit === undefined ? [] : [limitNote(limit)]),
     ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
     ...(expired > 0 ? [expiredNote(expired)] : []),

@@ -48,8 +48,8 @@ export function offsetsCommand(): Command {
   )
   offsets.addCommand(
     changeCommand('clone', "copy a group's offsets in a topic to another group")
-      .argument('<from>', 'source group')
-      .argument('<to>', 'target group')
+      .argument('<from-group>', 'source group')
+      .argument('<to-group>', 'target group')
       .requiredOption('-t, --topic <topic>', 'topic')
       .addOption(yesOption())
       .action(clone)

@@ -1,5 +1,6 @@
 import { abortable } from '../../client/abortable.js'
 import { InvalidArgumentError } from '../../errors.js'
+import { asArgument } from '../../format.js'
 import { MAX_PRIORITY, adviceFor } from '../../message/job-fields.js'
 import type { Message } from '../../message/message.js'
 import { jobFieldsOf, liteTopicOf, priorityOf, withoutPriorityField } from '../../message/message.js'
@@ -127,7 +128,7 @@ export class JobFields {
     const cause =
       kind === 'ordinary'
         ? `topic ${name} is not a priority topic: set its attribute message.type to PRIORITY ` +
-          `(rocketmq-native topics update ${name} --type PRIORITY), which needs RocketMQ 5.4 or this package's broker`
+          `(rocketmq-native topics update ${asArgument(name)} --type PRIORITY), which needs RocketMQ 5.4 or this package's broker`
         : `the type of topic ${name} cannot be read: grant this user Get on it, or, as behind a proxy, assign message.priority of a Message`
     this.#report(topic, 'priority', `priority is ignored, because ${cause}`)
     return false
