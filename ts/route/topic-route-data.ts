@@ -268,6 +268,15 @@ export function subscribeQueues(topic: string, route: TopicRouteData): MessageQu
   )
 }
 
+/** All queues that may hold messages, including those that consumers cannot read now. */
+export function storedQueues(topic: string, route: TopicRouteData): MessageQueue[] {
+  if (route.logicalQueues !== undefined) return listQueues(topic, logicalCounts(route.logicalQueues))
+  return listQueues(
+    topic,
+    route.queueDatas.map(data => [data.brokerName, Math.max(data.readQueueNums, data.writeQueueNums)])
+  )
+}
+
 /** A topic's queue count on one broker; negative means none. */
 type QueueCount = readonly [brokerName: string, count: number]
 

@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import { Admin, MessageQueue, NotSupportedError } from '../../../ts/index.js'
 import { itManagesAccess } from '../../integration/helpers/access-commands.js'
 import { Cli, cli } from '../../integration/helpers/cli.js'
-import { TestConsumer, sendTexts, startProducer } from '../../integration/helpers/clients.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../integration/helpers/clients.js'
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
 import { PEER_JVM_FLAGS, proxyClassPath } from '../helpers/java-peer.js'
 import { OwnedProcess, TemporaryDirectory } from '../helpers/owned.js'
@@ -160,6 +160,36 @@ describe('an Apache 5.5 cluster', () => {
       await using doctor = cli('doctor', '-n', proxied.nameServerAddress, '-t', topic, '-g', 'consumers')
       assert.equal(await doctor.exited(), 0, doctor.stdout)
       assert.match(doctor.stdout, /is a proxy[^]*topic ProxyTimer has 1 queue[^]*group consumers has 1 member/)
+    })
+
+    it('imports and exports a topic of a namespace, also by time', async () => {
+      const topic = 'cloud-1|shop%ProxyExport'
+      await admin.topics.create(topic, {
+        readQueueNums: 2,
+        writeQueueNums: 2,
+        attributes: { 'message.type': 'NORMAL' }
+      })
+      await until('it has a route', () => admin.topics.route(topic))
+      const env = {
+        NAMESRV_ADDR: proxied.nameServerAddress,
+        ROCKETMQ_NAMESPACE: 'cloud-1|shop',
+        ROCKETMQ_NAMESPACE_V2: 'rmq-instance'
+      }
+      const messages = async (words: string[], bodies: string[] = []): Promise<string[]> => {
+        await using command = new Cli(['messages', ...words, '-t', 'ProxyExport'], env)
+        command.stdin.end(bodies.map(body => `${JSON.stringify({ body, keys: body })}\n`).join(''))
+        assert.equal(await command.exited(), 0, command.stderr)
+        const lines = command.lines.map(line => JSON.parse(line) as { body: string; properties: { KEYS: string } })
+        for (const { body, properties } of lines) assert.equal(properties.KEYS, body)
+        return lines.map(({ body }) => body).toSorted()
+      }
+      const [early, late] = [numbered('early', 100), numbered('late', 10)]
+      await messages(['import'], early)
+      const between = String(Date.now())
+      await messages(['import'], late)
+      assert.deepEqual(await messages(['export']), [...early, ...late])
+      assert.deepEqual(await messages(['export', '--begin', between]), late)
+      assert.deepEqual(await messages(['export', '--end', between]), early)
     })
 
     it('has no administration, and says so', async () => {

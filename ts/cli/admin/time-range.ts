@@ -1,6 +1,9 @@
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { MessageQueue } from '../../message/message-queue.js'
+import type { QueueStats } from '../../admin/topics.js'
+import { NotSupportedError } from '../../errors.js'
+import { type MessageQueue, compareMessageQueues } from '../../message/message-queue.js'
+import { storedQueues } from '../../route/topic-route-data.js'
 import { time } from '../arguments.js'
 
 /** The flags that {@link withTimeRange} adds, in milliseconds since the epoch. */
@@ -26,7 +29,7 @@ export async function offsetRanges(
   topic: string,
   { begin, end }: TimeRange
 ): Promise<{ queue: MessageQueue; from: number; to: number }[]> {
-  const { queues } = await admin.topics.stats(topic)
+  const queues = await queueBounds(admin, topic)
   return Promise.all(
     queues.map(async ({ queue, minOffset, maxOffset }) => {
       const [from, to] = await Promise.all([
@@ -36,4 +39,21 @@ export async function offsetRanges(
       return { queue, from: from.toNumber(), to: Math.max(from.toNumber(), to.toNumber()) }
     })
   )
+}
+
+async function queueBounds(admin: Admin, topic: string): Promise<readonly Omit<QueueStats, 'lastUpdateTimestamp'>[]> {
+  try {
+    return (await admin.topics.stats(topic)).queues
+  } catch (error) {
+    if (!(error instanceof NotSupportedError)) throw error
+  }
+  // Apache's proxy serves no administration, but it does serve the requests of a consumer.
+  const queues = storedQueues(topic, await admin.topics.route(topic)).sort(compareMessageQueues)
+  const bounds = []
+  // One queue at a time, because the proxy refuses requests that wait too long for one of its threads.
+  for (const queue of queues) {
+    const [minOffset, maxOffset] = await Promise.all([admin.offsets.min(queue), admin.offsets.max(queue)])
+    bounds.push({ queue, minOffset, maxOffset })
+  }
+  return bounds
 }
