@@ -29,6 +29,8 @@ export declare class NativeBackedUpTopic {
 export declare class NativeBroker {
   /** `host:port` it listens on. */
   get address(): string
+  /** The address for clients in another network, `host:port`. */
+  get outsideAddress(): string | null
   /** The address advertised to clients, `host:port`. */
   get advertisedAddress(): string
   /** `host:port` where Prometheus finds its metrics, if they are served. */
@@ -155,6 +157,8 @@ export declare class NativeMessageStore {
 export declare class NativeNameServer {
   /** `host:port` it listens on. */
   get address(): string
+  /** The port whose routes have the brokers' outside addresses. */
+  get outsidePort(): number | null
   /** Settings without effect, and what is left unprotected. */
   get warnings(): Array<string>
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
@@ -255,6 +259,10 @@ export interface NativeBrokerConf {
   commitLogDir: string
   /** The ports that it listens on or advertises, by their keys; without those that are not set or 0, and that of the metrics. */
   ports: Record<string, number>
+  /** The host in `outsideAddress`, without brackets. */
+  outsideHost?: string
+  /** The port in `outsideAddress`. */
+  outsidePort?: number
 }
 
 /** A certificate and its private key, in PEM. */
@@ -535,7 +543,7 @@ export declare function startLogging(level: string, onLine: (arg: string) => voi
  * Starts a name server. It has no messages, so it ignores `clock`. What administrators give it to keep lies in `data_dir`.
  * `conf` has its security settings, or with `is_embedded` all settings of the broker in this process.
  */
-export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null): Promise<NativeNameServer>
+export declare function startNameServer(host: string, port: number, dataDir: string | undefined | null, onEvent: (arg: string) => void, clock?: NativeClock | undefined | null, conf?: string | undefined | null, isEmbedded?: boolean | undefined | null, controller?: NativeControllerOptions | undefined | null, outsidePort?: number | undefined | null): Promise<NativeNameServer>
 
 /** Makes the store of a stopped standby that of a single broker, and returns the store time of its last record. */
 export declare function takeOverStore(store: NativeStorePaths, controllers: Array<string>): Promise<number>

@@ -6,6 +6,7 @@ import { inspect } from 'node:util'
 import { DEFAULT_DATA_DIR, locateStore } from '../data-directory/locate.js'
 import { createSelfSigned, readBrokerConf } from '../native.js'
 import { renameFile } from '../rename.js'
+import { brokerConf } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { ServerCredentials } from '../server/security-options.js'
 import { type VariablesScript, variablesScripts } from './shell.js'
@@ -40,11 +41,15 @@ export class SecureSetup {
    * forgetting it must not open the broker.
    */
   static async open(options: ServerOptions, isRequested: boolean): Promise<SecureSetup | undefined> {
-    const conf = readBrokerConf(options.configText ?? '')
+    const conf = readBrokerConf((options.configText ?? '') + brokerConf({ outsideAddress: options.outsideAddress }))
     const directory = resolve(locateStore(options, DEFAULT_DATA_DIR).root, 'security')
     const isNew = !['credentials.json', 'client.env'].some(name => existsSync(join(directory, name)))
     if (isNew && !isRequested) return undefined
-    if (isNew) await create(directory, options.advertise)
+    if (isNew)
+      await create(
+        directory,
+        [options.advertise, conf.outsideHost].filter(host => host !== undefined)
+      )
     const { cert, key, configFile } = options.tls ?? {}
     const hasOwnCertificate = conf.hasTlsFiles || (cert ?? key ?? configFile) !== undefined
     return new SecureSetup(directory, await readSecrets(join(directory, 'credentials.json')), isNew, hasOwnCertificate)
@@ -103,16 +108,14 @@ export class SecureSetup {
 }
 
 /** The directory appears with all of its files or not at all. */
-async function create(directory: string, advertise: string | undefined): Promise<void> {
+async function create(directory: string, hosts: readonly string[]): Promise<void> {
   // A user that exists keeps its password, such as one that was restored from a backup.
   const usersFile = join(directory, '..', 'config', 'users.json')
   const users = existsSync(usersFile) ? await readFile(usersFile, 'utf8') : ''
   let name = 'admin'
   for (let number = 2; users.includes(`"${name}"`); number++) name = `admin${number}`
   const secrets: Secrets = { admin: randomCredentials(name), nameServer: randomCredentials('broker') }
-  const { certificate, key } = createSelfSigned([
-    ...new Set([SERVER_NAME, '127.0.0.1', '::1', advertise ?? SERVER_NAME])
-  ])
+  const { certificate, key } = createSelfSigned([...new Set([SERVER_NAME, '127.0.0.1', '::1', ...hosts])])
   await mkdir(dirname(directory), { recursive: true })
   const temporary = await mkdtemp(`${directory}-`)
   await writePrivate(join(temporary, 'server.pem'), certificate)

@@ -31,6 +31,8 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly metricsPort?: number
   readonly host?: string
   readonly advertise?: string
+  readonly outsideAddress?: string
+  readonly outsideNameServerPort?: number
   readonly data?: string
   readonly nameServer?: readonly string[]
   readonly peers?: readonly string[]
@@ -80,6 +82,8 @@ export function brokerCommand(): Command {
     .option('--metrics-port <port>', 'port for Prometheus metrics, at /metrics', port)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all (default: 127.0.0.1, but all with --peers)')
     .option('--advertise <host>', 'host name or address that clients connect to')
+    .option('--outside-address <host[:port]>', 'where clients in another network reach the broker')
+    .option('--outside-name-server-port <port>', 'name server port for those clients (default: off)', port)
     .option('--data <dir>', 'data directory (default: ./rocketmq-data)')
     .option('-n, --name-server <list>', 'use these name servers (host:port;...) instead of starting one', addresses)
     .addOption(
@@ -129,6 +133,8 @@ async function run(options: Options): Promise<void> {
     metricsPort: options.metricsPort,
     dataDir: options.data,
     advertise: options.advertise,
+    outsideAddress: options.outsideAddress,
+    outsideNameServerPort: options.outsideNameServerPort,
     nameServers: options.nameServer,
     peers: options.peers,
     join: options.join,
@@ -226,6 +232,7 @@ function printBanner(
   for (const { brokerName, address } of server.brokers) {
     print(`  broker        ${address}${server.brokers.length > 1 ? ` (${brokerName})` : ''}`)
   }
+  printOutside(server)
   if (server.grpcAddress !== undefined) print(`  gRPC          ${server.grpcAddress}`)
   if (server.metricsAddress !== undefined) print(`  metrics       http://${server.metricsAddress}/metrics`)
   print(`  data          ${resolve(server.dataDir)}`)
@@ -238,6 +245,14 @@ function printBanner(
   else print(`  try           npx rocketmq-native send -n ${quotedAddress(nameServer)} -t TopicTest hello`)
   print()
   print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
+}
+
+function printOutside({ brokers, outsideNameServerPort }: Server): void {
+  if (outsideNameServerPort !== undefined) print(`  outside       name server on port ${outsideNameServerPort}`)
+  for (const { brokerName, outsideAddress } of brokers) {
+    if (outsideAddress === undefined) continue
+    print(`  outside       broker at ${outsideAddress}${brokers.length > 1 ? ` (${brokerName})` : ''}`)
+  }
 }
 
 /** Our name server as others reach it. */

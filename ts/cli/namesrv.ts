@@ -8,6 +8,7 @@ import { VERSION } from './version.js'
 
 interface Options extends TlsFlags, LogFlags {
   readonly port: number
+  readonly outsidePort?: number
   readonly host: string
   readonly peers?: readonly string[]
   readonly advertise?: string
@@ -27,6 +28,7 @@ export function namesrvCommand(): Command {
     .summary('start a standalone name server')
     .description('Starts a standalone name server, for brokers in other processes.')
     .option('--port <port>', 'port to listen on, 0 for any free one', port, 9876)
+    .option('--outside-port <port>', "second port, whose routes have the brokers' --outside-address", port)
     .option('--host <ip>', 'IP address to listen on, 0.0.0.0 for all', '127.0.0.1')
     .option('--data <dir>', 'directory for changed settings and key-value configuration (default: none)')
     .option(
@@ -51,6 +53,7 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
   const nameServer = await NameServer.start({
     host,
     port: listenPort,
+    outsidePort: flags.outsidePort,
     dataDir: data,
     peers: flags.peers,
     advertise: flags.advertise,
@@ -63,6 +66,7 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
   print(`rocketmq-native ${VERSION}`)
   print()
   print(`  name server   ${nameServer.address}`)
+  if (nameServer.outsidePort !== undefined) print(`  outside       name server on port ${nameServer.outsidePort}`)
   print()
   print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
   await Promise.race([untilStopped(stop), nameServer.panicked])

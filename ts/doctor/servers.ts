@@ -9,6 +9,7 @@ import { isError } from '../realm.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { isLoopback } from './loopback.js'
+import { outsideAddresses } from './outside.js'
 import { backupOf, certificateOf, mixedVersions, unequalSettings, versionOf } from './upkeep.js'
 
 /** Delayed messages follow the broker's clock, which is known only to the second. */
@@ -117,6 +118,7 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
     ...findings,
     ...examined.flatMap(judge),
     ...mixedVersions(responding),
+    ...outsideAddresses(responding),
     ...unequalSettings(configured),
     ...backups
   ]

@@ -34,11 +34,8 @@ export class NameServer {
   /** `brokers` is the number of brokers in this process. If there are any, `configText` is the first broker's. @internal */
   static async startWith(options: NameServerOptions, brokers: number): Promise<NameServer> {
     const isEmbedded = brokers > 0
-    const { tls, credentials, configText, host, port, dataDir, peers, advertise, onEvent, clock } = readOptions(
-      'NameServer',
-      NAME_SERVER_OPTIONS,
-      options
-    )
+    const own = readOptions('NameServer', NAME_SERVER_OPTIONS, options)
+    const { tls, credentials, configText, host, port, dataDir, peers, advertise, onEvent, clock } = own
     const conf = configText + brokerConf({ ...tls, namesrvCredentials: credentials })
     let controller
     if (peers.length > 0) {
@@ -57,7 +54,8 @@ export class NameServer {
           clock?.native,
           conf,
           isEmbedded,
-          controller
+          controller,
+          own.outsidePort
         ),
         onEvent
       )
@@ -79,6 +77,11 @@ export class NameServer {
   /** `host:port` of the name server, with the actual port if 0 was requested. */
   get address(): string {
     return this.#native.address
+  }
+
+  /** The port for clients in another network; `undefined` without the option `outsidePort`. */
+  get outsidePort(): number | undefined {
+    return this.#native.outsidePort ?? undefined
   }
 
   /** Sends pending responses and closes all connections. Resolves with the number of connections closed. Idempotent. */

@@ -12,6 +12,8 @@ export interface ServerBroker {
   readonly address: string
   /** `host:port` of its gRPC port; `undefined` without `grpcPort`. */
   readonly grpcAddress: string | undefined
+  /** Its `host:port` for clients in another network; absent without `outsideAddress`. */
+  readonly outsideAddress?: string
   /** The directory of its store. */
   readonly dataDir: string
 }
@@ -61,7 +63,9 @@ export class NodeBrokers {
             }))
         stopBeforeRemoval(dataDir, broker.native)
         node.#brokers.push(broker)
-        node.described.push({ brokerName, address: broker.address, grpcAddress: broker.grpcAddress, dataDir })
+        const { address, grpcAddress } = broker
+        const { outsideAddress } = broker.native
+        node.described.push({ brokerName, address, grpcAddress, dataDir, ...(outsideAddress && { outsideAddress }) })
       }
     } catch (error) {
       // Report the first error. A store that fails to flush now recovers from its log at the next start.

@@ -4,6 +4,7 @@ import { MAX_REPLICA_GROUPS } from '../data-directory/groups.js'
 import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
 import { type OptionsInput, bool, custom, int, optionalFunction, optionalInt } from '../options.js'
+import { outsideAddress } from './outside.js'
 import { peers } from './peers.js'
 import { auth, credentials, tls } from './security-options.js'
 import { serverError } from './server-error.js'
@@ -103,6 +104,11 @@ export const NAME_SERVER_OPTIONS = {
   /** The port to listen on; 0 picks a free port. @default 9876 */
   port: int(9_876, 0, MAX_PORT),
   /**
+   * A second port, for clients in another network; 0 picks a free port. Its routes have the brokers' `outsideAddress`.
+   * @default none
+   */
+  outsidePort: optionalInt(0, MAX_PORT),
+  /**
    * All name servers, as `host` or `host:port`, in the same order on each. Together they run a controller that elects
    * masters. It needs `dataDir`, and a new cluster forms once all name servers run.
    * @default none: no controller
@@ -159,6 +165,17 @@ export const SERVER_OPTIONS = {
   metricsPort: optionalInt(0, MAX_PORT),
   /** The host name or IP address that clients connect to, if it differs from `host`. @default `host` */
   advertise: custom<string | undefined, string>(undefined, hostName),
+  /**
+   * The `host` or `host:port` at which clients in another network reach the broker. The port defaults to the one that
+   * it listens on, and is 10 higher for each further replica group.
+   * @default none
+   */
+  outsideAddress: custom<string | undefined, string>(undefined, outsideAddress),
+  /**
+   * A second port of the name server, for those clients; 0 picks a free port. Its routes have the outside addresses.
+   * @default none
+   */
+  outsideNameServerPort: optionalInt(0, MAX_PORT),
   /**
    * The nodes of a cluster with automatic failover, as `host` or `host:port` of their name servers. List at least
    * three, in the same order on every node. This node's own entry sets `nameServerPort`, and the defaults of

@@ -3,6 +3,7 @@ import { OWN_LOG } from '../data-directory/files.js'
 import { groupDirectory, letterOf, restoredGroupCount, storedGroups } from '../data-directory/groups.js'
 import { ConfigError } from '../errors.js'
 import type { NativeBrokerConf } from '../native.js'
+import { shiftedOutsideAddress } from './outside.js'
 
 /** The distance between the ports of one group and those of the next. */
 export const PORT_STRIDE = 10
@@ -38,6 +39,7 @@ export function planGroups(first: NativeBrokerConf, wanted: number): GroupPlan[]
     const isDefaultLog = log === resolve(first.storePathRootDir, OWN_LOG)
     const config = {
       ...Object.fromEntries(Object.entries(first.ports).map(([key, port]) => [key, port + index * PORT_STRIDE])),
+      ...shiftedOutsideAddress(first, index * PORT_STRIDE),
       brokerName,
       storePathRootDir: dataDir,
       storePathCommitLog: isDefaultLog ? join(dataDir, OWN_LOG) : `${log}-${letterOf(index)}`
@@ -55,8 +57,8 @@ function checkNoneIsLeftOut({ storePathRootDir }: NativeBrokerConf, count: numbe
   )
 }
 
-function checkPorts({ ports }: NativeBrokerConf, count: number): void {
-  for (const [key, port] of Object.entries(ports)) {
+function checkPorts({ ports, outsidePort = 0 }: NativeBrokerConf, count: number): void {
+  for (const [key, port] of Object.entries({ ...ports, 'the outside port': outsidePort })) {
     if (port + (count - 1) * PORT_STRIDE <= MAX_PORT) continue
     throw new ConfigError(
       `${key} ${port} is too high for ${count} replica groups, whose ports are ${PORT_STRIDE} apart: choose a lower one`

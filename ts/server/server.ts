@@ -10,6 +10,7 @@ import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { NodeBrokers, type ServerBroker } from './node-brokers.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
+import { checkOutsidePort } from './outside.js'
 import { planGroups } from './replica-groups.js'
 import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
@@ -28,6 +29,8 @@ import { makeTemporaryDirectory, removeTemporaryDirectory, stopBeforeRemoval } f
 export class Server {
   /** `host:port` of the name servers, separated by `;`. It is the `namesrvAddr` of clients. */
   readonly nameServerAddress: string
+  /** The name server's port for clients in another network; `undefined` without the option of that name. */
+  readonly outsideNameServerPort?: number | undefined
   /** `host:port` of the broker; with `replicaGroups`, of the first group's broker. */
   readonly brokerAddress: string
   /** Its broker, or its replica of each of the `replicaGroups`. */
@@ -61,6 +64,7 @@ export class Server {
     this.brokers = brokers.described
     this.#nameServer = nameServer
     this.nameServerAddress = nameServerAddress
+    this.outsideNameServerPort = nameServer?.outsidePort
     this.brokerAddress = broker.address
     this.grpcAddress = broker.grpcAddress
     this.metricsAddress = broker.metricsAddress
@@ -90,6 +94,8 @@ export class Server {
     const conf = read(nodeText)
     const { bindAddress, storePathRootDir, namesrvAddrs } = conf
     const plans = planGroups(conf, options.replicaGroups)
+    const hasNameServer = namesrvAddrs.length === 0 || peers.length > 0
+    checkOutsidePort(options.outsideNameServerPort, conf, hasNameServer)
     // The name server must not run for a broker that will be refused.
     checkStart(store, configText, allowUnsecured)
     const temporary = storePathRootDir === temporaryDir
@@ -97,12 +103,13 @@ export class Server {
     try {
       if (temporary) await makeTemporaryDirectory(temporaryDir)
       await checkStandby(storePathRootDir, options.standby, namesrvAddrs)
-      if (namesrvAddrs.length === 0 || peers.length > 0) {
+      if (hasNameServer) {
         nameServer = await NameServer.startWith(
           {
             configText: nodeText,
             host: bindAddress,
             port: nameServerPort,
+            outsidePort: options.outsideNameServerPort,
             peers,
             advertise,
             dataDir: join(storePathRootDir, 'namesrv'),
@@ -183,6 +190,7 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, store: LocatedSto
     listenPort: port,
     grpcPort,
     brokerIP1: advertise,
+    outsideAddress: options.outsideAddress,
     metricsExporterType: metricsPort === undefined ? undefined : 'PROM',
     metricsPromExporterPort: metricsPort,
     namesrvAddr: nameServers.length === 0 ? undefined : nameServers.join(';'),

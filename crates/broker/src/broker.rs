@@ -270,6 +270,11 @@ impl Broker {
         self.grpc.as_ref().map(|grpc| grpc.address)
     }
 
+    /// The `host:port` for clients in another network, if it has the setting `outsideAddress`.
+    pub fn outside_addr(&self) -> Option<String> {
+        self.runtime.core().advertised().outside_address.clone()
+    }
+
     /// The `host:port` advertised to clients.
     pub fn advertised_addr(&self) -> String {
         self.runtime.core().advertised().address()

@@ -11,6 +11,7 @@ mod awaited;
 mod gate;
 mod kept;
 mod limits;
+mod outside;
 mod processor;
 mod register;
 mod route;
@@ -32,6 +33,7 @@ use tokio::sync::watch;
 
 use gate::Gate;
 use kept::Kept;
+use outside::OutsideService;
 use processor::NameServerService;
 
 /// Settings of a name server (`common/namesrv/NamesrvConfig.java`).
@@ -39,6 +41,9 @@ use processor::NameServerService;
 pub struct NameServerConfig {
     /// Where to listen; port 0 takes any free one. Default 127.0.0.1:9876.
     pub listen: SocketAddr,
+    /// A second port on that IP address, whose responses name brokers by their outside addresses; 0 takes any free one.
+    /// It serves neither brokers nor controllers. Default: none.
+    pub outside_port: Option<u16>,
     /// `scanNotActiveBrokerInterval`, default 5 s.
     pub scan_not_active_broker_interval: Duration,
     /// `enableAllTopicList`: whether 206 is served, default true.
@@ -85,6 +90,7 @@ impl Default for NameServerConfig {
     fn default() -> Self {
         Self {
             listen: SocketAddr::from(([127, 0, 0, 1], 9876)),
+            outside_port: None,
             scan_not_active_broker_interval: Duration::from_secs(5),
             enable_all_topic_list: true,
             enable_topic_list: true,
@@ -133,6 +139,7 @@ pub enum NameServerError {
 /// A running name server. Dropping it stops accepting; [`NameServer::shutdown`] stops it gracefully.
 pub struct NameServer {
     server: Server,
+    outside: Option<Server>,
     service: Arc<NameServerService>,
     warnings: Vec<String>,
     clock: Arc<dyn Clock>,
@@ -180,6 +187,7 @@ impl NameServer {
             controller.set_store(None);
         }
         let service = NameServerService::new(config, kept, gate, controller, Arc::clone(&clock));
+        let outside = bind_outside(&service, &admission, loops)?;
         let server =
             Server::bind_with(address, options, Some(admission), Arc::clone(&service), loops, Arc::clone(&clock))
                 .map_err(|source| NameServerError::Bind { address, source })?;
@@ -195,7 +203,7 @@ impl NameServer {
                 injection_point("broker scan");
             }
         });
-        Ok(NameServer { server, service, warnings, clock, stop })
+        Ok(NameServer { server, outside, service, warnings, clock, stop })
     }
 
     /// What its security settings leave unprotected.
@@ -221,12 +229,35 @@ impl NameServer {
         self.server.local_addr()
     }
 
+    /// Where its outside port listens, if it has one.
+    pub fn outside_addr(&self) -> Option<SocketAddr> {
+        self.outside.as_ref().map(Server::local_addr)
+    }
+
     /// Stops accepting, lets replies go out for up to a second, closes all connections. Returns their number.
     pub async fn shutdown(&self) -> usize {
         let _ = self.stop.send(true);
         if let Some(controller) = &self.service.controller {
             controller.stop();
         }
-        self.server.shutdown(Duration::from_secs(1), &self.clock).await
+        let grace = Duration::from_secs(1);
+        let Some(outside) = &self.outside else { return self.server.shutdown(grace, &self.clock).await };
+        let closed = tokio::join!(self.server.shutdown(grace, &self.clock), outside.shutdown(grace, &self.clock));
+        closed.0 + closed.1
     }
+}
+
+/// Both ports share `admission`, so they have the same TLS and the same limits before authentication.
+fn bind_outside(
+    service: &Arc<NameServerService>,
+    admission: &Arc<Admission>,
+    loops: &Arc<EventLoops>,
+) -> Result<Option<Server>, NameServerError> {
+    let Some(port) = service.config.outside_port else { return Ok(None) };
+    let address = SocketAddr::new(service.config.listen.ip(), port);
+    let outside = Arc::new(OutsideService(Arc::clone(service)));
+    let clock = Arc::clone(&service.clock);
+    Server::bind_with(address, service.config.server, Some(Arc::clone(admission)), outside, loops, clock)
+        .map(Some)
+        .map_err(|source| NameServerError::Bind { address, source })
 }

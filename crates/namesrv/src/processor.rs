@@ -26,6 +26,7 @@ use tokio::sync::{Mutex, Semaphore};
 use crate::awaited::tell;
 use crate::gate::Gate;
 use crate::kept::{Kept, ORDER_TOPIC_CONFIG};
+use crate::outside::{self, Side};
 use crate::route::{BrokerAddrInfo, RouteTables};
 use crate::{Event, NameServerConfig, limits};
 
@@ -66,21 +67,7 @@ impl Service for NameServerService {
     type Session = ();
 
     fn serve(&self, connection: &Arc<Connection>, _: &mut (), burst: &mut Burst<'_>) {
-        while let Some(request) = burst.next_command() {
-            if request.is_response() {
-                continue;
-            }
-            if TOPIC_LISTS.contains(&request.code)
-                && let Some(service) = self.this.upgrade()
-            {
-                burst.wait_for(service.list_topics(Arc::clone(connection), burst.last_frame().to_vec()));
-                return;
-            }
-            // The client has got the refusal, if there is one.
-            let _ = respond(&request, burst.reply, |out| self.process(connection, &request, out));
-            // The rarer lists scan all topics.
-            burst.pause_if_turn_is_over();
-        }
+        self.serve_at(Side::Inside, connection, burst);
     }
 
     fn sender(&self, connection: &Connection, request: &Command<'_>) -> Option<(Party, IpAddr)> {
@@ -135,15 +122,33 @@ impl NameServerService {
         }
     }
 
+    pub(crate) fn serve_at(&self, side: Side, connection: &Arc<Connection>, burst: &mut Burst<'_>) {
+        while let Some(request) = burst.next_command() {
+            if request.is_response() {
+                continue;
+            }
+            if TOPIC_LISTS.contains(&request.code)
+                && let Some(service) = self.this.upgrade()
+            {
+                burst.wait_for(service.list_topics(side, Arc::clone(connection), burst.last_frame().to_vec()));
+                return;
+            }
+            // The client has got the refusal, if there is one.
+            let _ = respond(&request, burst.reply, |out| self.process(side, connection, &request, out));
+            // The rarer lists scan all topics.
+            burst.pause_if_turn_is_over();
+        }
+    }
+
     /// Serves the request in `frame` on another thread, one at a time. Its connection waits, so it has at most one.
-    async fn list_topics(self: Arc<Self>, from: Arc<Connection>, frame: Vec<u8>) {
+    async fn list_topics(self: Arc<Self>, side: Side, from: Arc<Connection>, frame: Vec<u8>) {
         let _turn = self.listing.lock().await;
         let (service, connection) = (Arc::clone(&self), Arc::clone(&from));
         let serve = move || {
             let Ok(request) = Command::decode(&frame) else { return };
             let mut response = Vec::new();
             // A refusal is in the response.
-            let _ = respond(&request, &mut response, |out| service.process(&connection, &request, out));
+            let _ = respond(&request, &mut response, |out| service.process(side, &connection, &request, out));
             connection.send(&response);
         };
         if spawn_blocking(serve).await.is_err() {
@@ -151,13 +156,16 @@ impl NameServerService {
         }
     }
 
-    fn process(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+    fn process(&self, side: Side, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+        if side == Side::Outside {
+            outside::check_served(request.code)?;
+        }
         self.gate.check(from, request)?;
         if ![request_code::REGISTER_BROKER, RAFT_REQUEST].contains(&request.code) {
             limits::check("bytes of body", request.body.len(), limits::MAX_BODY_BYTES)?;
         }
         match request.code {
-            request_code::GET_ROUTEINFO_BY_TOPIC => self.get_route_info_by_topic(from, request, out),
+            request_code::GET_ROUTEINFO_BY_TOPIC => self.get_route_info_by_topic(side, from, request, out),
             request_code::REGISTER_BROKER => self.register_broker(from, request, out),
             request_code::UNREGISTER_BROKER => self.unregister_broker(request, out),
             request_code::QUERY_DATA_VERSION => self.query_data_version(request, out),
@@ -166,6 +174,9 @@ impl NameServerService {
                 let mut info = self.tables.read().cluster_info();
                 for (name, broker) in &mut info.broker_addr_table {
                     self.demote_doubtful_master(name, &mut broker.broker_addrs);
+                }
+                if side == Side::Outside {
+                    self.tables.read().translate_cluster_info(&mut info)?;
                 }
                 succeed_with_json(request, out, &info)
             }
@@ -181,14 +192,19 @@ impl NameServerService {
                 succeed_with_topics(request, out, topics)
             }
             request_code::GET_SYSTEM_TOPIC_LIST_FROM_NS => {
-                succeed_with_json(request, out, &self.tables.read().system_topics())
+                let tables = self.tables.read();
+                let mut topics = tables.system_topics();
+                if side == Side::Outside {
+                    topics.broker_addr = tables.outside_addresses().next().map(|(_, outside)| outside.to_owned());
+                }
+                succeed_with_json(request, out, &topics)
             }
             request_code::GET_UNIT_TOPIC_LIST => self.unit_topics(request, out, |unit, _| unit),
             request_code::GET_HAS_UNIT_SUB_TOPIC_LIST => self.unit_topics(request, out, |_, unit_sub| unit_sub),
             request_code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => {
                 self.unit_topics(request, out, |unit, unit_sub| unit_sub && !unit)
             }
-            request_code::GET_BROKER_MEMBER_GROUP => self.get_broker_member_group(request, out),
+            request_code::GET_BROKER_MEMBER_GROUP => self.get_broker_member_group(side, request, out),
             request_code::PUT_KV_CONFIG => self.put_kv_config(from, request, out),
             request_code::GET_KV_CONFIG => self.get_kv_config(request, out),
             request_code::DELETE_KV_CONFIG => self.delete_kv_config(from, request, out),
@@ -203,7 +219,13 @@ impl NameServerService {
         }
     }
 
-    fn get_route_info_by_topic(&self, from: &Arc<Connection>, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+    fn get_route_info_by_topic(
+        &self,
+        side: Side,
+        from: &Arc<Connection>,
+        request: &Command<'_>,
+        out: &mut Vec<u8>,
+    ) -> Handled {
         let header: GetRouteInfoRequestHeader<'_> = header(request)?;
         let Some(mut route) = self.route_or_wait(&header.topic, from, request) else {
             let remark =
@@ -218,6 +240,9 @@ impl NameServerService {
         // registration.
         if is_doubtful && request.language != language_code::NODE_JS && !self.tables.read().has_broker_on(from) {
             from.finish();
+        }
+        if side == Side::Outside {
+            self.tables.read().translate_route(&mut route)?;
         }
         if self.kept.settings().order_message_enable {
             route.order_topic_conf = self.kept.get(ORDER_TOPIC_CONFIG, &header.topic);
@@ -267,13 +292,16 @@ impl NameServerService {
         succeed_with_json(request, out, &self.tables.read().unit_topics(is_meant))
     }
 
-    fn get_broker_member_group(&self, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
+    fn get_broker_member_group(&self, side: Side, request: &Command<'_>, out: &mut Vec<u8>) -> Handled {
         let (cluster, broker_name) = (field(request, "clusterName")?, field(request, "brokerName")?);
         let (mut broker_addrs, epoch) = {
             let tables = self.tables.read();
             (tables.addresses(broker_name), tables.master_epoch(broker_name))
         };
         self.demote_doubtful_master(broker_name, &mut broker_addrs);
+        if side == Side::Outside {
+            self.tables.read().translate_replicas(broker_name, &mut broker_addrs)?;
+        }
         let epoch = epoch.filter(|_| broker_addrs.contains_key(&MASTER_ID));
         let is_master_expected = !broker_addrs.contains_key(&MASTER_ID)
             && self.controller.as_ref().is_some_and(|controller| controller.has_elected_master(broker_name));

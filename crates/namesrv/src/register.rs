@@ -13,9 +13,9 @@ use rocketmq_remoting::task::{spawn, spawn_blocking};
 
 use crate::awaited::tell;
 use crate::kept::ORDER_TOPIC_CONFIG;
-use crate::limits;
 use crate::processor::NameServerService;
 use crate::route::{BrokerAddrInfo, Registration};
+use crate::{Event, limits};
 
 /// Brokers from this version on register with a [`RegisterBrokerBody`] (V3_0_11).
 const VERSION_REGISTER_BROKER_BODY: i32 = 37;
@@ -98,12 +98,19 @@ impl NameServerService {
             broker_name: &header.broker_name,
             broker_id: header.broker_id,
             ha_server_addr: &header.ha_server_addr,
+            outside_addr: header.outside_addr.as_deref(),
             zone_name: header.zone_name.as_deref(),
             timeout: requested_ms.map_or(self.config.server.max_idle, Duration::from_millis),
             enable_acting_master: header.enable_acting_master,
             has_all_topics: header.all_topics == Some(true),
             body,
         };
+        if self.config.outside_port.is_some() {
+            let problem = self.tables.read().outside_problem(&registration);
+            if let Some(problem) = problem {
+                (self.config.on_event.0)(Event::Problem(problem));
+            }
+        }
         let (registered, appeared) = {
             let mut tables = self.tables.write();
             // The connection may have ended while the body was decoded; its brokers have been removed then.

@@ -35,6 +35,7 @@ struct BrokerLiveInfo {
     data_version: DataVersion,
     connection: Arc<Connection>,
     ha_server_addr: String,
+    outside_addr: Option<String>,
 }
 
 /// A broker's registration (103).
@@ -44,6 +45,7 @@ pub(crate) struct Registration<'a> {
     pub(crate) broker_name: &'a str,
     pub(crate) broker_id: i64,
     pub(crate) ha_server_addr: &'a str,
+    pub(crate) outside_addr: Option<&'a str>,
     pub(crate) zone_name: Option<&'a str>,
     /// The broker is removed when it is silent for this long.
     pub(crate) timeout: Duration,
@@ -161,6 +163,7 @@ impl RouteTables {
             data_version: wrapper.data_version,
             connection: Arc::clone(connection),
             ha_server_addr: registration.ha_server_addr.to_owned(),
+            outside_addr: registration.outside_addr.map(str::to_owned),
         };
         self.live.insert(address.clone(), live);
         match registration.body.filter_server_list {
@@ -372,6 +375,20 @@ impl RouteTables {
     /// The addresses of a broker by its ids.
     pub(crate) fn addresses(&self, broker_name: &str) -> BTreeMap<i64, String> {
         self.brokers.get(broker_name).map(|broker| broker.broker_addrs.clone()).unwrap_or_default()
+    }
+
+    /// The outside address of the replica at `broker_addr`.
+    pub(crate) fn outside_address(&self, broker_name: &str, broker_addr: &str) -> Option<&str> {
+        let address = BrokerAddrInfo::new(&self.brokers.get(broker_name)?.cluster, broker_addr);
+        self.live.get(&address)?.outside_addr.as_deref()
+    }
+
+    /// The inner and the outside address of each replica that has both, in the order of the brokers' names.
+    pub(crate) fn outside_addresses(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.brokers.iter().flat_map(move |(name, broker)| {
+            let replicas = broker.broker_addrs.values();
+            replicas.filter_map(move |inner| Some((inner.as_str(), self.outside_address(name, inner)?)))
+        })
     }
 
     /// Topics with queues on a broker of the cluster (224); none for an unknown cluster.

@@ -92,6 +92,7 @@ fn threads_of<S>(running: &Running<S>) -> Option<ServerThreads> {
 #[napi(custom_finalize)]
 pub struct NativeNameServer {
     address: String,
+    outside_port: Option<u16>,
     warnings: Vec<String>,
     running: Running<NameServer>,
 }
@@ -105,6 +106,12 @@ impl NativeNameServer {
     pub fn address(&self) -> String {
         injection_point("getter");
         self.address.clone()
+    }
+
+    /// The port whose routes have the brokers' outside addresses.
+    #[napi(catch_unwind, getter)]
+    pub fn outside_port(&self) -> Option<u16> {
+        self.outside_port
     }
 
     /// Settings without effect, and what is left unprotected.
@@ -158,6 +165,7 @@ pub fn start_name_server(
     conf: Option<String>,
     is_embedded: Option<bool>,
     controller: Option<NativeControllerOptions>,
+    outside_port: Option<u16>,
 ) -> Result<Promised<StartNameServer>> {
     let _ = clock;
     let (conf, mut warnings) = (conf.unwrap_or_default(), Vec::new());
@@ -180,6 +188,7 @@ pub fn start_name_server(
         has_replica: is_embedded == Some(true),
         host,
         port,
+        outside_port,
         data_dir,
         controller,
         security,
@@ -191,6 +200,7 @@ pub fn start_name_server(
 pub struct StartNameServer {
     host: String,
     port: u16,
+    outside_port: Option<u16>,
     data_dir: Option<String>,
     controller: Option<ControllerConfig>,
     has_replica: bool,
@@ -231,6 +241,7 @@ impl Task for StartNameServer {
         let directory = self.data_dir.take().map(Into::into);
         let config = NameServerConfig {
             listen,
+            outside_port: self.outside_port,
             directory,
             on_event,
             on_audit: Some(on_audit),
@@ -243,7 +254,8 @@ impl Task for StartNameServer {
             threads.domain.run(|| NameServer::start(config, &threads.loops, clock)).map_err(|error| failure(&error))?;
         let address = server.local_addr().to_string();
         let warnings = [&self.warnings, server.warnings()].concat();
-        Ok(NativeNameServer { address, warnings, running: Arc::new(Mutex::new(Some((server, threads)))) })
+        let outside_port = server.outside_addr().map(|address| address.port());
+        Ok(NativeNameServer { address, outside_port, warnings, running: Arc::new(Mutex::new(Some((server, threads)))) })
     }
 
     fn resolve(&mut self, _: Env, output: NativeNameServer) -> Result<NativeNameServer> {
@@ -277,6 +289,7 @@ impl Task for StopNameServer {
 pub struct NativeBroker {
     address: String,
     advertised_address: String,
+    outside_address: Option<String>,
     metrics_address: Option<String>,
     grpc_address: Option<String>,
     tls_mode: &'static str,
@@ -294,6 +307,12 @@ impl NativeBroker {
     #[napi(catch_unwind, getter)]
     pub fn address(&self) -> String {
         self.address.clone()
+    }
+
+    /// The address for clients in another network, `host:port`.
+    #[napi(catch_unwind, getter)]
+    pub fn outside_address(&self) -> Option<String> {
+        self.outside_address.clone()
     }
 
     /// The address advertised to clients, `host:port`.
@@ -384,6 +403,10 @@ pub struct NativeBrokerConf {
     pub commit_log_dir: String,
     /// The ports that it listens on or advertises, by their keys; without those that are not set or 0, and that of the metrics.
     pub ports: HashMap<String, u16>,
+    /// The host in `outsideAddress`, without brackets.
+    pub outside_host: Option<String>,
+    /// The port in `outsideAddress`.
+    pub outside_port: Option<u16>,
 }
 
 /// Reads a configuration in the form of Apache's broker.conf; starts nothing. An error names the line if `file` says what it is
@@ -408,6 +431,8 @@ pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrok
             .into_iter()
             .filter_map(|(key, port)| Some((key.to_owned(), port.filter(|port| *port > 0)?)))
             .collect(),
+        outside_port: config.outside_address.as_ref().and_then(|address| address.port),
+        outside_host: config.outside_address.map(|address| address.host),
         broker_name: config.broker_name,
         commit_log_dir: config.store.commit_log_dir.display().to_string(),
         bind_address: config.bind_address.to_string(),
@@ -550,6 +575,7 @@ impl Task for StartBroker {
             checks_permissions: security.acl.authorization_enabled,
             address: broker.local_addr().to_string(),
             advertised_address: broker.advertised_addr(),
+            outside_address: broker.outside_addr(),
             grpc_address: broker.grpc_addr().map(|address| address.to_string()),
             metrics_address: broker.metrics_addr().map(|address| address.to_string()),
             warnings,

@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::kernel::network::{Fd, address};
 use crate::kernel::{self, Host, random};
 use crate::layout::Group;
+use crate::outside;
 use crate::plan::Plan;
 
 pub(crate) const ADMIN: &str = "admin";
@@ -214,6 +215,9 @@ impl Client {
             return Ok(self.group.address_on(random::pick(&self.plan.hosts_of(self.group.set))));
         }
         let host = random::pick(&self.plan.hosts_of(self.group.set.first()));
+        if self.plan.has_outside && random::one_in(2) {
+            return outside::find_master(host, self.group);
+        }
         let mut name_server = Connection::open(address(host, NAME_SERVER_PORT));
         let brokers = name_server.call(request_code::GET_BROKER_CLUSTER_INFO, &[], &[], &[])?.json();
         let master = brokers["brokerAddrTable"][self.group.name()]["brokerAddrs"]["0"].as_str();

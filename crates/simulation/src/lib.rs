@@ -24,6 +24,7 @@ mod kernel;
 mod layout;
 mod node;
 mod operations;
+mod outside;
 mod plan;
 mod process;
 mod runner;

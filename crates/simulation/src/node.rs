@@ -18,6 +18,7 @@ use crate::disk::Disk;
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, Pid, random};
 use crate::layout::{Group, Set};
+use crate::outside;
 use crate::plan::{DELAY_LEVELS_MS, MAX_CLOCK_ERROR, MAX_CONNECTIONS, MAX_LOG_BYTES, Plan, SMALL_DISK_BYTES};
 use crate::process::Process;
 
@@ -171,6 +172,7 @@ impl Node {
         security.has_own_name_server = !self.plan.is_cluster();
         NameServerConfig {
             listen: address(self.host, NAME_SERVER_PORT).into(),
+            outside_port: self.plan.has_outside.then_some(outside::NAME_SERVER_PORT),
             fs: Arc::clone(fs),
             controller: self.plan.is_cluster().then_some(controller),
             has_replica: true,
@@ -226,6 +228,9 @@ impl Node {
         );
         if self.plan.is_cluster() {
             text += &format!("{CLUSTER_SETTINGS}controllerAddr={peers}");
+        }
+        if self.plan.has_outside && !self.is_standby() {
+            text += &format!("\noutsideAddress={}", outside::address_of(listen));
         }
         if self.is_standby() {
             text += "\nasyncLearner=true";

@@ -32,6 +32,8 @@ pub(crate) struct Plan {
     /// How often log, queues and offsets are saved.
     pub(crate) save_ms: u64,
     pub(crate) timer_precision_ms: i64,
+    /// All brokers but the standbys have outside addresses, and half of the lookups ask for those.
+    pub(crate) has_outside: bool,
 }
 
 impl Plan {
@@ -48,6 +50,7 @@ impl Plan {
             log_file_bytes: pick(&[8, 16, 64]) << 10,
             save_ms: pick(&[300, 1_000, 5_000]),
             timer_precision_ms: pick(&[200, 1_000]),
+            has_outside: false,
         }
     }
 

@@ -12,6 +12,7 @@ use crate::kernel::network::address;
 use crate::kernel::{self, Host, random};
 use crate::node::Node;
 use crate::operations;
+use crate::outside;
 use crate::plan::Plan;
 use crate::serving;
 use crate::workloads::{FLOOD, SIZES, WORKLOADS, Workload};
@@ -29,6 +30,7 @@ pub(crate) fn run(seed: u64, fault: Option<&str>) {
     while suitable(plan, fault).is_empty() {
         plan = Plan::choose();
     }
+    plan.has_outside = seed.is_multiple_of(3);
     trace!("{plan:?}");
     if plan.is_plain() { run_workloads(plan, fault) } else { operations::run(plan, fault) }
 }
@@ -55,6 +57,9 @@ fn run_workloads(plan: Plan, fault: Option<&str>) {
 
     let mut check = |cluster: &mut Cluster| {
         let mut client = client_of(cluster.settle());
+        if plan.has_outside {
+            until(|| outside::check_route(cluster, serving::TOPIC));
+        }
         for workload in &mut workloads {
             until(|| {
                 // A fault that has ended can still cause an election.

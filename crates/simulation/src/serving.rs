@@ -9,7 +9,7 @@ use crate::layout::Group;
 use crate::workloads::create_topic;
 use crate::workloads::message::Message;
 
-const TOPIC: &str = "Probe";
+pub(crate) const TOPIC: &str = "Probe";
 /// A start, an election of the controllers, one of the master, and a comparison of the clocks.
 const BOUND: Duration = Duration::from_secs(15);
 

@@ -9,6 +9,8 @@ interface BrokerLine {
   readonly brokerName: string
   readonly brokerId: number
   readonly address: string
+  /** Where clients in another network reach it. */
+  readonly outsideAddress?: string
   /** That of Apache RocketMQ, which this package's broker reports too. */
   readonly version?: string
   readonly packageVersion?: string
@@ -67,11 +69,13 @@ async function run(options: AdminCommandOptions): Promise<void> {
 
 function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
   const hasSlaves = brokers.some(({ brokerId }) => brokerId > 0)
+  const hasOutside = brokers.some(({ outsideAddress }) => outsideAddress !== undefined)
   const rows = brokers.map(
     ({
       brokerName,
       brokerId,
       address,
+      outsideAddress,
       version,
       packageVersion,
       putTps,
@@ -83,6 +87,7 @@ function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
       brokerName,
       String(brokerId),
       address,
+      ...(hasOutside ? [outsideAddress ?? '-'] : []),
       packageVersion ?? version ?? '-',
       putTps === undefined ? '-' : grouped(putTps),
       getTps === undefined ? '-' : grouped(getTps),
@@ -92,7 +97,18 @@ function brokerLines(brokers: readonly BrokerLine[], width: number): string[] {
     ]
   )
   return table(
-    ['BROKER', 'ID', 'ADDRESS', 'VERSION', 'IN/S', 'OUT/S', 'DISK', 'UP', ...(hasSlaves ? ['LAG'] : [])],
+    [
+      'BROKER',
+      'ID',
+      'ADDRESS',
+      ...(hasOutside ? ['OUTSIDE'] : []),
+      'VERSION',
+      'IN/S',
+      'OUT/S',
+      'DISK',
+      'UP',
+      ...(hasSlaves ? ['LAG'] : [])
+    ],
     rows,
     width,
     { minor: ['UP', 'VERSION'] }
@@ -104,6 +120,7 @@ function numbersOf(runtime: Readonly<Record<string, string>>): Partial<BrokerLin
   return {
     version: runtime['brokerVersionDesc'] ?? '-',
     ...(runtime['packageVersion'] !== undefined && { packageVersion: runtime['packageVersion'] }),
+    ...(runtime['outsideAddress'] !== undefined && { outsideAddress: runtime['outsideAddress'] }),
     putTps: first('putTps'),
     getTps: first('getTransferredTps') || first('getTransferedTps'),
     // Apache's broker reports -1 when it cannot measure the disk.

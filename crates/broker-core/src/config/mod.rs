@@ -2,6 +2,7 @@
 
 mod apache_keys;
 pub(crate) mod file;
+mod outside_address;
 mod portable;
 pub(crate) mod replication;
 pub(crate) mod settings;
@@ -15,6 +16,7 @@ use rocketmq_codec::body::{MessageRequestMode, perm};
 use rocketmq_store::StoreConfig;
 
 pub use file::{BrokerConfigFile, ConfigError};
+pub use outside_address::OutsideAddress;
 pub use replication::{BrokerRole, ReplicationConfig};
 
 use crate::event::EventSink;
@@ -40,6 +42,9 @@ pub struct BrokerConfig {
     /// `advertisedPort`: the port advertised to clients, for use behind port forwarding. Not an Apache setting.
     /// Default: the listening port.
     pub advertised_port: Option<u16>,
+    /// `outsideAddress`: the `host` or `host:port` at which clients in another network reach the broker. The port
+    /// defaults to the listening port. Not an Apache setting. Default: none.
+    pub outside_address: Option<OutsideAddress>,
     /// `grpcPort`: the gRPC port, for Apache's 5.x SDKs; 0 picks a free port. Apache's proxy uses 8081.
     /// Default: none, so gRPC is off.
     pub grpc_port: Option<u16>,
@@ -265,6 +270,7 @@ impl BrokerConfig {
             listen_port: 10911,
             broker_ip1: None,
             advertised_port: None,
+            outside_address: None,
             grpc_port: None,
             grpc_advertised_port: None,
             max_delay_time_mills: 24 * 3_600_000,

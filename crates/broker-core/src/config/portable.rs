@@ -15,6 +15,7 @@ impl BrokerConfig {
             listen_port: defaults.listen_port,
             broker_ip1: None,
             advertised_port: None,
+            outside_address: None,
             grpc_port: None,
             grpc_advertised_port: None,
             namesrv_addrs: Vec::new(),

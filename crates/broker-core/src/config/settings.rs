@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use rocketmq_codec::body::MessageRequestMode;
 use rocketmq_store::FlushDiskType;
 
-use super::{BrokerConfig, BrokerRole, MetricsExporterType};
+use super::{BrokerConfig, BrokerRole, MetricsExporterType, OutsideAddress};
 use crate::limits::MAX_QUEUES_PER_TOPIC;
 
 /// A setting.
@@ -58,6 +58,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("listenPort", listen_port),
     setting!("brokerIP1", broker_ip1),
     setting!("advertisedPort", advertised_port),
+    setting!("outsideAddress", outside_address),
     setting!("grpcPort", grpc_port),
     setting!("grpcAdvertisedPort", grpc_advertised_port),
     setting!("maxDelayTimeMills", max_delay_time_mills, while running),
@@ -333,6 +334,16 @@ impl Value for PathBuf {
 impl Value for IpAddr {
     fn read(text: &str) -> Result<Self, &'static str> {
         text.parse().map_err(|_error| "an IP address")
+    }
+
+    fn show(&self) -> String {
+        self.to_string()
+    }
+}
+
+impl Value for OutsideAddress {
+    fn read(text: &str) -> Result<Self, &'static str> {
+        text.parse()
     }
 
     fn show(&self) -> String {

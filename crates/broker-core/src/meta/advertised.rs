@@ -15,6 +15,8 @@ pub struct Advertised {
     pub port: u16,
     /// Address in stored records and message ids; a host name is resolved once.
     pub store_host: HostAddr,
+    /// The `host:port` for clients in another network.
+    pub outside_address: Option<String>,
 }
 
 impl Advertised {
@@ -23,7 +25,9 @@ impl Advertised {
         let port = config.advertised_port.unwrap_or(local.port());
         let resolved = (host.as_str(), port).to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
         let store_host = resolved.unwrap_or(SocketAddr::new(local.ip(), port)).into();
-        Self { host, port, store_host }
+        let outside = config.outside_address.as_ref();
+        let outside_address = outside.map(|it| host_and_port(&it.host, it.port.unwrap_or(local.port())));
+        Self { host, port, store_host, outside_address }
     }
 
     /// What clients connect to.

@@ -52,6 +52,9 @@ pub fn runtime_info(core: &Core) -> Result<BTreeMap<String, String>, Refusal> {
         ("remainTransientStoreBufferNumbs", i32::MAX.to_string()),
     ];
     table.extend(facts.map(|(key, value)| (key.to_owned(), value)));
+    if let Some(address) = &core.meta.advertised().outside_address {
+        table.insert("outsideAddress".to_owned(), address.clone());
+    }
     table.insert("lastBackupTimestamp".to_owned(), core.meta.last_backup.lock().time_ms.unwrap_or(0).to_string());
     table.insert("backupOverdueMillis".to_owned(), backup_overdue_ms(core).to_string());
     if core.meta.config().has_neighbors() {

@@ -330,6 +330,7 @@ impl Registrar {
             zone_name: None,
             all_topics: Some(all_topics),
             cluster_id: cluster_id.map(Into::into),
+            outside_addr: self.meta.advertised().outside_address.as_deref().map(Into::into),
         };
         let answer = self.call(address, request_code::REGISTER_BROKER, &header, body).await?;
         if answer.code != response_code::SUCCESS {

@@ -5,9 +5,7 @@
 
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::names;
-use rocketmq_codec::body::{QueueData, TopicRouteData, perm};
-
-const SCHEME: &str = "group://";
+use rocketmq_codec::body::{QueueData, REPLICA_GROUP_SCHEME as SCHEME, TopicRouteData, perm};
 
 /// What a broker adds to its list of filter servers.
 pub(super) fn advertisement(config: &BrokerConfig) -> impl Iterator<Item = String> {

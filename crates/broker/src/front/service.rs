@@ -117,7 +117,14 @@ impl Service for Front {
 
     fn identity(&self) -> Option<Identity> {
         let config = self.core.config();
-        Some(Identity { host: Some(config.advertised_host()), peers: config.replication.controllers.clone() })
+        let host = config.advertised_host();
+        let mut peers = config.replication.controllers.clone();
+        // A peer's machine may forward the outside port. Its name then leads here by design.
+        if let Some(outside) = &config.outside_address {
+            let is_gateway = |name: &str| name.eq_ignore_ascii_case(&outside.host) && !name.eq_ignore_ascii_case(&host);
+            peers.retain(|peer| !peer.rsplit_once(':').is_some_and(|(name, _)| is_gateway(name)));
+        }
+        Some(Identity { host: Some(host), peers })
     }
 
     fn acceptance(&self, change: Acceptance) {

@@ -8,6 +8,8 @@ use super::TopicQueueMappingInfo;
 
 /// Broker id of a master (`MixAll.MASTER_ID`).
 pub const MASTER_ID: i64 = 0;
+/// An extension: an entry among a broker's filter servers that begins with this names a replica group of its node.
+pub const REPLICA_GROUP_SCHEME: &str = "group://";
 
 /// Response body of GET_ROUTEINFO_BY_TOPIC (105), `TopicRouteData.java`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -32,6 +32,8 @@ headers! {
         all_topics: Option<bool> = "allTopics",
         /// An extension: the id of the cluster that the broker's store belongs to.
         cluster_id: Option<Cow<'a, str>> = "clusterId",
+        /// An extension: the `host:port` at which clients in another network reach the broker.
+        outside_addr: Option<Cow<'a, str>> = "outsideAddr",
     }
 
     /// Response header of 103, `RegisterBrokerResponseHeader.java`.

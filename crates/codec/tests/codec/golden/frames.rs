@@ -345,6 +345,7 @@ fn client_topic_and_broker_headers_decode_and_encode_like_apaches() {
             zone_name: None,
             all_topics: None,
             cluster_id: None,
+            outside_addr: None,
         },
         None,
         false
