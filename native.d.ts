@@ -47,6 +47,10 @@ export declare class NativeBroker {
   get warnings(): Array<string>
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
   onPanic(report: (arg: string) => void): void
+  /** Begins or renews the drain of its node, and resolves to the state of that, as JSON. */
+  drain(): Promise<Buffer>
+  /** Has the replica with this id elected as the master of its group. */
+  handOver(to: number): Promise<void>
   /** Stops it gracefully. */
   shutdown(): Promise<NativeShutdownSummary>
   /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
@@ -197,6 +201,9 @@ export declare function compressAsync(kind: string, level: number, bodies: Array
 /** The CRC-32 of the bytes that gave `crc`, followed by `bytes`. That of no bytes is 0. */
 export declare function continueCrc32(crc: number, bytes: Uint8Array): number
 
+/** Whether the controllers keep their majority if one stops, and `others` are the rest. */
+export declare function controllersSuffice(others: Array<NativeControllerStatus>): boolean
+
 /** The CRC of a message body: CRC-32 without its top bit. */
 export declare function crc32(bytes: Uint8Array): number
 
@@ -302,6 +309,14 @@ export interface NativeControllerOptions {
   brokers?: number
 }
 
+/** What a controller reports about itself. */
+export interface NativeControllerStatus {
+  /** Such as `follower`. */
+  state: string
+  /** Whether it belongs to a majority with a leader. */
+  hasQuorum: boolean
+}
+
 /** Whom requests are signed for. */
 export interface NativeCredentials {
   accessKey: string
@@ -335,6 +350,14 @@ export interface NativeLogPositions {
   min: bigint
   max: bigint
   flushed: bigint
+}
+
+/** A member of an in-sync set. */
+export interface NativeMember {
+  /** Whether its heartbeats arrive. */
+  alive: boolean
+  /** Whether its node is about to stop. */
+  draining?: boolean
 }
 
 /** A record of an object, with the CRC-32 of all its bytes. */
@@ -529,6 +552,9 @@ export declare function rebuildStore(store: NativeStorePaths, onProgress: (arg: 
 
 /** Cuts the log of a stopped replica at `position`, and takes it out of its cluster. */
 export declare function rejoinStore(store: NativeStorePaths, position?: number | undefined | null): Promise<unknown>
+
+/** Whether sends are acknowledged with these members of the in-sync set, which are those of the other nodes. */
+export declare function replicasSuffice(others: Array<NativeMember>, minInSync: number): boolean
 
 /**
  * Starts a broker from a configuration in the form of Apache's broker.conf. Its messages follow `clock`, if one is given. A

@@ -16,7 +16,8 @@ name: rocketmq-native
 
 x-node: &node
   build: { context: .., dockerfile: docker/Dockerfile }
-  command: rocketmq-native broker --peers mq1,mq2,mq3 --replica-groups ${REPLICA_GROUPS:-1} --grpc-port 8081 --data /data
+  # On SIGTERM a node hands its masters over, and waits up to --drain-timeout for Apache's clients.
+  command: rocketmq-native broker --peers mq1,mq2,mq3 --replica-groups ${REPLICA_GROUPS:-1} --grpc-port 8081 --data /data --drain-timeout 60s
   # Healthy means "in sync, and the next node may be stopped", so while one node is down, none is. The nodes must not depend on
   # each other's health to start.
   healthcheck:
@@ -25,7 +26,7 @@ x-node: &node
     timeout: 10s
     start_period: 5m
   restart: unless-stopped
-  stop_grace_period: 1m
+  stop_grace_period: 90s
 
 services:
   mq1:

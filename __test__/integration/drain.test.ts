@@ -1,7 +1,11 @@
 /** `drain`: a node gives up its masters, and says when it may stop. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
 import { describe, it } from 'node:test'
+import { Network } from '../../ts/cluster/network.js'
 import { Admin, TimeoutError, startCluster, startServer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { until } from '../interop/helpers/until.js'
 import { cli } from './helpers/cli.js'
 import { startProducer } from './helpers/clients.js'
@@ -64,6 +68,42 @@ describe('a drain', () => {
 
     await succeeds(['drain', '--cancel', brokerAddress])
     await until('the node is ready', async () => (await admin.replicas.readiness(brokerAddress)).ready)
+  })
+
+  it('waits for a node that is needed, and runs but is behind', async t => {
+    const directory = new TemporaryDirectory()
+    const network = await Network.open(3, directory.path)
+    const start = (index: number, logFileBytes = 1 << 20) => {
+      const node = network.nodes[index]!
+      const config = { ...node.config, mappedFileSizeCommitLog: logFileBytes, maxMessageSize: 1 << 18 }
+      return startServer({ ...node, config, dataDir: join(directory.path, `${index}-${logFileBytes}`), metricsPort: 0 })
+    }
+    const servers = await Promise.all([0, 1, 2].map(index => start(index)))
+    t.after(async () => {
+      await Promise.all(servers.map(server => server.shutdown()))
+      network.close()
+      directory[Symbol.dispose]()
+    })
+    await using waiting = new Admin({ namesrvAddr: network.nameServerAddress, onError })
+    await waiting.start()
+    await until('all are ready', async () => (await waiting.replicas.readiness(servers[0]!.brokerAddress)).ready)
+    await using admin = await adminOf(network)
+    await using producer = await startProducer(network, { onError })
+    for (let sent = 0; sent < 8; sent++) await producer.send({ topic, body: randomBytes(200_000) })
+    const { master } = await admin.replicas.get('broker-a')
+    const [replaced, other] = [0, 1, 2].filter(index => servers[index]!.brokerAddress !== master!.address)
+    await servers[replaced!]!.shutdown()
+    // With another size of the log's files it never catches up.
+    const behind = (servers[replaced!] = await start(replaced!, 1 << 21))
+    await until('it runs', async () =>
+      (await admin.replicas.get('broker-a')).replicas.some(({ alive, eligible }) => alive && !eligible)
+    )
+
+    await assert.rejects(admin.replicas.drain(servers[other!]!.brokerAddress, { timeoutMs: 0 }), {
+      name: 'TimeoutError',
+      message: new RegExp(`waiting for ${behind.brokerAddress} to be in sync`)
+    })
+    assert.equal((await fetch(`http://${behind.metricsAddress}/in-sync`)).status, 503)
   })
 
   it('is over at once if no replica can take over', async () => {

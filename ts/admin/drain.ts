@@ -1,6 +1,7 @@
 /** Drains a node and waits for the result. The controller moves the node's masters, and the node reports how long clients still need it. */
 import { InvalidArgumentError, RouteError, TimeoutError, quoted } from '../errors.js'
 import { span } from '../format.js'
+import { controllersSuffice, replicasSuffice } from '../native.js'
 import { RequestCode } from '../remoting/request-code.js'
 import { pause, timers } from '../timers.js'
 import type { ControllerStatus, Replica, ReplicaGroup } from './failover-state.js'
@@ -9,7 +10,8 @@ import { type AdminCallOptions, type AdminRequests, orIfUnsupported } from './re
 import { ResponseBody } from './response-body.js'
 
 const DEFAULT_TIMEOUT_MS = 60_000
-const POLL_MS = 100
+/** The pause between two looks at the cluster. */
+export const POLL_MS = 100
 /** A controller that has not heard of the drain by then is Apache's, or of an earlier release. */
 const CONTROLLER_PATIENCE_MS = 3_000
 /** For a node that cannot tell which clients it has: Apache's refresh their routes every 30 s. */
@@ -28,11 +30,14 @@ export interface DrainResult {
   readonly handedOver: readonly string[]
   /** No other replica can take these over, so their sends fail while the node is down. */
   readonly kept: readonly string[]
-  /** Set if too few other replicas of these brokers run and are not being drained, so that their sends fail too. */
+  /** Set if the stop would leave these brokers too few in-sync replicas or controllers, so that their sends fail too. */
   readonly tooFewReplicas?: readonly string[]
 }
 
 type Where = AdminCallOptions & { readonly controllers: readonly string[] }
+
+/** Has the replica with the id `to` elected. */
+type HandOver = (brokerName: string, to: number) => Promise<unknown>
 
 /** The calls to the controller. */
 interface Controller {
@@ -41,7 +46,8 @@ interface Controller {
   handOver(brokerName: string, where: Where & { readonly to: number }): Promise<unknown>
 }
 
-interface DrainedNode {
+/** What a node reports about its drain. */
+export interface DrainedNode {
   readonly controllers: readonly string[]
   readonly brokerNames: readonly string[]
   /** Of its brokers, as the controller knows them. */
@@ -61,12 +67,16 @@ export async function drain(
   { timeoutMs = DEFAULT_TIMEOUT_MS, onProgress, signal }: DrainOptions
 ): Promise<DrainResult> {
   if (!(timeoutMs >= 0)) throw new InvalidArgumentError(`timeoutMs must be 0 or more, not ${quoted(timeoutMs)}`)
-  const progress = new Drain(controller, signal)
+  const progress = new Drain()
   for (let reported: string | undefined; ; await pause(POLL_MS)) {
     const node = await orIfUnsupported(askNode(requests, address, { signal }), () =>
       surveyOlderNode(requests, controller, address, { signal })
     )
-    const outcome = await progress.step(node)
+    const where = { controllers: node.controllers, signal }
+    const groups = await groupsOf(node, controller, where)
+    let outcome = await progress.step(node, groups, (name, to) => controller.handOver(name, { ...where, to }))
+    if (typeof outcome !== 'string' && node.controllers.length > 0)
+      outcome = judgeStop(node, groups, await controller.controllers(where), outcome)
     if (typeof outcome !== 'string') return outcome
     if (timers.now() - progress.startMs >= timeoutMs)
       throw new TimeoutError(`${address} is not drained after ${span(timeoutMs)} of waiting for ${outcome}`, timeoutMs)
@@ -75,23 +85,58 @@ export async function drain(
   }
 }
 
-class Drain {
+/** None if the controllers have no leader, because then nobody can be elected. */
+async function groupsOf({ brokerNames }: DrainedNode, controller: Controller, where: Where): Promise<ReplicaGroup[]> {
+  if (where.controllers.length === 0) return []
+  try {
+    return await controller.groups(brokerNames, where)
+  } catch (error) {
+    if (error instanceof RouteError) return []
+    throw error
+  }
+}
+
+/** Completes the result by the rule of `ready`, or says which node has to catch up first. */
+function judgeStop(
+  node: DrainedNode,
+  groups: readonly ReplicaGroup[],
+  controllers: readonly ControllerStatus[],
+  result: DrainResult
+): DrainResult | string {
+  const lacking = new Set<string>()
+  for (const { brokerName, replicas } of groups) {
+    const others = replicas.filter(({ address, standby }) => !node.addresses.includes(address) && !standby)
+    const members = others.filter(({ inSync }) => inSync)
+    if (replicasSuffice(members, node.minInSyncReplicas)) continue
+    const behind = others.find(({ alive, inSync, draining }) => alive && !inSync && !draining)
+    if (behind !== undefined && replicasSuffice(others, node.minInSyncReplicas))
+      return `${behind.address} to be in sync with the master of ${brokerName}`
+    lacking.add(brokerName)
+  }
+  const staying = controllers.filter(({ brokers }) => !brokers?.some(address => node.addresses.includes(address)))
+  const losesMajority = staying.length < controllers.length && !controllersSuffice(staying)
+  const learner = staying.find(({ state }) => state === 'learner')
+  if (losesMajority && learner !== undefined) return `the controller at ${learner.address} to catch up`
+  const keepsLeader = !losesMajority && controllers.some(({ hasQuorum }) => hasQuorum)
+  const tooFewReplicas = node.brokerNames
+    .filter(name => !result.kept.includes(name) && (lacking.has(name) || !keepsLeader))
+    .toSorted()
+  return tooFewReplicas.length > 0 ? { ...result, tooFewReplicas } : result
+}
+
+/** The move of a node's masters and clients, from one look at the cluster to the next. */
+export class Drain {
   readonly startMs = timers.now()
   readonly #led = new Set<string>()
   /** By broker name and id, the replicas that have been complete during the drain. */
   readonly #complete = new Set<string>()
   #lastLedMs = -Infinity
 
-  constructor(
-    private readonly controller: Controller,
-    private readonly signal: AbortSignal | undefined
-  ) {}
-
-  /** The result, or what it waits for. */
-  async step(node: DrainedNode): Promise<DrainResult | string> {
-    const where = { controllers: node.controllers, signal: this.signal }
+  /** The result, or what it waits for. `groups` are those of the node, as the controller has just described them. */
+  async step(node: DrainedNode, groups: readonly ReplicaGroup[], handOver: HandOver): Promise<DrainResult | string> {
     for (const name of node.leads) this.#led.add(name)
-    const groups = node.controllers.length === 0 ? [] : await this.#groups(node, where)
+    for (const { brokerName, replicas } of groups)
+      for (const { id } of replicas.filter(({ eligible }) => eligible)) this.#complete.add(`${brokerName} ${id}`)
     if (groups.length === 0) return this.#result(node.leads)
     const isOwn = (replica: Replica | undefined): boolean => node.addresses.includes(replica?.address ?? '')
     const kept: string[] = []
@@ -107,8 +152,7 @@ class Drain {
         }
         const isUnknown = node.clientsNeedMs === undefined || timers.now() - this.startMs > CONTROLLER_PATIENCE_MS
         const to = fit.find(({ inSync }) => inSync)?.id
-        if (to !== undefined && isUnknown && !master!.draining)
-          await this.controller.handOver(brokerName, { ...where, to })
+        if (to !== undefined && isUnknown && !master!.draining) await handOver(brokerName, to)
         this.#lastLedMs = timers.now()
       }
       if (isOwn(master) || (master?.alive && node.leads.includes(brokerName))) return `another master of ${brokerName}`
@@ -118,29 +162,11 @@ class Drain {
     }
     const clientsNeedMs = node.clientsNeedMs ?? this.#lastLedMs + ROUTE_REFRESH_MS - timers.now()
     if (kept.length === 0 && clientsNeedMs > 0) return "Apache's clients to refresh their routes"
-    const stays = (each: Replica): boolean => !isOwn(each) && each.alive && !each.standby && !each.draining
-    const tooFewReplicas = groups
-      .filter(
-        ({ brokerName, replicas }) =>
-          !kept.includes(brokerName) && replicas.filter(stays).length < node.minInSyncReplicas
-      )
-      .map(({ brokerName }) => brokerName)
-    return { ...this.#result(kept), ...(tooFewReplicas.length > 0 && { tooFewReplicas }) }
+    return this.#result(kept)
   }
 
   #isExpected(brokerName: string, { id, alive }: Replica): boolean {
     return alive && this.#complete.has(`${brokerName} ${id}`)
-  }
-
-  /** None if the controllers have no leader, because then nobody can be elected. */
-  async #groups({ brokerNames }: DrainedNode, where: Where): Promise<ReplicaGroup[]> {
-    const groups = await this.controller.groups(brokerNames, where).catch((error: unknown) => {
-      if (error instanceof RouteError) return []
-      throw error
-    })
-    for (const { brokerName, replicas } of groups)
-      for (const { id } of replicas.filter(({ eligible }) => eligible)) this.#complete.add(`${brokerName} ${id}`)
-    return groups
   }
 
   #result(kept: readonly string[]): DrainResult {
@@ -150,7 +176,11 @@ class Drain {
 
 async function askNode(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<DrainedNode> {
   const { body } = await requests.invoke(address, RequestCode.DRAIN_NODE, {}, options)
-  const node = ResponseBody.parse('the state of the drain', body)
+  return parseDrainedNode(ResponseBody.parse('the state of the drain', body))
+}
+
+/** Reads a node's response to the request for a drain. */
+export function parseDrainedNode(node: ResponseBody): DrainedNode {
   const replicas = node.objects('replicas')
   return {
     controllers: node.texts('controllers'),

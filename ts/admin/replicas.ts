@@ -13,8 +13,9 @@ import { MASTER_ID } from '../route/topic-route-data.js'
 import { pause, timers } from '../timers.js'
 import { surveyControllers } from './controllers.js'
 import { type DrainOptions, type DrainResult, drain } from './drain.js'
-import type { ControllerStatus, Replica, ReplicaGroup } from './failover-state.js'
+import type { ControllerStatus, ReplicaGroup } from './failover-state.js'
 import { NameServerAdmin } from './name-servers.js'
+import { parseGroups } from './replica-groups.js'
 import { ResponseBody } from './response-body.js'
 import type { AdminCallOptions, AdminRequests, RequestParts } from './requests.js'
 import { hasResponseCode } from './requests.js'
@@ -102,8 +103,8 @@ export class ReplicaAdmin {
 
   /**
    * Prepares a node for its stop, and resolves when no client would notice the stop. Its masters move to other nodes, and it goes on forwarding
-   * until Apache's clients have refreshed their routes, which takes them 32 s. It resolves at once if no replica can take over. The node
-   * takes masters again after its restart, or after ten minutes.
+   * until Apache's clients have refreshed their routes, which takes them 32 s. It also waits for a node that is needed but still catching up. It
+   * resolves at once if no replica can take over. The node takes masters again after its restart, or after ten minutes.
    *
    * @param address `host:port` of any broker of the node
    * @throws TimeoutError, which says what it was waiting for; the node stays drained
@@ -240,9 +241,7 @@ export class ReplicaAdmin {
     // Apache's controller sends no body for an empty list.
     if (names.length === 0) return this.leader(options).then(() => [])
     const body = await this.#request(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, { body: names }, options)
-    return ResponseBody.parse('the in-sync sets', body)
-      .entries('replicasInfoTable')
-      .map(([name, info]) => parseGroup(name, info))
+    return parseGroups(ResponseBody.parse('the in-sync sets', body))
   }
 
   async #untilRouted({ brokerName, master, replicas }: ReplicaGroup, options: AdminCallOptions): Promise<void> {
@@ -279,34 +278,5 @@ export class ReplicaAdmin {
       if (options.signal?.aborted === true) throw error
       return NaN
     }
-  }
-}
-
-function parseGroup(brokerName: string, info: ResponseBody): ReplicaGroup {
-  const members = (name: string, inSync: boolean): Replica[] =>
-    info.objects(name).map(each => ({
-      id: each.number('brokerId'),
-      address: each.text('brokerAddress'),
-      alive: each.flag('alive'),
-      inSync,
-      eligible: 'eligible' in each.members ? each.flag('eligible') : inSync,
-      ...(each.flag('impaired') && { impaired: true }),
-      ...(each.flag('wrongClock') && { wrongClock: true }),
-      ...(each.flag('preferred') && { preferred: true }),
-      ...(each.flag('draining') && { draining: true }),
-      ...(each.flag('standby') && { standby: true })
-    }))
-  const replicas = [...members('inSyncReplicas', true), ...members('notInSyncReplicas', false)].sort(
-    (a, b) => a.id - b.id
-  )
-  const master = replicas.find(({ id }) => id === info.number('masterBrokerId'))
-  return {
-    brokerName,
-    master,
-    masterEpoch: info.number('masterEpoch'),
-    replicas,
-    noMasterCause: info.text('noMasterCause') || undefined,
-    ...(info.flag('held') && { held: true }),
-    ...(info.flag('awaitsFirstCopy') && { awaitsFirstCopy: true })
   }
 }

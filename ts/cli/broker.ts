@@ -5,7 +5,7 @@ import type { Console } from '../console/console.js'
 import type { ShutdownSummary } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { Server } from '../server/server.js'
-import { addresses, hosts, nonBlank, port, whole } from './arguments.js'
+import { addresses, duration, hosts, nonBlank, port, whole } from './arguments.js'
 import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
@@ -40,6 +40,8 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly standby?: true
   readonly brokerName?: string
   readonly replicaGroups?: number
+  /** In milliseconds. */
+  readonly drainTimeout?: number
   readonly config?: string
   readonly secure?: true
   readonly auth?: true
@@ -63,8 +65,9 @@ const NOTES = `
 Messages, offsets and topics are stored in the data directory, in Apache's
 format, and survive a restart. Options override the file given with -c.
 Ctrl-C finishes the requests in flight, flushes, and prints a summary; a second
-one exits immediately. SIGTERM, SIGHUP and Ctrl-Break do the same. The broker
-keeps running if its output cannot be written.`
+one exits immediately. SIGTERM, SIGHUP and Ctrl-Break do the same. A node of a
+cluster first hands its masters over, which takes 5 s at most. The broker keeps
+running if its output cannot be written.`
 
 /** `rocketmq-native broker` */
 export function brokerCommand(): Command {
@@ -106,6 +109,11 @@ export function brokerCommand(): Command {
       'with --peers: spread the writes over this many masters, up to 8 (default: 1)',
       whole(1, Number.MAX_SAFE_INTEGER)
     )
+    .option(
+      '--drain-timeout <duration>',
+      "when a node of a cluster stops, wait this long for Apache's clients to move, such as 60s (default: 0s)",
+      duration
+    )
     .option('-c, --config <file>', "configuration file in the format of Apache's broker.conf")
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
   return addConsoleOptions(command, 'port of the web console, 0 for any free one (default: off)')
@@ -118,6 +126,8 @@ async function run(options: Options): Promise<void> {
   ignoreOutputErrors()
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
+  // An upgrade may have replaced the files by the time of the stop.
+  const { drainBeforeStop } = await import('./broker-drain.js')
   const { SecureSetup } = await import('./broker-secure.js')
   const { DEFAULT_DATA_DIR } = await import('../data-directory/locate.js')
   // With --data, it matters whether the file itself names a directory.
@@ -162,7 +172,10 @@ async function run(options: Options): Promise<void> {
   printBanner(server, nameServer, page, secure)
   log.show()
   await Promise.race([untilStopped(stop), server.panicked])
-  if (stop.aborted) print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
+  if (stop.aborted) {
+    print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
+    await drainBeforeStop(server.nodeBrokers, options.drainTimeout ?? 0)
+  }
   await page?.close()
   for (const line of shutdownLines(await server.shutdown())) print(line)
 }

@@ -84,6 +84,17 @@ export class NodeBrokers {
     return this.#brokers.flatMap(({ warnings }) => warnings)
   }
 
+  /** Begins or renews the drain of the node, and resolves to the state of that, as JSON. */
+  drain(): Promise<Buffer> {
+    return this.first.native.drain()
+  }
+
+  /** Has the replica with the id `to` elected as the master of one of the node's groups. */
+  handOver(brokerName: string, to: number): Promise<void> {
+    const index = this.described.findIndex(each => each.brokerName === brokerName)
+    return this.#brokers[index]!.native.handOver(to)
+  }
+
   /** Stops all at once, and adds up their summaries. @throws ServerError, when all have stopped, if a store could not be flushed */
   async shutdown(): Promise<ShutdownSummary> {
     const stopping = this.#brokers.map(broker => broker.shutdown())

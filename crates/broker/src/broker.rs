@@ -18,11 +18,13 @@ use rocketmq_broker_core::ops::offload::changes_made;
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clocks, Fs, sleep};
+use rocketmq_log::with_causes;
 use rocketmq_remoting::task::spawn_blocking;
 use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions};
 
 use crate::cluster::master_location::MasterLocation;
 use crate::cluster::node::Node;
+use crate::cluster::own_drain::{DrainReport, drain_node};
 use crate::cluster::registration::Registrar;
 use crate::cluster::repair;
 use crate::cluster::replication::Replication;
@@ -308,6 +310,21 @@ impl Broker {
     /// Makes the broker read-only, or writable again; see [`Runtime::set_writable`].
     pub fn set_writable(&self, writable: bool) -> Result<(), BrokerError> {
         self.runtime.set_writable(writable)
+    }
+
+    /// Begins or renews the drain of its node, and reports how far that is. A frozen controller delays it by a second.
+    pub async fn drain(&self) -> DrainReport {
+        drain_node(self.runtime.core(), &self.front.name_server_client).await
+    }
+
+    /// Has replica `id` of its group elected, for a controller that does not move the role of a drained master.
+    ///
+    /// # Errors
+    /// If there is no controller, or it refuses.
+    pub async fn hand_over(&self, id: i64) -> Result<(), BrokerError> {
+        let controller = self.replication.lock().as_ref().and_then(|it| it.controller.clone());
+        let controller = controller.ok_or_else(|| BrokerError::Replication("there is no controller".to_owned()))?;
+        controller.hand_over(id).await.map_err(|cause| BrokerError::Replication(with_causes(&*cause)))
     }
 
     /// Stops the broker: refuses new connections and sends, unregisters, responds to held requests, closes the

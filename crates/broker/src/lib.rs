@@ -18,12 +18,16 @@ mod security;
 mod tasks;
 
 pub use broker::{Broker, ShutdownSummary};
+pub use cluster::own_drain::DrainReport;
 pub use cluster::site::{rejoin, take_over, unreplicated_from};
 pub use rocketmq_broker_core::config::{
-    BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, Placement, ReplicationConfig,
+    BrokerConfig, BrokerConfigFile, BrokerRole, ConfigError, MetricsExporterType, OwnController, Placement,
+    ReplicationConfig,
 };
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
+pub use rocketmq_broker_core::metrics::cluster::ControllerState;
+pub use rocketmq_broker_core::metrics::spare::{controllers_suffice, replicas_suffice};
 pub use rocketmq_broker_core::role::backed_up_topic::BackedUpTopic;
 pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
 pub use rocketmq_broker_core::role::lite_export::export_lite_topics;

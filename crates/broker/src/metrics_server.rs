@@ -18,7 +18,7 @@ use rocketmq_remoting::Client;
 use rocketmq_remoting::task::spawn;
 use tokio::sync::Semaphore;
 
-use crate::cluster::survey::{node_readiness, survey_node};
+use crate::cluster::survey::{node_in_sync, node_readiness, survey_node};
 use crate::listener::Listener;
 use crate::security::Certificates;
 
@@ -79,7 +79,11 @@ async fn respond(
             Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
             Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
         },
-        _ => (StatusCode::NOT_FOUND, "There is GET /metrics here, and GET /ready.\n".to_owned()),
+        (&Method::GET, "/in-sync") => match node_in_sync(&core) {
+            Ok(()) => (StatusCode::OK, "in sync\n".to_owned()),
+            Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not in sync: {reason}\n")),
+        },
+        _ => (StatusCode::NOT_FOUND, "There is GET /metrics here, GET /ready and GET /in-sync.\n".to_owned()),
     };
     let mut response = Response::new(body);
     *response.status_mut() = status;

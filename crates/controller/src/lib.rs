@@ -255,6 +255,11 @@ impl Controller {
         self.node.consensus.has_quorum()
     }
 
+    /// Whether it has caught up, and is a voter in a majority that has a leader.
+    pub fn votes(&self) -> bool {
+        self.node.consensus.status().votes()
+    }
+
     /// Whether the cluster had this id before an operator recovered it from one node.
     pub fn has_given_up(&self, cluster_id: &str) -> bool {
         self.node.consensus.storage.cluster().is_some_and(|own| own.id != cluster_id && own.has_had(cluster_id))

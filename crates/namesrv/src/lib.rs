@@ -224,6 +224,13 @@ impl NameServer {
         }
     }
 
+    /// A function that tells whether its controller [votes](Controller::votes); `None` if it has no controller.
+    pub fn controller_votes(&self) -> Option<impl Fn() -> bool + Send + Sync + use<>> {
+        self.service.controller.as_ref()?;
+        let service = Arc::downgrade(&self.service);
+        Some(move || service.upgrade().is_some_and(|it| it.controller.as_ref().is_some_and(Controller::votes)))
+    }
+
     /// Where it listens, with the port that was given for port 0.
     pub fn local_addr(&self) -> SocketAddr {
         self.server.local_addr()

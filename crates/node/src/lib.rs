@@ -7,6 +7,7 @@ mod clock;
 mod codec;
 mod completions;
 mod directory;
+mod drain;
 mod failure;
 mod guard;
 mod inflate;

@@ -12,7 +12,7 @@ use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
 use rocketmq_auth::{AuditKind, AuditLine, SecurityConfig};
-use rocketmq_broker::{Broker, BrokerConfigFile, BrokerRole, EventSink, Placement, ShutdownSummary};
+use rocketmq_broker::{Broker, BrokerConfigFile, BrokerRole, EventSink, OwnController, Placement, ShutdownSummary};
 use rocketmq_codec::with_excerpts;
 use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Clocks, OsFs};
@@ -20,6 +20,7 @@ use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServer, NameS
 use rocketmq_remoting::{EventLoops, SelfSigned};
 
 use crate::clock::NativeClock;
+use crate::drain::{DrainNode, HandOver};
 use crate::failure::failure;
 use crate::guard::{Promised, guard_finalizer, promise};
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
@@ -27,7 +28,7 @@ use crate::threads::ServerThreads;
 
 /// A server and the threads that it runs on; both go when it is shut down, however long JavaScript keeps its object.
 /// It stays locked during a shutdown, so that [`abandon`] waits for one that has begun.
-type Running<S> = Arc<Mutex<Option<(S, ServerThreads)>>>;
+pub(crate) type Running<S> = Arc<Mutex<Option<(S, ServerThreads)>>>;
 
 /// The longest that one server delays the exit of the process, or the report of a panic.
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(5);
@@ -363,6 +364,18 @@ impl NativeBroker {
         on_panic(&self.running, &report)
     }
 
+    /// Begins or renews the drain of its node, and resolves to the state of that, as JSON.
+    #[napi(catch_unwind, ts_return_type = "Promise<Buffer>")]
+    pub fn drain(&self) -> Promised<DrainNode> {
+        promise(DrainNode { running: Arc::clone(&self.running) })
+    }
+
+    /// Has the replica with this id elected as the master of its group.
+    #[napi(catch_unwind, ts_return_type = "Promise<void>")]
+    pub fn hand_over(&self, to: i64) -> Promised<HandOver> {
+        promise(HandOver { running: Arc::clone(&self.running), to })
+    }
+
     /// Stops it gracefully.
     #[napi(catch_unwind, ts_return_type = "Promise<NativeShutdownSummary>")]
     pub fn shutdown(&self) -> Promised<StopBroker> {
@@ -542,6 +555,11 @@ impl Task for StartBroker {
             config.events = config.events.of_broker(&config.broker_name);
         }
         config.security.has_own_name_server = self.own_name_server.is_some() && config.namesrv_addrs.len() == 1;
+        if let Some(running) = &self.own_name_server
+            && let Some((name_server, _)) = &*running.lock()
+        {
+            config.own_controller = name_server.controller_votes().map(OwnController::new);
+        }
         let (cluster, broker_name) = (config.broker_cluster_name.clone(), config.broker_name.clone());
         config.store.on_recovery = Some(self.on_recovery.listener());
         let shared = self.first.as_ref().map(threads_of).or_else(|| self.own_name_server.as_ref().map(threads_of));
@@ -618,7 +636,7 @@ impl Task for StopBroker {
     }
 }
 
-fn stopped() -> Error {
+pub(crate) fn stopped() -> Error {
     Error::new(Status::GenericFailure, "it was shut down already")
 }
 

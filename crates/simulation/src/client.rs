@@ -20,6 +20,7 @@ use crate::plan::Plan;
 pub(crate) const ADMIN: &str = "admin";
 pub(crate) const ADMIN_PASSWORD: &str = "the password of the administrator";
 pub(crate) const BROKER_PORT: u16 = 10_911;
+pub(crate) const METRICS_PORT: u16 = 5_557;
 pub(crate) const NAME_SERVER_PORT: u16 = 9_876;
 /// How long a healthy cluster may take for anything.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -156,13 +157,32 @@ impl Connection {
                 self.requests.push(Frame(OwnedCommand::from_command(&command)));
                 continue;
             }
-            match kernel::with(|kernel| kernel.receive(self.socket, usize::MAX, false)) {
-                Ok(bytes) if !bytes.is_empty() => self.input.extend(bytes),
-                Err(libc::EAGAIN) if kernel::wait_for(self.socket, deadline) => {}
-                Err(libc::EAGAIN) => return Err("timed out".to_owned()),
-                _ => return Err("the connection is closed".to_owned()),
-            }
+            self.receive(deadline)?;
         }
+    }
+
+    /// Requests a route of the metrics port. Unless the status is 200, it fails with the response.
+    pub(crate) fn probe(mut self, route: &str) -> Attempt {
+        let request = format!("GET {route} HTTP/1.0\r\n\r\n");
+        kernel::with(|kernel| kernel.send(self.socket, request.as_bytes()))
+            .map_err(|_errno| "the connection is broken".to_owned())?;
+        let deadline = kernel::now() + self.timeout;
+        while !self.input.ends_with(b"\n") {
+            self.receive(deadline)?;
+        }
+        let response = String::from_utf8_lossy(&self.input);
+        if response.split(' ').nth(1) == Some("200") { Ok(()) } else { Err(response.into_owned()) }
+    }
+
+    /// Adds what has arrived to the input, or waits for more.
+    fn receive(&mut self, deadline: Duration) -> Attempt {
+        match kernel::with(|kernel| kernel.receive(self.socket, usize::MAX, false)) {
+            Ok(bytes) if !bytes.is_empty() => self.input.extend(bytes),
+            Err(libc::EAGAIN) if kernel::wait_for(self.socket, deadline) => {}
+            Err(libc::EAGAIN) => return Err("timed out".to_owned()),
+            _ => return Err("the connection is closed".to_owned()),
+        }
+        Ok(())
     }
 }
 

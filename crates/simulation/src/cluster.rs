@@ -117,6 +117,20 @@ impl Cluster {
         fit_replicas(&self.first_replicas().unwrap_or_default()).count() == self.nodes.len()
     }
 
+    /// Whether the controllers know that this node runs, and has every confirmed message of each of its groups.
+    pub(crate) fn is_complete(&mut self, host: Host) -> Attempt<bool> {
+        for group in self.node(host).groups() {
+            let state = self.replicas(group)?;
+            let lists = ["inSyncReplicas", "notInSyncReplicas"].map(|list| state[list].as_array());
+            let mut own =
+                lists.into_iter().flatten().flatten().filter(|it| host_at(&it["brokerAddress"]) == Some(host));
+            if !own.any(|it| it["alive"] == true && it["eligible"] == true) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Moves the role of the first replica group that runs there.
     pub(crate) fn hand_over(&mut self, to: Host) -> Attempt {
         let group = self.node(to).set.first_group();

@@ -17,6 +17,7 @@ use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
 use crate::node::{LEADER_CHANGES, Node};
 use crate::plan::Plan;
+use crate::rolling::restart_in_turn;
 use crate::serving::expect_service;
 
 /// Where the workloads run.
@@ -55,7 +56,7 @@ const WRONG_CLOCK: &str = "a wrong clock";
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 28] = [
+const KINDS: [Kind; 29] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -77,6 +78,7 @@ const KINDS: [Kind; 28] = [
     ("a single link", Plan::is_cluster, leave_one_link),
     ("a hand-over", Plan::is_cluster, hand_over),
     ("a drain", Plan::is_plain_cluster, drain),
+    ("a rolling restart", can_serve, restart_in_turn),
     (WRONG_CLOCK, Plan::is_cluster, |faults, host| faults.clocks.step_one(faults.cluster.plan, host)),
     ("drifted clocks", can_serve, drift_clocks),
     ("a step of all clocks", Plan::is_plain, |faults, _| faults.clocks.step_together()),

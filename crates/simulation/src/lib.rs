@@ -27,6 +27,7 @@ mod operations;
 mod outside;
 mod plan;
 mod process;
+mod rolling;
 mod runner;
 mod scenario;
 mod serving;

@@ -13,7 +13,7 @@ use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServerConfig}
 use rocketmq_remoting::PoolLimits;
 use serde_json::json;
 
-use crate::client::{ADMIN, ADMIN_PASSWORD, NAME_SERVER_PORT, until};
+use crate::client::{ADMIN, ADMIN_PASSWORD, METRICS_PORT, NAME_SERVER_PORT, until};
 use crate::disk::Disk;
 use crate::kernel::network::address;
 use crate::kernel::{self, Host, Pid, random};
@@ -216,6 +216,9 @@ impl Node {
             bindAddress={ip}
             brokerIP1={ip}
             listenPort={port}
+            metricsExporterType=PROM
+            metricsPromExporterHost={ip}
+            metricsPromExporterPort={METRICS_PORT}
             namesrvAddr={peers}
             storePathRootDir={root}
             flushDiskType={flush}

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::sync::{Arc, mpsc};
 
-use rocketmq_broker::{Broker, BrokerConfig};
+use rocketmq_broker::{Broker, BrokerConfig, OwnController};
 use rocketmq_env::panics::FaultDomain;
 use rocketmq_env::{Clocks, Fs, SystemClock};
 use rocketmq_namesrv::{NameServer, NameServerConfig};
@@ -39,7 +39,8 @@ impl Process {
             kernel::sleep(random::millis(0..1_000));
         }
         let mut brokers = Vec::new();
-        for config in self.brokers {
+        for mut config in self.brokers {
+            config.own_controller = name_server.as_ref().and_then(NameServer::controller_votes).map(OwnController::new);
             let name = config.broker_name.clone();
             let cluster = config.broker_cluster_name.clone();
             let clocks = Clocks::same(clock.clone());

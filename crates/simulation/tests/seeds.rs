@@ -56,6 +56,11 @@ mod slow {
     }
 
     #[test]
+    fn a_rolling_restart_may_trust_the_probe_of_each_node() {
+        run_seeds(1..=3, &["--fault", "a rolling restart"]);
+    }
+
+    #[test]
     fn slow_cpus_cost_neither_the_controllers_their_leader_nor_the_master_its_role() {
         run_seeds(1..=1, &["--fault", "slow CPUs"]);
     }

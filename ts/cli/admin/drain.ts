@@ -14,8 +14,9 @@ const NOTES = `
 Moves the node's masters to other nodes, and ends when it may be stopped. That
 takes a second, or 32 s if Apache's clients are connected, because they refresh
 their routes every 30 s. The node forwards their requests meanwhile. It takes
-masters again after its restart, or after ten minutes. The exit code is 1 if a
-stop would end the sends, because another node is away.
+masters again after its restart, or after ten minutes. It waits for a node that
+is needed but still catching up. The exit code is 1 if a stop would end the
+sends, because another node is away.
 
 Example:
   rocketmq-native drain mq1:10911 && systemctl restart rocketmq`

@@ -17,7 +17,7 @@ use rocketmq_store::StoreConfig;
 
 pub use file::{BrokerConfigFile, ConfigError};
 pub use outside_address::OutsideAddress;
-pub use replication::{BrokerRole, ReplicationConfig};
+pub use replication::{BrokerRole, OwnController, ReplicationConfig};
 
 use crate::event::EventSink;
 
@@ -209,6 +209,8 @@ pub struct BrokerConfig {
     pub events: EventSink,
     /// Its place among the replica groups of its node. No key sets it.
     pub placement: Placement,
+    /// The controller in its process, if there is one. No key sets it.
+    pub own_controller: Option<OwnController>,
     /// The values given in `broker.conf`, for [`BrokerConfig::settings`].
     pub given: BTreeMap<String, String>,
 }
@@ -340,6 +342,7 @@ impl BrokerConfig {
             store: StoreConfig::new(store_root),
             security: SecurityConfig::default(),
             events: EventSink::default(),
+            own_controller: None,
             placement: Placement::default(),
             given: BTreeMap::new(),
         }

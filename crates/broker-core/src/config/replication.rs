@@ -1,5 +1,7 @@
 //! Settings of replication (`MessageStoreConfig.java`, `BrokerConfig.java`).
 
+use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
@@ -182,5 +184,26 @@ impl ReplicationConfig {
             }
             _ => return None,
         })
+    }
+}
+
+/// What a broker can ask the controller in its own process.
+#[derive(Clone)]
+pub struct OwnController(Arc<dyn Fn() -> bool + Send + Sync>);
+
+impl OwnController {
+    /// `votes` tells whether it has caught up and belongs to a majority. It must not block.
+    pub fn new(votes: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        Self(Arc::new(votes))
+    }
+
+    pub(crate) fn votes(&self) -> bool {
+        (self.0)()
+    }
+}
+
+impl fmt::Debug for OwnController {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("OwnController")
     }
 }

@@ -1,17 +1,14 @@
 //! The controllers and replicas as one broker finds them, and whether that allows another node to be stopped.
 
-use std::time::Duration;
-
 use rocketmq_codec::body::{ReplicaIdentity, ReplicasInfo};
 
+use super::in_sync::{check_slave, check_standby, is_standby};
 use super::sends::{NOT_MASTER, TOO_FEW_REPLICAS, send_obstacle};
+use super::spare::{controllers_suffice, replicas_suffice};
 use crate::context::Core;
 use crate::ops::admin::cluster::check_not_awaited;
+use crate::pipeline::replicas::membership::NOT_A_MEMBER;
 use crate::stats::page::{Kind, Page};
-
-/// With fixed roles there is no in-sync set. A slave that keeps up under load is still behind by what is in flight.
-const MAX_SLAVE_LAG_BYTES: i64 = 16 * 1024 * 1024;
-const MAX_STANDBY_LAG: Duration = Duration::from_secs(5);
 
 /// What a controller reports about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +30,19 @@ pub enum ControllerState {
 }
 
 impl ControllerState {
+    /// From the `state` and `hasQuorum` of a controller's status.
+    pub fn of_status(state: &str, has_quorum: bool) -> Self {
+        match (state, has_quorum) {
+            ("leader", true) => Self::Leader,
+            ("follower", true) => Self::Follower,
+            ("leader" | "follower", false) => Self::NoQuorum,
+            ("learner", _) => Self::Learner,
+            ("waiting", _) => Self::Waiting,
+            ("unreachable", _) => Self::Unreachable,
+            _ => Self::Failed,
+        }
+    }
+
     fn name(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -45,7 +55,7 @@ impl ControllerState {
         }
     }
 
-    fn votes(self) -> bool {
+    pub(super) fn votes(self) -> bool {
         matches!(self, Self::Leader | Self::Follower)
     }
 }
@@ -71,11 +81,8 @@ impl ClusterView {
             return Err("it is being drained; restart it, or run `drain --cancel`".to_owned());
         }
         check_not_awaited(core).map_err(|refusal| refusal.remark)?;
-        if config.controller_mode && config.is_learner && !core.is_master() {
-            return check_slave(core).and_then(|()| match core.writer.replicas.lag().unwrap_or_default() {
-                lag if lag > MAX_STANDBY_LAG => Err(format!("this standby is {} s behind its master", lag.as_secs())),
-                _ => Ok(()),
-            });
+        if is_standby(core) {
+            return check_standby(core);
         }
         // A rolling restart adds the group. The node that is stopped next has no replica of it yet, so none has to be spared.
         let is_being_added = core.meta.config().is_further_group()
@@ -98,11 +105,13 @@ impl ClusterView {
 
     fn check_controllers(&self) -> Result<(), String> {
         let others: Vec<_> = self.controllers.iter().filter(|(_, state)| !state.votes()).collect();
-        let total = self.controllers.len();
-        // A single controller, or two, never have one to spare, so they cannot be nodes that are restarted in turn.
-        let needed = (total / 2 + 2).min(total);
+        // The worst stop is that of a voter.
+        let mut rest: Vec<_> = self.controllers.iter().map(|(_, state)| *state).collect();
+        if let Some(voter) = rest.iter().position(|state| state.votes()) {
+            rest.remove(voter);
+        }
         // The one in this process is not known by its address, but it responds.
-        if total - others.len() >= needed && others.iter().all(|(_, state)| *state == ControllerState::Unreachable) {
+        if controllers_suffice(&rest) && others.iter().all(|(_, state)| *state == ControllerState::Unreachable) {
             return Ok(());
         }
         let others: Vec<_> = others.iter().map(|(address, state)| format!("{address} ({})", state.name())).collect();
@@ -117,15 +126,23 @@ impl ClusterView {
             return Err("there is no master".to_owned());
         }
         if !members.iter().any(|replica| replica.broker_address == own_address) {
-            return Err("this replica is not in the in-sync set".to_owned());
+            return Err(NOT_A_MEMBER.to_owned());
+        }
+        let Some(min_in_sync) = min_in_sync else { return Ok(()) };
+        let is_spare = |stopped: &&ReplicaIdentity| {
+            replicas_suffice(members.iter().copied().filter(|it| it.broker_id != stopped.broker_id), min_in_sync)
+        };
+        if members.iter().all(is_spare) {
+            return Ok(());
         }
         let count = members.iter().filter(|replica| !replica.draining).count();
-        if let Some(min_in_sync) = min_in_sync.filter(|min| count <= 1.max(*min)) {
-            return Err(format!(
-                "with minInSyncReplicas={min_in_sync}, none of the {count} in-sync replicas can be spared"
-            ));
-        }
-        Ok(())
+        Err(format!("with minInSyncReplicas={min_in_sync}, none of the {count} in-sync replicas can be spared"))
+    }
+
+    /// Whether the controllers have a leader, or enough of them run to elect one.
+    pub fn expects_leader(&self) -> bool {
+        let can_vote = |state: ControllerState| state.votes() || state == ControllerState::NoQuorum;
+        self.controllers.iter().filter(|(_, state)| can_vote(*state)).count() > self.controllers.len() / 2
     }
 
     pub(super) fn write(&self, core: &Core, page: &mut Page) {
@@ -151,34 +168,6 @@ impl ClusterView {
                 replica.alive,
             );
         }
-    }
-}
-
-fn check_slave(core: &Core) -> Result<(), String> {
-    let upstream = core.writer.replicas.upstream.lock().clone();
-    // After a quick restart the in-sync set may still list the former process.
-    if upstream.last_read_ms == 0 || core.config().replication.is_learner && upstream.current_at.is_zero() {
-        return Err("this slave has not reached its master yet".to_owned());
-    }
-    if core.store.is_copying_afresh() {
-        return Err("this replica has not finished its fresh copy of the master".to_owned());
-    }
-    let groups = upstream.replica_groups;
-    if core.config().replication.is_learner && groups > core.config().placement.groups.len().max(1) {
-        return Err(format!(
-            "this standby copies only a part of the messages; start it with --replica-groups {groups}"
-        ));
-    }
-    if core.meta.config().replication.controller_mode {
-        return Ok(());
-    }
-    let mut services = core.stats.health.services().into_iter();
-    if let Some(stall) = services.find_map(|(service, stall)| Some(format!("{service} is stalled: {}", stall?))) {
-        return Err(stall);
-    }
-    match upstream.log_end - core.store.max_physical_offset() {
-        ..=MAX_SLAVE_LAG_BYTES => Ok(()),
-        lag => Err(format!("this slave is {lag} bytes behind its master")),
     }
 }
 

@@ -6,6 +6,7 @@ mod frames;
 mod master;
 pub(crate) mod master_location;
 pub(crate) mod node;
+pub(crate) mod own_drain;
 mod peers;
 pub(crate) mod registration;
 pub(crate) mod repair;

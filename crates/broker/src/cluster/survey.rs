@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::cluster::{ClusterView, ControllerState};
+use rocketmq_broker_core::metrics::in_sync::check_in_sync;
 use rocketmq_codec::body::{BrokerReplicasInfo, ReplicasInfo};
 use rocketmq_codec::request_code::{
     CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_STATUS, CONTROLLER_GET_SYNC_STATE_DATA,
@@ -45,14 +46,26 @@ pub(crate) async fn survey_node(core: &Arc<Core>, client: &Weak<Client>) -> Vec<
 
 /// Whether every broker in this process is [ready](ClusterView::readiness), or the first reason why not.
 pub(crate) async fn node_readiness(core: &Arc<Core>, client: &Weak<Client>) -> Result<(), String> {
-    let (views, config) = (survey_node(core, client).await, Arc::clone(&core.config()));
-    if views.len() < config.placement.groups.len() {
-        return Err(format!("only {} of its {} replica groups run", views.len(), config.placement.groups.len()));
+    let views = survey_node(core, client).await;
+    check_groups(core, views.iter().map(|(core, view)| (core, view.readiness(core))).collect())
+}
+
+/// Whether every broker in this process is [in sync](check_in_sync), or the first reason why not. It asks no other node.
+pub(crate) fn node_in_sync(core: &Arc<Core>) -> Result<(), String> {
+    let cores = [vec![Arc::clone(core)], core.neighbors()].concat();
+    check_groups(core, cores.iter().map(|core| (core, check_in_sync(core))).collect())
+}
+
+/// Joins the verdicts on the brokers that run beside `core`.
+fn check_groups(core: &Core, verdicts: Vec<(&Arc<Core>, Result<(), String>)>) -> Result<(), String> {
+    let config = core.config();
+    if verdicts.len() < config.placement.groups.len() {
+        return Err(format!("only {} of its {} replica groups run", verdicts.len(), config.placement.groups.len()));
     }
-    views.iter().try_for_each(|(core, view)| {
+    verdicts.into_iter().try_for_each(|(core, verdict)| {
         let named =
             |reason| if config.has_neighbors() { format!("{}: {reason}", core.config().broker_name) } else { reason };
-        view.readiness(core).map_err(named)
+        verdict.map_err(named)
     })
 }
 
@@ -81,13 +94,8 @@ async fn state_of(client: &Client, address: &str) -> ControllerState {
     let Ok(response) = client.invoke(address, CONTROLLER_GET_STATUS, &(), &[], TIMEOUT).await else {
         return ControllerState::Unreachable;
     };
-    match body_of::<Status>(&response).as_ref().map(|status| (status.state.as_str(), status.has_quorum)) {
-        Some(("leader", true)) => ControllerState::Leader,
-        Some(("follower", true)) => ControllerState::Follower,
-        Some(("leader" | "follower", false)) => ControllerState::NoQuorum,
-        Some(("learner", _)) => ControllerState::Learner,
-        Some(("waiting", _)) => ControllerState::Waiting,
-        Some(_) => ControllerState::Failed,
+    match body_of::<Status>(&response) {
+        Some(status) => ControllerState::of_status(&status.state, status.has_quorum),
         None => state_by_metadata(client, address).await,
     }
 }

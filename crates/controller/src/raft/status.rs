@@ -35,6 +35,12 @@ pub(crate) struct Status {
     refusals: Vec<String>,
 }
 
+impl Status {
+    pub(crate) fn votes(&self) -> bool {
+        self.has_quorum && matches!(self.state, "leader" | "follower")
+    }
+}
+
 impl Consensus {
     pub(crate) fn status(&self) -> Status {
         let (metrics, has_quorum) = (self.metrics(), self.has_quorum());

@@ -5,6 +5,7 @@ mod fitness;
 mod in_sync;
 mod leadership;
 mod link;
+pub(crate) mod membership;
 mod pace;
 mod standing;
 
@@ -31,6 +32,7 @@ pub use fitness::Fitness;
 use leadership::REPLACED;
 pub use leadership::{Leadership, Moment, Proposal};
 pub use link::Link;
+use membership::Membership;
 pub use standing::{Assignment, RoleChange, Standing};
 
 /// What a slave knows about its master.
@@ -73,6 +75,7 @@ pub struct Replicas {
     pub fitness: Fitness,
     /// Before its node stops.
     pub drain: Drain,
+    pub(crate) membership: Mutex<Membership>,
     broker_name: String,
     config: ReplicationConfig,
     rule: AckRule,
@@ -121,6 +124,7 @@ impl Replicas {
             upstream,
             fitness,
             drain: Drain::new(Arc::clone(&clock)),
+            membership: Mutex::new(Membership::new(&config)),
             broker_name,
             rule: config.ack_rule(),
             config,

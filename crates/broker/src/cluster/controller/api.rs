@@ -11,7 +11,9 @@ use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::error::BrokerError;
 use rocketmq_broker_core::pipeline::replicas::Standing;
 use rocketmq_codec::body::{BrokerReplicasInfo, ReplicaIdentity};
-use rocketmq_codec::header::{BrokerHeartbeatRequestHeader, CONTROLLERS_FIELD, ReplicaGroupHeader, StoreClaim};
+use rocketmq_codec::header::{
+    BrokerHeartbeatRequestHeader, CONTROLLERS_FIELD, ElectMasterRequestHeader, ReplicaGroupHeader, StoreClaim,
+};
 use rocketmq_codec::{EncodeHeader, FrameWriter, json, request_code, response_code};
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
@@ -136,6 +138,13 @@ impl ControllerApi {
     /// The addresses of all replicas of this broker's group.
     pub(crate) async fn replicas(&self) -> Attempt<Vec<String>> {
         Ok(self.group_state().await?.1.into_iter().map(|it| it.broker_address).collect())
+    }
+
+    /// Has replica `broker_id` elected, as an operator's hand-over does.
+    pub(crate) async fn hand_over(&self, broker_id: i64) -> Attempt {
+        let ReplicaGroupHeader { cluster_name, broker_name } = self.group();
+        let header = ElectMasterRequestHeader { cluster_name, broker_name, broker_id, designate_elect: true };
+        self.ask(request_code::CONTROLLER_ELECT_MASTER, &header).await.map(drop)
     }
 
     /// Fails while this replica is empty, and its new group lacks some of its [founders](rocketmq_broker_core::config::Placement).

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rocketmq_broker_core::event::BrokerEvent;
+use rocketmq_broker_core::metrics::in_sync::note_assignment;
 use rocketmq_broker_core::pipeline::replicas::{Assignment, Proposal, RoleChange};
 use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::header::{
@@ -275,6 +276,7 @@ impl Member<'_> {
             }
         }
         standing.lock().adopt(id, &assigned, core.connection_clock.running_time());
+        note_assignment(runtime.core(), id, &assigned);
         if assigned.master.is_none() {
             // The election may be waiting for the final position of this log.
             self.api.heartbeat();

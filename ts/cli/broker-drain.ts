@@ -1,0 +1,41 @@
+/** Drains the node of this process before it stops. It takes the steps of `drain`, but needs no connection and no user. */
+import { Drain, type DrainResult, POLL_MS, parseDrainedNode } from '../admin/drain.js'
+import { parseGroups } from '../admin/replica-groups.js'
+import { ResponseBody } from '../admin/response-body.js'
+import { toError } from '../errors.js'
+import { span } from '../format.js'
+import type { NodeBrokers } from '../server/node-brokers.js'
+import { pause, timers } from '../timers.js'
+import { print } from './terminal.js'
+
+/** With the shutdown after it, this fits into the 10 s that Docker allows by default. */
+const HAND_OVER_TIMEOUT_MS = 5_000
+
+/** Hands over the node's masters, and waits up to `clientsTimeoutMs` for Apache's clients. It never rejects: the stop has to go on. */
+export async function drainBeforeStop(brokers: NodeBrokers, clientsTimeoutMs: number): Promise<void> {
+  try {
+    const { handedOver } = await drainOwnNode(brokers, clientsTimeoutMs)
+    if (handedOver.length > 0) print(`handed over ${handedOver.join(', ')}`)
+  } catch (error) {
+    print(`stopping without a complete hand-over: ${toError(error).message}`)
+  }
+}
+
+async function drainOwnNode(brokers: NodeBrokers, clientsTimeoutMs: number): Promise<DrainResult> {
+  const progress = new Drain()
+  for (let reported: string | undefined; ; await pause(POLL_MS)) {
+    const report = ResponseBody.parse('the state of the drain', await brokers.drain())
+    const node = parseDrainedNode(report.object('node'))
+    const elapsedMs = timers.now() - progress.startMs
+    const clientsNeedMs = elapsedMs < clientsTimeoutMs ? node.clientsNeedMs : 0
+    const outcome = report.flag('awaitsLeader')
+      ? 'the controllers to elect a leader'
+      : await progress.step({ ...node, clientsNeedMs }, parseGroups(report), (name, to) => brokers.handOver(name, to))
+    if (typeof outcome !== 'string') return outcome
+    const servesClients = node.leads.length === 0 && clientsNeedMs !== 0
+    if (elapsedMs >= HAND_OVER_TIMEOUT_MS && !servesClients)
+      throw new Error(`it has waited ${span(elapsedMs)} for ${outcome}`)
+    if (outcome !== reported) print(`waiting for ${outcome}`)
+    reported = outcome
+  }
+}
