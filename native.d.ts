@@ -61,6 +61,8 @@ export declare class NativeBroker {
 export declare class NativeChannels {
   /** `wake` is called, on the main thread, when completions wait and none did since the last `fetch` that emptied them. */
   constructor(options: NativeChannelOptions, wake: () => void)
+  /** The `host:port` through which new connections go, with the option `tunnel`. */
+  setTunnelEntries(addresses: Array<string>): void
   /** Signs what is submitted from now on for another user, or the same with another key. */
   setCredentials(credentials: NativeCredentials): void
   /** Uses these certificates for new connections. If it throws, the previous ones stay in use. */
@@ -287,6 +289,8 @@ export interface NativeChannelOptions {
   maxPendingBytes: number
   tls?: NativeTls
   credentials?: NativeCredentials
+  /** Every connection goes through one of the addresses of `setTunnelEntries`. */
+  tunnel?: boolean
 }
 
 /** What `checkBackupRecords` has read. */

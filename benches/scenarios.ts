@@ -19,6 +19,7 @@ import { retention } from './retention.js'
 import type { Scenario } from './runner/scenario.js'
 import { storeEngine } from './store/engine/scenario.js'
 import { store } from './store/scenario.js'
+import { tunnel } from './tunnel.js'
 import { workloads } from './workloads/scenario.js'
 
 /** By their names on the command line. */
@@ -44,5 +45,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   retention,
   backup,
   quotas,
+  tunnel,
   memory
 }

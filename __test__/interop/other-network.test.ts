@@ -4,8 +4,10 @@ import { execFile } from 'node:child_process'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Admin, type Server } from '../../ts/index.js'
+import { main } from '../integration/helpers/cli.js'
 import { runJavaIn } from './helpers/java-program.js'
 import { OtherNetwork, whyNoOtherNetwork } from './helpers/other-network.js'
+import { TemporaryDirectory } from './helpers/owned.js'
 import { portOf, startPeerNodes } from './helpers/peer-nodes.js'
 import { tlsFixture } from './helpers/secured-flags.js'
 import { until } from './helpers/until.js'
@@ -24,6 +26,7 @@ async function startSecuredCluster(): Promise<{ nodes: Server[] } & AsyncDisposa
   const cluster = await startPeerNodes(index => ({
     outsideAddress: `127.0.0.1:${outsideBroker(index)}`,
     outsideNameServerPort: 0,
+    allowTunnels: true,
     tls: {
       mode: 'enforcing',
       cert: tlsFixture('server.pem'),
@@ -63,6 +66,27 @@ async function assertUnreachable(network: OtherNetwork, address: string): Promis
 }
 
 describe('clients in another network', { skip: whyNoOtherNetwork() }, () => {
+  it('our client and the commands work through a tunnel, with a single mapped port', async () => {
+    await using cluster = await startSecuredCluster()
+    using directory = new TemporaryDirectory()
+    const entry = new Map([[outsideNameServer(0), portOf(cluster.nodes[0]!.nameServerAddress)]])
+    await using network = await OtherNetwork.open(entry)
+    const connection = ['-n', `127.0.0.1:${outsideNameServer(0)}`, '--tls-ca', tlsFixture('ca.pem')]
+    async function run({ accessKey, secretKey }: typeof SHOP, ...words: string[]): Promise<string> {
+      const env = { ...process.env, ROCKETMQ_ACCESS_KEY: accessKey, ROCKETMQ_SECRET_KEY: secretKey }
+      const [program, programArguments] = network.command(process.execPath, [main, ...words, ...connection])
+      return (await promisify(execFile)(program, programArguments, { env })).stdout
+    }
+
+    await assert.rejects(run(SHOP, 'send', '-t', 'Orders', 'lost'), /add --tunnel/)
+    await run(SHOP, 'send', '-t', 'Orders', 'paid', '--tunnel')
+    const consume = ['consume', '-t', 'Orders', '-g', 'billing', '--from-first', '--count', '1', '--tunnel']
+    assert.match(await run(SHOP, ...consume), /paid/)
+    await run(ROOT, 'backup', directory.path, '--tunnel')
+    const diagnosis = await run(ROOT, 'doctor', '--tunnel')
+    for (const { brokerAddress } of cluster.nodes) assert.ok(diagnosis.includes(brokerAddress), diagnosis)
+  })
+
   for (const usesVip of [false, true]) {
     it(`Java sends, retries and commits through the outside addresses${usesVip ? ', on the VIP channel' : ''}`, async () => {
       await using cluster = await startSecuredCluster()

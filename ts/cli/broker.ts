@@ -46,6 +46,7 @@ interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
   readonly secure?: true
   readonly auth?: true
   readonly allowUnsecured?: true
+  readonly allowTunnels?: true
   readonly aclFile?: string
   readonly nameServerCa?: string
 }
@@ -58,6 +59,7 @@ const SECURITY_FLAGS = {
   '--auth': 'require users and permissions; the first user is ROCKETMQ_ACCESS_KEY with ROCKETMQ_SECRET_KEY',
   '--acl-file <file>': 'require users, and import a plain_acl.yml',
   '--allow-unsecured': 'serve the restored or taken-over data of a secured server without its users or TLS',
+  '--allow-tunnels': "let clients with --tunnel reach the whole cluster through the name server's port",
   '--name-server-ca <file>': 'use TLS to the servers of -n or --peers, with these CAs'
 }
 
@@ -184,6 +186,7 @@ function securityOptions(options: Options): ServerOptions {
   const { auth, aclFile, nameServerCa, allowUnsecured } = options
   return {
     allowUnsecured,
+    allowTunnels: options.allowTunnels,
     tls: { ...tlsOptions(options), nameServerCa },
     auth: auth || aclFile !== undefined ? { admin: auth && credentialsFromEnv('ROCKETMQ'), aclFile } : undefined,
     nameServerCredentials: nodeCredentialsFromEnv()

@@ -8,6 +8,7 @@ import { setNameServerSource } from './terminal.js'
 export interface ConnectionFlags {
   readonly nameServer: readonly string[]
   readonly namespaceV2?: string
+  readonly tunnel?: true
   readonly accessKey?: string
   readonly secretKey?: string
   readonly tls?: true
@@ -21,6 +22,7 @@ export interface ConnectionFlags {
 /** The client options of a connection. */
 export interface Connection {
   readonly namespaceV2?: string | undefined
+  readonly tunnel?: boolean | undefined
   readonly credentials?: SessionCredentialsInit | undefined
   readonly tls?: TlsOptions | boolean | undefined
 }
@@ -45,6 +47,7 @@ export function clientCommand(name: string): Command {
       .argParser(addresses)
   )
   command.option('--namespace-v2 <id>', 'instance id to send with each request (env: ROCKETMQ_NAMESPACE_V2)')
+  command.option('--tunnel', 'reach all servers through -n (env: ROCKETMQ_TUNNEL=true)')
   for (const [flags, description] of Object.entries(SECURITY_FLAGS)) {
     command.addOption(new Option(flags, description).helpGroup('Credentials and TLS:'))
   }
@@ -54,7 +57,7 @@ export function clientCommand(name: string): Command {
 /**
  * The client options by the flags, else by the environment. An empty variable counts as unset.
  *
- * @throws Error when a flag gives half of the credentials, or ROCKETMQ_TLS is not a boolean
+ * @throws Error when a flag gives half of the credentials, or ROCKETMQ_TLS or ROCKETMQ_TUNNEL is not a boolean
  */
 export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.ProcessEnv = process.env): Connection {
   const variable = (name: string): string | undefined => env[`ROCKETMQ_${name}`] || undefined
@@ -65,9 +68,12 @@ export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.Proces
       'credentials need both --access-key (or ROCKETMQ_ACCESS_KEY) and ROCKETMQ_SECRET_KEY (or --secret-key)'
     )
   }
-  const enabled = variable('TLS')?.toLowerCase() ?? 'false'
-  // A typo must not mean plain text.
-  if (!['true', '1', 'false', '0'].includes(enabled)) throw new Error('ROCKETMQ_TLS must be true or false')
+  const isOn = (name: string): boolean => {
+    const value = variable(name)?.toLowerCase() ?? 'false'
+    // A typo must not mean plain text.
+    if (!['true', '1', 'false', '0'].includes(value)) throw new Error(`ROCKETMQ_${name} must be true or false`)
+    return value === 'true' || value === '1'
+  }
   const key = flags.tlsKey ?? variable('TLS_KEY')
   const tls = {
     ca: flags.tlsCa ?? variable('TLS_CA'),
@@ -78,7 +84,8 @@ export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.Proces
     servername: flags.tlsServerName ?? variable('TLS_SERVER_NAME'),
     rejectUnauthorized: flags.tlsInsecure ? false : undefined
   }
-  const usesTls = flags.tls || ['true', '1'].includes(enabled) || Object.values(tls).some(value => value !== undefined)
+  const usesTls = isOn('TLS') || flags.tls || Object.values(tls).some(value => value !== undefined)
   const namespaceV2 = flags.namespaceV2 ?? variable('NAMESPACE_V2')
-  return { credentials, tls: usesTls ? tls : undefined, namespaceV2 }
+  const usesTunnel = isOn('TUNNEL') || flags.tunnel
+  return { credentials, tls: usesTls ? tls : undefined, namespaceV2, ...(usesTunnel && { tunnel: true }) }
 }

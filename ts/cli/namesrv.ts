@@ -12,6 +12,7 @@ interface Options extends TlsFlags, LogFlags {
   readonly host: string
   readonly peers?: readonly string[]
   readonly advertise?: string
+  readonly allowTunnels?: true
   readonly data?: string
   readonly config?: string
 }
@@ -38,6 +39,7 @@ export function namesrvCommand(): Command {
     )
     .option('--advertise <host>', 'its host in --peers (default: that of this machine)')
   return addSecurityFlags(addLogFlags(command), {
+    '--allow-tunnels': 'let clients with --tunnel reach the whole cluster through this port',
     '-c, --config <file>': 'security settings in the format of a broker.conf'
   })
     .addHelpText('after', NOTES)
@@ -57,6 +59,7 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
     dataDir: data,
     peers: flags.peers,
     advertise: flags.advertise,
+    allowTunnels: flags.allowTunnels,
     tls: tlsOptions(flags),
     credentials: nodeCredentialsFromEnv(),
     configText: config === undefined ? undefined : await readConf(config)

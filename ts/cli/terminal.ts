@@ -89,6 +89,7 @@ export function inFlagTerms(text: string): string {
     .replace(/(?<=^there are several clusters .*; )name one of them$/, 'name one with --cluster')
     .replace(/(?<= already has a (topic|group) \S+; use )update\(\)/, '$1s update')
     .replaceAll('set the option credentials', 'set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY')
+    .replaceAll('set the option tunnel', 'add --tunnel')
     .replaceAll('credentials.secretKey', 'ROCKETMQ_SECRET_KEY')
     .replaceAll('tls.passphrase', 'ROCKETMQ_TLS_PASSPHRASE')
     .replaceAll('option tls.servername', 'option --tls-server-name')

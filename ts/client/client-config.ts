@@ -46,6 +46,12 @@ export const CLIENT_OPTIONS = {
    * @default the environment variable `ROCKETMQ_NAMESRV_DOMAIN_SUBGROUP`, else `'nsaddr'`
    */
   namesrvDomainSubgroup: optionalStr(),
+  /**
+   * Reaches every server through `namesrvAddr`, for a client that cannot reach the addresses in the routes. It may be a
+   * mapped port or a load balancer. The name servers need `allowTunnels`.
+   * @default false
+   */
+  tunnel: bool(false),
   /** The IP address in the client id. @default this machine's address, ignoring bridges (Docker) and tunnels */
   clientIP: optionalStr(),
   /**

@@ -22,6 +22,7 @@ import { NameServers } from './name-servers.js'
 import type { ReplyWaiter } from './reply-receiver.js'
 import { RebalanceService } from './rebalance-service.js'
 import type { Remoting } from './remoting.js'
+import { TunneledNameServers } from './tunneled-name-servers.js'
 import { RouteTable } from './route-table.js'
 import { ScheduledTasks } from './scheduled-tasks.js'
 import { ServiceState, notRunning } from './service-state.js'
@@ -153,7 +154,8 @@ export class ClientInstance {
     this.remoting = createRemoting()
     this.brokerApi = new BrokerApi(this.remoting)
     this.features = new BrokerFeatures(this.remoting, clientId)
-    const nameServers = new NameServers(nameServerSource, (addresses, before) => {
+    const source = config.tunnel ? new TunneledNameServers(nameServerSource, this.remoting) : nameServerSource
+    const nameServers = new NameServers(source, (addresses, before) => {
       this.emit({ type: 'nameServerChange', addresses, before })
       for (const address of before) if (!addresses.includes(address)) this.remoting.leave(address)
     })

@@ -41,6 +41,11 @@ export class ClientRegistry {
       }
       checkSame(clientId, 'tls', existing.config.tls, config.tls)
       checkSame(clientId, 'credentials', existing.config.credentials, config.credentials)
+      if (existing.config.tunnel !== config.tunnel) {
+        throw new ConfigError(
+          `client id ${clientId} is in use with tunnel: ${!config.tunnel}; use another instanceName`
+        )
+      }
       return existing
     }
     const instance: ClientInstance = new ClientInstance(
@@ -76,6 +81,6 @@ function checkSame<T extends { equals(other: T): boolean }>(
 
 /** The registry of this process. */
 export const clientRegistry = new ClientRegistry(
-  ({ serializeType, rpcHook, tls, credentials, namespaceV2 }) =>
-    new RemotingClient({ serializeType, rpcHooks: rpcHook, tls, credentials, namespaceV2 })
+  ({ serializeType, rpcHook, tunnel, tls, credentials, namespaceV2 }) =>
+    new RemotingClient({ serializeType, rpcHooks: rpcHook, tunnel, tls, credentials, namespaceV2 })
 )

@@ -15,6 +15,7 @@ export type Remoting = Pick<
   | 'setRequestHandler'
   | 'setCloseHandler'
   | 'setFaultHandler'
+  | 'setTunnelEntries'
   | 'leave'
   | 'disconnect'
   | 'close'

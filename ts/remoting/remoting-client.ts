@@ -24,6 +24,7 @@ import { NO_TOKEN, SubmissionWriter } from './submission-writer.js'
 import type { ConnectionClosedEvent } from './remoting-events.js'
 import { connectionClosed, requestTracing, traceRequest } from './remoting-events.js'
 import { TlsRenewal } from './tls-renewal.js'
+import { TunnelAdvice } from './tunnel-advice.js'
 import type {
   ExtField,
   InvokeOptions,
@@ -117,6 +118,9 @@ export class RemotingClient {
   readonly #credentials: SessionCredentials | undefined
   #credentialsVersion = 0
   readonly #tls: TlsRenewal | undefined
+  /** Kept to set them again after a panic. */
+  #tunnelEntries: string[] = []
+  readonly #tunnelAdvice: TunnelAdvice | undefined
 
   constructor(options: RemotingClientOptions = {}) {
     const { tls, credentials, rpcHooks, namespaceV2 } = options
@@ -126,6 +130,7 @@ export class RemotingClient {
     if (credentials !== undefined) this.#credentialsVersion = credentialsVersion(credentials)
     this.#namespaceV2 = namespaceV2
     this.#commonFields = namespaceV2 === undefined ? undefined : { nsd: true, ns: namespaceV2 }
+    if (options.tunnel !== true) this.#tunnelAdvice = new TunnelAdvice()
     this.#openNative = () =>
       new NativeChannels(
         {
@@ -135,6 +140,7 @@ export class RemotingClient {
           maxPendingRequests: options.maxPendingRequests ?? 65535,
           maxPendingBytes: options.maxPendingBytes ?? 128 * 1024 * 1024,
           ...(this.#tls === undefined ? {} : { tls: this.#tls.current }),
+          tunnel: options.tunnel === true,
           ...(credentials === undefined ? {} : { credentials: revealCredentials(credentials) })
         },
         () => this.#drain()
@@ -147,6 +153,12 @@ export class RemotingClient {
   /** Whether hooks have to see each request. Sends then go by {@link request}, and not in batches. */
   get hasHooks(): boolean {
     return this.#hooks !== undefined
+  }
+
+  /** With the option `tunnel`: the addresses through which new connections go. */
+  setTunnelEntries(addresses: readonly string[]): void {
+    this.#tunnelEntries = [...addresses]
+    this.#native.setTunnelEntries(this.#tunnelEntries)
   }
 
   /** Registers the constant part of a send header. Register once per producer and broker, and reuse. */
@@ -237,7 +249,10 @@ export class RemotingClient {
     const pending = new PendingPromise(code, what, signal)
     channel.writer.invoke(this.#register(pending), timeoutMs, code, this.#withCommon(extFields), body, remark)
     this.#submitSoon(channel)
-    return pending.promise
+    this.#tunnelAdvice?.requested(address, code)
+    const response = await pending.promise
+    this.#tunnelAdvice?.reached(address)
+    return response
   }
 
   /** Sends a one-way request. A waiter learns whether the socket has taken it, possibly at once. */
@@ -501,6 +516,7 @@ export class RemotingClient {
       this.#native.close()
       this.#native = this.#openNative()
       this.#hasPanicked = false
+      this.#native.setTunnelEntries(this.#tunnelEntries)
       // In the same order, so that they keep their numbers.
       this.#templates.forEach(fields => this.sendTemplate(fields))
       for (const { address, writer } of this.#byIndex) {
@@ -513,6 +529,7 @@ export class RemotingClient {
   }
 
   #onClosed(address: string, reason: string): void {
+    this.#tunnelAdvice?.reached(address)
     if (connectionClosed.hasSubscribers) connectionClosed.publish({ address, reason } satisfies ConnectionClosedEvent)
     this.#closeHandler(address, reason)
   }
@@ -543,7 +560,7 @@ export class RemotingClient {
       },
       failed: (token, entry, failure) => {
         const waiter = this.#calls[token]
-        waiter?.onFailed(entry, errorOf(failure))
+        waiter?.onFailed(entry, errorOf(this.#tunnelAdvice?.addTo(failure) ?? failure))
         this.#takeIfEnded(token, waiter)
       },
       requested: (index, opaque, oneway, request) => void this.#respond(index, opaque, oneway, request),

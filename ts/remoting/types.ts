@@ -181,6 +181,8 @@ export interface RemotingClientOptions {
    * The maximum bytes queued for a socket; further requests fail immediately with a retryable error. @default 134217728
    */
   readonly maxPendingBytes?: number
+  /** Reach every server through one of the addresses of `setTunnelEntries`. @default false */
+  readonly tunnel?: boolean
   /** Connect with TLS. @default plain TCP */
   readonly tls?: TlsSettings | undefined
   /** Sign every request for this user. @default requests are not signed */

@@ -36,7 +36,9 @@ export class NameServer {
     const isEmbedded = brokers > 0
     const own = readOptions('NameServer', NAME_SERVER_OPTIONS, options)
     const { tls, credentials, configText, host, port, dataDir, peers, advertise, onEvent, clock } = own
-    const conf = configText + brokerConf({ ...tls, namesrvCredentials: credentials })
+    // The default must not replace the setting in `configText`.
+    const allowTunnels = own.allowTunnels || undefined
+    const conf = configText + brokerConf({ ...tls, namesrvCredentials: credentials, allowTunnels })
     let controller
     if (peers.length > 0) {
       if (dataDir === undefined || clock !== undefined)

@@ -120,6 +120,11 @@ export const NAME_SERVER_OPTIONS = {
   tls,
   /** The `{ accessKey, secretKey }` required for all requests except lookups. @default none */
   credentials,
+  /**
+   * Lets clients with the option `tunnel` reach every server of the cluster through this name server's port.
+   * @default false
+   */
+  allowTunnels: bool(false),
   /** Security settings in broker.conf syntax. The other options take precedence. @default none */
   configText: custom('', (key, given) => {
     if (typeof given !== 'string') throw new ConfigError(`option ${key} must be a string`)
@@ -203,6 +208,11 @@ export const SERVER_OPTIONS = {
    * @default false
    */
   standby: bool(false),
+  /**
+   * Lets clients with the option `tunnel` reach every server of the cluster through the port of its name server.
+   * @default false
+   */
+  allowTunnels: bool(false),
   /** External name servers to register with, as `host:port`, instead of starting one. @default none: starts its own */
   nameServers: custom<readonly string[]>([], (key, given) => {
     if (!Array.isArray(given) || !given.every(each => typeof each === 'string')) {

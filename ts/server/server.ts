@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LocatedStore } from '../data-directory/locate.js'
-import { ClientStateError, toError } from '../errors.js'
+import { ClientStateError, ConfigError, toError } from '../errors.js'
 import { type NativeBrokerConf, readBrokerConf, readSetting } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
 import { type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
@@ -93,6 +93,11 @@ export class Server {
     const nodeText = restored + configText
     const conf = read(nodeText)
     const { bindAddress, storePathRootDir, namesrvAddrs } = conf
+    if (options.allowTunnels && namesrvAddrs.length > 0 && peers.length === 0) {
+      throw new ConfigError(
+        'option allowTunnels (--allow-tunnels) belongs on the name servers, and this node runs none; tunnels reach it without the option'
+      )
+    }
     const plans = planGroups(conf, options.replicaGroups)
     const hasNameServer = namesrvAddrs.length === 0 || peers.length > 0
     checkOutsidePort(options.outsideNameServerPort, conf, hasNameServer)
@@ -112,6 +117,7 @@ export class Server {
             outsidePort: options.outsideNameServerPort,
             peers,
             advertise,
+            allowTunnels: options.allowTunnels,
             dataDir: join(storePathRootDir, 'namesrv'),
             onEvent: line => onEvent?.(`name server: ${line}`)
           },

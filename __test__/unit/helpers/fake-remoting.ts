@@ -233,6 +233,8 @@ export class FakeRemoting implements Remoting {
     this.requestHandler = handler
   }
 
+  setTunnelEntries(): void {}
+
   setCloseHandler(handler: (address: string, reason: string) => void): void {
     this.closeHandler = handler
   }

@@ -260,6 +260,23 @@ impl Controller {
         self.node.consensus.status().votes()
     }
 
+    /// Its own `host:port` among the [peers](Self::peers).
+    pub fn own_address(&self) -> &str {
+        &self.node.consensus.own_address
+    }
+
+    /// `host:port` of every controller, which follows the changes of the peers.
+    pub fn peers(&self) -> Vec<String> {
+        self.node.consensus.peer_addresses()
+    }
+
+    /// Whether a replica of some group has registered with this `host:port`. It may be down.
+    pub fn has_replica_at(&self, address: &str) -> bool {
+        self.node.consensus.storage.read(|state| {
+            state.groups.values().flat_map(|group| group.replicas.values()).any(|replica| replica.address == address)
+        })
+    }
+
     /// Whether the cluster had this id before an operator recovered it from one node.
     pub fn has_given_up(&self, cluster_id: &str) -> bool {
         self.node.consensus.storage.cluster().is_some_and(|own| own.id != cluster_id && own.has_had(cluster_id))

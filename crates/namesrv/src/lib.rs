@@ -15,6 +15,7 @@ mod outside;
 mod processor;
 mod register;
 mod route;
+mod tunnels;
 
 use std::io;
 use std::net::SocketAddr;
@@ -35,6 +36,7 @@ use gate::Gate;
 use kept::Kept;
 use outside::OutsideService;
 use processor::NameServerService;
+use tunnels::OwnBroker;
 
 /// Settings of a name server (`common/namesrv/NamesrvConfig.java`).
 #[derive(Debug, Clone)]
@@ -215,6 +217,11 @@ impl NameServer {
     /// credentials deletes a topic on both. Only the first call has an effect.
     pub fn accept_users_of(&self, access: Arc<AccessControl>, cluster: String) {
         self.service.gate.broker_users.get_or_init(|| (access, cluster));
+    }
+
+    /// Lets tunnels reach a broker of this process, which listens on `local` and is `advertised` as `host:port`.
+    pub fn add_own_broker(&self, advertised: String, local: SocketAddr) {
+        self.service.own_brokers.write().push(OwnBroker::new(advertised, local));
     }
 
     /// Tells the controller, if there is one, what the broker in this process has stored. See [`NameServerConfig::has_replica`].

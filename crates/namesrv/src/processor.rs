@@ -19,7 +19,7 @@ use rocketmq_remoting::reply::{
     Handled, Refusal, field, header, json_body, respond, succeed, succeed_empty, succeed_with_body, succeed_with_json,
 };
 use rocketmq_remoting::task::spawn_blocking;
-use rocketmq_remoting::{Acceptance, Burst, Connection, Identity, Service};
+use rocketmq_remoting::{Acceptance, Burst, Connection, Destination, Identity, Service};
 use serde::Serialize;
 use tokio::sync::{Mutex, Semaphore};
 
@@ -28,6 +28,7 @@ use crate::gate::Gate;
 use crate::kept::{Kept, ORDER_TOPIC_CONFIG};
 use crate::outside::{self, Side};
 use crate::route::{BrokerAddrInfo, RouteTables};
+use crate::tunnels::OwnBroker;
 use crate::{Event, NameServerConfig, limits};
 
 /// Clients from this version on get routes in strict JSON (V4_9_4).
@@ -54,6 +55,7 @@ pub(crate) struct NameServerService {
     pub(crate) controller: Option<Controller>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) tables: RwLock<RouteTables>,
+    pub(crate) own_brokers: RwLock<Vec<OwnBroker>>,
     /// Held while a large registration is decoded.
     pub(crate) decoding: Arc<Mutex<()>>,
     /// Held while a list of topics is made.
@@ -78,6 +80,10 @@ impl Service for NameServerService {
         let Some(controller) = &self.config.controller else { return Some(Identity::default()) };
         let own = controller.peers.get(controller.index).and_then(|address| address.rsplit_once(':'));
         Some(Identity { host: own.map(|(host, _)| host.to_owned()), peers: controller.peers.clone() })
+    }
+
+    fn destination(&self, target: Option<&str>) -> Result<Destination, String> {
+        self.tunnel_destination(target)
     }
 
     fn acceptance(&self, change: Acceptance) {
@@ -108,6 +114,7 @@ impl NameServerService {
             controller,
             clock,
             tables: RwLock::default(),
+            own_brokers: RwLock::default(),
             decoding: Arc::default(),
             listing: Mutex::default(),
             queued_bytes: Arc::new(Semaphore::new(limits::MAX_QUEUED_BYTES)),

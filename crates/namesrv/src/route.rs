@@ -78,6 +78,10 @@ pub(crate) struct RouteTables {
 }
 
 impl RouteTables {
+    pub(crate) fn has_broker_at(&self, address: &str) -> bool {
+        self.live.keys().any(|broker| broker.broker_addr == address)
+    }
+
     /// Refuses a registration that would add one broker too many.
     pub(crate) fn check_capacity(&self, registration: &Registration<'_>, connection: &Connection) -> Handled {
         let is_new = !self.brokers.contains_key(registration.broker_name);

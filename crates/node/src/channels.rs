@@ -18,7 +18,7 @@ use rocketmq_codec::{
 use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::{
     Channel, ChannelHandler, ChannelOptions, Channels, Connection, Failure, Limits, Submission, TlsClient,
-    TlsClientOptions, Verification,
+    TlsClientOptions, TunnelEntries, Verification,
 };
 
 use crate::completions::{Completions, Target};
@@ -39,6 +39,8 @@ pub struct NativeChannelOptions {
     pub max_pending_bytes: u32,
     pub tls: Option<NativeTls>,
     pub credentials: Option<NativeCredentials>,
+    /// Every connection goes through one of the addresses of `setTunnelEntries`.
+    pub tunnel: Option<bool>,
 }
 
 /// How a client speaks TLS: certificates in PEM, the key as PKCS #8 in DER.
@@ -161,6 +163,7 @@ pub struct NativeChannels {
     serialize_type: SerializeType,
     signer: Mutex<Option<Signer>>,
     tls: Option<TlsClient>,
+    tunnel: Option<Arc<TunnelEntries>>,
 }
 
 guard_finalizer!(NativeChannels);
@@ -186,18 +189,28 @@ impl NativeChannels {
         let limits = Limits { max_frame_bytes: options.max_frame_bytes as usize, ..Limits::default() };
         let tls = options.tls.as_ref().map(|tls| TlsClient::new(tls_options(tls)));
         let tls = tls.transpose().map_err(|error| invalid(&error))?;
+        let tunnel = (options.tunnel == Some(true)).then(Arc::default);
         let channel_options = ChannelOptions {
             limits,
             connect_timeout: Duration::from_millis(u64::from(options.connect_timeout_ms)),
             max_pending_requests: options.max_pending_requests as usize,
             max_pending_bytes: options.max_pending_bytes as usize,
             tls: tls.clone(),
+            tunnel: tunnel.clone(),
             ..ChannelOptions::default()
         };
         let serialize_type = if options.json_headers { SerializeType::Json } else { SerializeType::RocketMq };
         let channels = Mutex::new(Some(Channels::new(Arc::clone(&handler), loops, clock, channel_options)));
         let signer = Mutex::new(options.credentials.as_ref().map(signer));
-        Ok(Self { handler, channels, templates: Mutex::default(), serialize_type, signer, tls })
+        Ok(Self { handler, channels, templates: Mutex::default(), serialize_type, signer, tls, tunnel })
+    }
+
+    /// The `host:port` through which new connections go, with the option `tunnel`.
+    #[napi(catch_unwind)]
+    pub fn set_tunnel_entries(&self, addresses: Vec<String>) {
+        if let Some(tunnel) = &self.tunnel {
+            tunnel.set(addresses);
+        }
     }
 
     /// Signs what is submitted from now on for another user, or the same with another key.

@@ -573,10 +573,13 @@ impl Task for StartBroker {
             .run(|| Broker::start_beside(beside, config, &threads.loops, Arc::new(OsFs), clocks))
             .map_err(|error| failure(&error))?;
         drop(first);
-        if let Some((running, claim)) = self.own_name_server.as_ref().zip(broker.store_claim())
+        if let Some(running) = &self.own_name_server
             && let Some((name_server, _)) = &*running.lock()
         {
-            name_server.set_store(&broker_name, &claim);
+            name_server.add_own_broker(broker.advertised_addr(), broker.local_addr());
+            if let Some(claim) = broker.store_claim() {
+                name_server.set_store(&broker_name, &claim);
+            }
         }
         let registered = threads.wait_for(broker.registered());
         let broker = unless_panicked(broker, &threads)?;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use rocketmq_auth::{AuditKind, AuditLine, AuditLog, PreAuthLimits, SecurityConfig, SecurityError};
+use rocketmq_auth::{AuditKind, AuditLine, AuditLog, NodeProofs, PreAuthLimits, SecurityConfig, SecurityError};
 use rocketmq_env::Fs;
 
 use crate::tls::{Expiries, TlsServer};
@@ -16,6 +16,7 @@ pub struct Admission {
     pub(crate) tls: TlsServer,
     pub(crate) limits: PreAuthLimits,
     pub(crate) requires_authentication: bool,
+    pub(crate) node_proofs: NodeProofs,
     usage: Mutex<HashMap<IpAddr, Usage>>,
     audit: Arc<AuditLog>,
 }
@@ -42,6 +43,7 @@ impl Admission {
             tls,
             limits: config.limits,
             requires_authentication,
+            node_proofs: NodeProofs::new(config),
             usage: Mutex::default(),
             audit: Arc::clone(audit),
         }))
@@ -100,6 +102,16 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
+    /// Counts a connection that buffers nothing yet against another address. The error says why it is refused.
+    pub(crate) fn move_to(&mut self, address: IpAddr) -> Result<(), String> {
+        if address != self.address
+            && let Some(moved) = self.admission.reserve(address)?
+        {
+            *self = moved;
+        }
+        Ok(())
+    }
+
     /// Records how many bytes the connection buffers now. The error says why it has to be closed.
     pub(crate) fn resize(&mut self, bytes: usize) -> Result<(), String> {
         if bytes == self.bytes {

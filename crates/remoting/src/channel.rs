@@ -14,6 +14,7 @@ use rocketmq_codec::response_code::GO_AWAY;
 use rocketmq_codec::{Command, FrameError};
 use rocketmq_env::panics::injection_point;
 use rocketmq_env::sleep;
+use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
 use crate::burst::Burst;
@@ -399,14 +400,14 @@ impl<H: ChannelHandler> Channel<H> {
     async fn dial(&self) -> Result<(Arc<Connection>, Option<NameCheck>), String> {
         injection_point("connect");
         let resolver = &self.shared.options.resolver;
-        let Dialed { socket: stream, needs_own_name } =
+        if let Some(entries) = &self.shared.options.tunnel {
+            let tunnel = entries.open(&self.address, resolver, &self.shared.clock).await?;
+            // The entry has resolved the name, and the server has checked it.
+            return Ok((self.secure(tunnel.socket, &tunnel.certified_address).await?, None));
+        }
+        let Dialed { socket, needs_own_name } =
             resolver.connect(&self.address).await.map_err(|error| error.to_string())?;
-        let tls = match &self.shared.options.tls {
-            Some(client) => Some(TlsSession::connect(client, &self.address, &stream).await?),
-            None => None,
-        };
-        let connection =
-            Connection::new(stream, tls, Arc::clone(&self.shared.clock)).map_err(|error| error.to_string())?;
+        let connection = self.secure(socket, &self.address).await?;
         // That name leads to no other machine, and the mock servers of users' tests expect only requests.
         let is_local = self.address.starts_with("localhost:");
         let check = NameCheck::new(resolver, &self.address, connection.peer().ip()).filter(|_| !is_local);
@@ -416,6 +417,15 @@ impl<H: ChannelHandler> Channel<H> {
             connection.send(&greeting);
         }
         Ok((connection, check))
+    }
+
+    /// Runs the TLS handshake, if enabled, with the server whose certificate has the host of `address`.
+    async fn secure(&self, socket: TcpStream, address: &str) -> Result<Arc<Connection>, String> {
+        let tls = match &self.shared.options.tls {
+            Some(client) => Some(TlsSession::connect(client, address, &socket).await?),
+            None => None,
+        };
+        Connection::new(socket, tls, Arc::clone(&self.shared.clock)).map_err(|error| error.to_string())
     }
 
     /// Disconnects the channel and fails pending requests. The handler is notified if a connection is closed here;

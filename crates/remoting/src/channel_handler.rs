@@ -10,6 +10,7 @@ use crate::channel::Channel;
 use crate::connection::{Connection, Limits};
 use crate::resolver::Resolver;
 use crate::tls::TlsClient;
+use crate::tunnel::TunnelEntries;
 
 /// Receives the outcomes of a channel's requests. Called on event loops (or on the submitter's thread for immediate
 /// failures), so it must not block.
@@ -120,6 +121,8 @@ pub struct ChannelOptions {
     pub tls: Option<TlsClient>,
     /// Looks up host names. Default: [`Resolver::system`].
     pub resolver: Arc<Resolver>,
+    /// Reach every server through one of these. Default: connect directly.
+    pub tunnel: Option<Arc<TunnelEntries>>,
 }
 
 impl Default for ChannelOptions {
@@ -131,6 +134,7 @@ impl Default for ChannelOptions {
             max_pending_bytes: 128 * 1024 * 1024,
             tls: None,
             resolver: Resolver::system(),
+            tunnel: None,
         }
     }
 }

@@ -35,7 +35,8 @@ pub struct Identity {
 
 impl Identity {
     /// Whether `name` is certainly another machine's: two controllers with one port cannot share an address.
-    fn is_of_peer(&self, name: &str, own: &str) -> bool {
+    pub(crate) fn is_of_peer(&self, name: &str) -> bool {
+        let Some(own) = self.host.as_deref().filter(|own| !own.eq_ignore_ascii_case(name)) else { return false };
         let ports_of = |wanted: &str| -> Vec<&str> {
             let entries = self.peers.iter().filter_map(|peer| peer.rsplit_once(':'));
             entries.filter(|(host, _)| host.eq_ignore_ascii_case(wanted)).map(|(_, port)| port).collect()
@@ -48,8 +49,8 @@ impl Identity {
     pub(crate) fn judge(&self, greeting: &Command<'_>, out: &mut Vec<u8>) -> Result<bool, FrameError> {
         let name = greeting.ext.get(DIALED).unwrap_or_default();
         let is_own = self.host.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(name));
-        let is_other = |own: &&str| greeting.ext.get(NEEDS_OWN_NAME).is_some() || self.is_of_peer(name, own);
-        let other = self.host.as_deref().filter(|_| !is_own).filter(is_other);
+        let is_other = !is_own && (greeting.ext.get(NEEDS_OWN_NAME).is_some() || self.is_of_peer(name));
+        let other = if is_other { self.host.as_deref() } else { None };
         let code = if other.is_some() { response_code::SYSTEM_ERROR } else { response_code::SUCCESS };
         let mut frame =
             FrameWriter::begin(out, SerializeType::Json, Head { remark: other, ..Head::response(code, OPAQUE) });

@@ -32,6 +32,7 @@ mod resolver;
 mod server;
 pub mod task;
 mod tls;
+mod tunnel;
 mod unwritten;
 
 pub use acceptance::Acceptance;
@@ -51,3 +52,4 @@ pub use pool::{ConnectionPool, PoolLimits, Slot, UNREAD_UNIT_BYTES};
 pub use resolver::Resolver;
 pub use server::{Server, ServerOptions};
 pub use tls::{Expiries, SelfSigned, TlsClient, TlsClientOptions, TlsError, Verification};
+pub use tunnel::{Destination, TunnelEntries};

@@ -7,8 +7,9 @@ use rocketmq_env::panics::injection_point;
 
 use crate::burst::Burst;
 use crate::connection::{Connection, Service};
-use crate::identity::is_greeting;
+use crate::identity::{Identity, is_greeting};
 use crate::pool::Slot;
+use crate::tunnel::Destination;
 
 /// Passes on the connections that meant this server and have a place in its pool.
 pub(crate) struct Reception<S>(pub(crate) Arc<S>);
@@ -90,6 +91,14 @@ impl<S: Service> Service for Reception<S> {
         if matches!(stage, Stage::Served) {
             self.0.after_burst(connection, session);
         }
+    }
+
+    fn identity(&self) -> Option<Identity> {
+        self.0.identity()
+    }
+
+    fn destination(&self, target: Option<&str>) -> Result<Destination, String> {
+        self.0.destination(target)
     }
 
     fn connected(&self, connection: &Arc<Connection>) {

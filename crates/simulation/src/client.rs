@@ -9,7 +9,7 @@ use rocketmq_codec::{
     Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, Signer, frame_length, json, request_code,
 };
 use rocketmq_remoting::OwnedCommand;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::kernel::network::{Fd, address};
 use crate::kernel::{self, Host, random};
@@ -22,6 +22,8 @@ pub(crate) const ADMIN_PASSWORD: &str = "the password of the administrator";
 pub(crate) const BROKER_PORT: u16 = 10_911;
 pub(crate) const METRICS_PORT: u16 = 5_557;
 pub(crate) const NAME_SERVER_PORT: u16 = 9_876;
+/// The first byte of each message that opens a tunnel.
+const TUNNEL_MARK: u8 = 0xF7;
 /// How long a healthy cluster may take for anything.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -99,6 +101,37 @@ impl Connection {
         connection
     }
 
+    /// Waits until the name server at `entry` has opened a tunnel to `to`.
+    fn open_through(entry: SocketAddrV4, to: SocketAddrV4, signer: Option<Signer>) -> Attempt<Self> {
+        let mut connection = Self::open_signed(entry, signer);
+        connection.to = to;
+        let request = json::to_vec(&json!({ "open": { "target": to.to_string() } }));
+        connection.send(&[&[TUNNEL_MARK, 0, request.len() as u8], &request[..]].concat())?;
+        let deadline = kernel::now() + connection.timeout;
+        loop {
+            let response = connection.read_tunnel_message(deadline)?;
+            if response == "opened" {
+                return Ok(connection);
+            }
+            if response.get("entered").is_none() {
+                return Err(format!("no tunnel to {to} through {entry}: {response}"));
+            }
+        }
+    }
+
+    fn read_tunnel_message(&mut self, deadline: Duration) -> Attempt<Value> {
+        loop {
+            if let [TUNNEL_MARK, high, low, rest @ ..] = &self.input[..]
+                && let Some(text) = rest.get(..u16::from_be_bytes([*high, *low]).into())
+            {
+                let (message, length) = (serde_json::from_slice(text).unwrap(), 3 + text.len());
+                self.input.drain(..length);
+                return Ok(message);
+            }
+            self.receive(deadline)?;
+        }
+    }
+
     /// The server takes it for a connection of that host.
     pub(crate) fn open_from(host: Host, to: SocketAddrV4) -> Self {
         Self::over(kernel::with(|kernel| kernel.open_as(host)), to)
@@ -140,7 +173,11 @@ impl Connection {
         fields.iter().for_each(|(name, value)| frame.ext_str(name, &value.to_string()));
         frame.begin_body().extend_from_slice(body);
         frame.finish().unwrap();
-        kernel::with(|kernel| kernel.send(self.socket, &bytes)).map_err(|_errno| "the connection is broken".to_owned())
+        self.send(&bytes)
+    }
+
+    fn send(&self, bytes: &[u8]) -> Attempt {
+        kernel::with(|kernel| kernel.send(self.socket, bytes)).map_err(|_errno| "the connection is broken".to_owned())
     }
 
     fn read(&mut self, deadline: Duration) -> Attempt<OwnedCommand> {
@@ -221,7 +258,13 @@ impl Client {
             if self.only.is_none() {
                 trace!("connects to {broker}");
             }
-            let connection = self.connection.insert(Connection::open_signed(broker, self.signer.clone()));
+            let connection = if self.plan.has_tunnels && self.only.is_none() {
+                let entry = random::pick(&self.plan.hosts_of(self.group.set.first()));
+                Connection::open_through(address(entry, NAME_SERVER_PORT), broker, self.signer.clone())?
+            } else {
+                Connection::open_signed(broker, self.signer.clone())
+            };
+            let connection = self.connection.insert(connection);
             // An impatient client gets more requests to a master that is cut off.
             if self.only.is_none() && !random::one_in(3) {
                 connection.timeout = random::millis(80..400);

@@ -33,6 +33,7 @@ maxHashSlotNum=64
 maxIndexNum=256
 timerWheelFileEnable=false
 reviveQueueNum=2
+allowTunnels=true
 autoCreateTopicEnable=false
 recallMessageEnable=true
 transactionTimeOut=200

@@ -28,6 +28,8 @@ pub(crate) struct Plan {
     pub(crate) is_flooded: bool,
     /// The flood fills a disk of [`SMALL_DISK_BYTES`] instead.
     pub(crate) has_small_disk: bool,
+    /// Clients that follow routes reach the brokers through a tunnel, whose entry is any node of the first set.
+    pub(crate) has_tunnels: bool,
     pub(crate) log_file_bytes: u64,
     /// How often log, queues and offsets are saved.
     pub(crate) save_ms: u64,
@@ -47,6 +49,7 @@ impl Plan {
             expires,
             is_flooded,
             has_small_disk: is_flooded && one_in(2),
+            has_tunnels: false,
             log_file_bytes: pick(&[8, 16, 64]) << 10,
             save_ms: pick(&[300, 1_000, 5_000]),
             timer_precision_ms: pick(&[200, 1_000]),

@@ -45,10 +45,11 @@ impl Process {
             let cluster = config.broker_cluster_name.clone();
             let clocks = Clocks::same(clock.clone());
             let broker = Broker::start_beside(brokers.first(), config, &loops, Arc::clone(&self.fs), clocks)?;
-            if let Some(name_server) = &name_server
-                && let Some(claim) = broker.store_claim()
-            {
-                name_server.set_store(&name, &claim);
+            if let Some(name_server) = &name_server {
+                name_server.add_own_broker(broker.advertised_addr(), broker.local_addr());
+                if let Some(claim) = broker.store_claim() {
+                    name_server.set_store(&name, &claim);
+                }
             }
             loops.first().block_on(broker.registered());
             if let Some(name_server) = &name_server {

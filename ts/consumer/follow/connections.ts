@@ -5,6 +5,7 @@ import { MasterWatch } from '../../client/master-watch.js'
 import { NameServerApi } from '../../client/name-server-api.js'
 import type { NameServerSource } from '../../client/name-server-source.js'
 import { NameServers } from '../../client/name-servers.js'
+import { TunneledNameServers } from '../../client/tunneled-name-servers.js'
 import { RemotingClient } from '../../remoting/remoting-client.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
@@ -17,7 +18,13 @@ import { RouteWatch } from './route-watch.js'
 /** A reader has a request for each queue, and one that has ended leaves its requests held for some seconds. */
 const MAX_PENDING_REQUESTS = 1_000_000
 const NAME_SERVERS_INTERVAL_MS = 120_000
-const SHARED_OPTIONS = ['serializeType', 'namespaceV2', 'mqClientApiTimeout', 'pollNameServerInterval'] as const
+const SHARED_OPTIONS = [
+  'tunnel',
+  'serializeType',
+  'namespaceV2',
+  'mqClientApiTimeout',
+  'pollNameServerInterval'
+] as const
 
 const open = new Set<Connections>()
 
@@ -38,10 +45,19 @@ export class Connections {
   readonly #notified = new Map<string, Set<ClientStatus>>()
 
   private constructor(config: ClientConfig, source: NameServerSource) {
-    const { serializeType, rpcHook: rpcHooks, tls, credentials, namespaceV2 } = config
+    const { serializeType, rpcHook: rpcHooks, tunnel, tls, credentials, namespaceV2 } = config
     const maxPendingRequests = MAX_PENDING_REQUESTS
-    const remoting = new RemotingClient({ serializeType, rpcHooks, tls, credentials, namespaceV2, maxPendingRequests })
-    const nameServers = new NameServers(source, (addresses, before) => {
+    const remoting = new RemotingClient({
+      serializeType,
+      rpcHooks,
+      tunnel,
+      tls,
+      credentials,
+      namespaceV2,
+      maxPendingRequests
+    })
+    const found = tunnel ? new TunneledNameServers(source, remoting) : source
+    const nameServers = new NameServers(found, (addresses, before) => {
       for (const address of before) if (!addresses.includes(address)) remoting.leave(address)
     })
     this.#config = config

@@ -38,6 +38,7 @@ pub(super) const KEYS: &[(&str, Setter)] = &[
     ("rocketmqHome", set!(acl.home, path)),
     ("plainAclFile", set!(acl.plain_acl_file, path)),
     ("namesrvCredentials", set!(name_server_credentials, credentials)),
+    ("allowTunnels", set!(allows_tunnels, flag)),
     ("tls.config.file", set!(tls.config_file, path)),
     ("tls.server.mode", set!(tls.mode, tls_mode)),
     ("tls.server.need.client.auth", set!(tls.client_auth, client_auth)),

@@ -18,6 +18,8 @@ pub struct SecurityConfig {
     pub limits: PreAuthLimits,
     /// `namesrvCredentials`, not Apache's: a name server requires them for changes, and a broker registers with them.
     pub name_server_credentials: Option<Credentials>,
+    /// `allowTunnels`, not Apache's: the name server connects clients to the other servers of its cluster.
+    pub allows_tunnels: bool,
     /// Not a key: the broker registers with a name server in its own process, which has the same TLS settings.
     pub has_own_name_server: bool,
     pub(super) given: BTreeSet<&'static str>,

@@ -5,6 +5,7 @@ mod controller;
 #[path = "../../../testkit/shared/ports.rs"]
 mod ports;
 mod protection;
+mod tunnels;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

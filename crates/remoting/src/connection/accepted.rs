@@ -1,4 +1,4 @@
-//! The start of a connection that a server accepted: plain or TLS, and the deadlines until the peer has authenticated.
+//! The start of a connection that a server accepted: a tunnel, plain or TLS, and the deadlines until the peer has authenticated.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -9,8 +9,10 @@ use rocketmq_env::panics::contain_async;
 use rocketmq_env::sleep_until;
 use tokio::net::TcpStream;
 
+use super::tunneled::Opening;
 use super::{CloseKind, Connection, Limits, Service};
 use crate::admission::{Admission, Reservation};
+use crate::tunnel::message::MARK;
 
 /// What a server knows about the peer of a connection. It only lifts limits: every request is still checked on its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,18 +41,42 @@ impl Connection {
         service: Arc<S>,
         limits: Limits,
         admission: &Admission,
-        reservation: Option<Reservation>,
+        mut reservation: Option<Reservation>,
     ) {
         let Some(socket) = self.socket() else { return };
         service.connected(&self);
-        let pre_auth = reservation
-            .map(|reservation| PreAuth { reservation, ends_with_handshake: !admission.requires_authentication });
         let serve = pin!(async {
-            self.detect_tls(&socket.stream, admission).await;
+            let stream = &*socket.stream;
+            let begin = async {
+                let mut first_byte = self.peek(stream).await;
+                if first_byte == Some(MARK) {
+                    let opening = Opening {
+                        connection: &self,
+                        stream,
+                        service: &*service,
+                        admission,
+                        reservation: &mut reservation,
+                    };
+                    // Boxed, so that other connections do not pay for its state.
+                    Box::pin(opening.run()).await;
+                    first_byte = self.peek(stream).await;
+                }
+                if let Some(first_byte) = first_byte {
+                    self.detect_tls(stream, first_byte, admission).await;
+                }
+            };
+            tokio::select! {
+                () = begin => {}
+                // No frame was sent yet, so this is a close or a shutdown.
+                () = self.changed.notified() => self.close("the server is shutting down"),
+            }
+            let pre_auth = reservation
+                .take()
+                .map(|reservation| PreAuth { reservation, ends_with_handshake: !admission.requires_authentication });
             tokio::select! {
                 biased;
                 never = self.handshake_deadline(admission) => match never {},
-                reason = self.serve(&socket.stream, &*service, limits, pre_auth) => reason,
+                reason = self.serve(stream, &*service, limits, pre_auth) => reason,
             }
         });
         let reason = tokio::select! {
@@ -68,31 +94,32 @@ impl Connection {
         service.disconnected(&self, &reason);
     }
 
-    /// Waits for the first byte and leaves it in the socket (`NettyRemotingServer.HandshakeHandler`). Returns with the connection
-    /// closed unless its kind is allowed.
-    async fn detect_tls(&self, stream: &TcpStream, admission: &Admission) {
-        let detect = async {
-            let mut first = [0];
-            match stream.peek(&mut first).await {
-                Ok(0) => self.close(super::PEER_CLOSED_UNHEARD),
-                Err(error) => self.close_as(CloseKind::IoError, &format!("read failed: {error}")),
-                Ok(_) => match admission.tls.accept(first[0]).await {
-                    Ok(session) => {
-                        self.encrypted.store(session.is_some(), Ordering::Release);
-                        self.outbound.lock().tls = session.map(Box::new);
-                    }
-                    Err(cause) => {
-                        // Closing with unread bytes would reset the connection, which clients report as a network failure.
-                        let _ = stream.try_read(&mut vec![0; 64 * 1024]);
-                        self.close_as(CloseKind::Refused, &cause);
-                    }
-                },
+    /// Waits for the next byte and leaves it in the socket. `None` if the connection is closed.
+    async fn peek(&self, stream: &TcpStream) -> Option<u8> {
+        if !self.is_open() {
+            return None;
+        }
+        let mut next = [0];
+        match stream.peek(&mut next).await {
+            Ok(0) => self.close(super::PEER_CLOSED_UNHEARD),
+            Err(error) => self.close_as(CloseKind::IoError, &format!("read failed: {error}")),
+            Ok(_) => return Some(next[0]),
+        }
+        None
+    }
+
+    /// Tells TLS from plain text (`NettyRemotingServer.HandshakeHandler`). Closes the connection unless its kind is allowed.
+    async fn detect_tls(&self, stream: &TcpStream, first_byte: u8, admission: &Admission) {
+        match admission.tls.accept(first_byte).await {
+            Ok(session) => {
+                self.encrypted.store(session.is_some(), Ordering::Release);
+                self.outbound.lock().tls = session.map(Box::new);
             }
-        };
-        tokio::select! {
-            () = detect => {}
-            // Nothing was sent yet, so this is a close or a shutdown.
-            () = self.changed.notified() => self.close("the server is shutting down"),
+            Err(cause) => {
+                // Closing with unread bytes would reset the connection, which clients report as a network failure.
+                let _ = stream.try_read(&mut vec![0; 64 * 1024]);
+                self.close_as(CloseKind::Refused, &cause);
+            }
         }
     }
 

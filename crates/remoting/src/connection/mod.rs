@@ -6,6 +6,7 @@ mod coalesce;
 mod drive;
 mod share;
 mod socket;
+mod tunneled;
 
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
@@ -27,6 +28,7 @@ use crate::identity::Identity;
 use crate::input::KEEP_BYTES;
 use crate::pool::Slot;
 use crate::tls::TlsSession;
+use crate::tunnel::Destination;
 pub use accepted::Trust;
 pub use binding::ChannelBinding;
 pub use coalesce::coalescing;
@@ -89,6 +91,12 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Where a tunnel to `target` (`host:port`, or `None` for this server) leads. The error tells the client why there is none.
+    fn destination(&self, target: Option<&str>) -> Result<Destination, String> {
+        let _ = target;
+        Err("this is not the main port of a name server, which is 9876 by default".to_owned())
+    }
+
     /// Called once each time the server starts refusing new connections or resumes accepting them.
     fn acceptance(&self, change: Acceptance) {
         let _ = change;
@@ -132,6 +140,8 @@ impl Writing {
 pub struct Connection {
     id: u64,
     peer: SocketAddr,
+    /// The client at the other end of a tunnel, as a node has proved.
+    tunneled_from: OnceLock<SocketAddr>,
     forwarded_for: OnceLock<SocketAddr>,
     local: SocketAddr,
     slot: OnceLock<Slot>,
@@ -169,6 +179,7 @@ impl Connection {
         Ok(Arc::new(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             peer: stream.peer_addr()?,
+            tunneled_from: OnceLock::new(),
             forwarded_for: OnceLock::new(),
             local: stream.local_addr()?,
             slot: OnceLock::new(),
@@ -199,9 +210,9 @@ impl Connection {
         self.id
     }
 
-    /// The other end, or the client that it [stands for](Self::forward_for).
+    /// The other end, which may be behind a tunnel, or the client that it [stands for](Self::forward_for).
     pub fn peer(&self) -> SocketAddr {
-        *self.forwarded_for.get().unwrap_or(&self.peer)
+        *self.forwarded_for.get().or(self.tunneled_from.get()).unwrap_or(&self.peer)
     }
 
     /// Records that the other end only passes on the requests of `client`. Returns false if that was recorded before.

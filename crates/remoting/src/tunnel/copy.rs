@@ -1,0 +1,73 @@
+//! One direction of an open tunnel.
+
+use std::cell::RefCell;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rocketmq_env::{Clock, sleep};
+use tokio::net::TcpStream;
+
+/// The most that a direction reads at once, and so the most that it holds.
+const CHUNK_BYTES: usize = 128 * 1024;
+/// How long the other direction may go on after a failed write. It delivers what that peer sent before it closed.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+
+thread_local! {
+    /// The tunnels of an event loop share it, so one holds memory only while its receiver is behind.
+    static CHUNK: RefCell<Vec<u8>> = RefCell::new(vec![0; CHUNK_BYTES]);
+}
+
+/// Copies until `from` ends, or a socket fails. `on_progress` gets the number of bytes that wait for `to`.
+pub(crate) async fn copy(
+    from: &TcpStream,
+    to: &TcpStream,
+    clock: &Arc<dyn Clock>,
+    on_progress: impl Fn(usize),
+) -> io::Result<()> {
+    loop {
+        // `readable` never yields while there are bytes, so a peer that keeps sending would starve the event loop.
+        tokio::task::coop::consume_budget().await;
+        from.readable().await?;
+        let (count, rest) = match CHUNK.with_borrow_mut(|chunk| pass_chunk(from, to, chunk)) {
+            Ok((0, _)) => return Ok(()),
+            Ok(passed) => passed,
+            Err(error) if error.kind() == ErrorKind::WouldBlock => continue,
+            Err(error) => return Err(error),
+        };
+        if !rest.is_empty() {
+            on_progress(rest.len());
+            if let Err(error) = write_all(to, &rest).await {
+                sleep(clock, LAST_WORDS).await;
+                return Err(error);
+            }
+        }
+        on_progress(0);
+        if count == CHUNK_BYTES {
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Reads and writes once. Returns the number of bytes read, and those that `to` has not taken.
+fn pass_chunk(from: &TcpStream, to: &TcpStream, chunk: &mut [u8]) -> io::Result<(usize, Vec<u8>)> {
+    let count = from.try_read(chunk)?;
+    if count == 0 {
+        return Ok((0, Vec::new()));
+    }
+    // A socket that has failed fails again when the caller writes the rest.
+    let written = to.try_write(&chunk[..count]).unwrap_or(0);
+    Ok((count, chunk[written..count].to_vec()))
+}
+
+pub(crate) async fn write_all(stream: &TcpStream, mut rest: &[u8]) -> io::Result<()> {
+    while !rest.is_empty() {
+        stream.writable().await?;
+        match stream.try_write(rest) {
+            Ok(count) => rest = &rest[count..],
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
