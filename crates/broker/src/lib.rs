@@ -26,8 +26,7 @@ pub use rocketmq_broker_core::config::{
 };
 pub use rocketmq_broker_core::error::BrokerError;
 pub use rocketmq_broker_core::event::{BrokerEvent, EventSink};
-pub use rocketmq_broker_core::metrics::cluster::ControllerState;
-pub use rocketmq_broker_core::metrics::spare::{controllers_suffice, replicas_suffice};
+pub use rocketmq_broker_core::metrics::cluster::{ControllerState, controllers_suffice, replicas_suffice};
 pub use rocketmq_broker_core::role::backed_up_topic::BackedUpTopic;
 pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
 pub use rocketmq_broker_core::role::lite_export::export_lite_topics;

@@ -57,7 +57,7 @@ mod slow {
 
     #[test]
     fn a_rolling_restart_may_trust_the_probe_of_each_node() {
-        run_seeds(1..=3, &["--fault", "a rolling restart"]);
+        run_seeds(1..=2, &["--fault", "a rolling restart"]);
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! The controllers and replicas as one broker finds them, and whether that allows another node to be stopped.
+//!
+//! `ready` asks [`replicas_suffice`] and [`controllers_suffice`] about the stop of any node, and `drain` about that of one.
 
 use rocketmq_codec::body::{ReplicaIdentity, ReplicasInfo};
 
 use super::in_sync::{check_slave, check_standby, is_standby};
 use super::sends::{NOT_MASTER, TOO_FEW_REPLICAS, send_obstacle};
-use super::spare::{controllers_suffice, replicas_suffice};
 use crate::context::Core;
 use crate::ops::admin::cluster::check_not_awaited;
 use crate::pipeline::replicas::membership::NOT_A_MEMBER;
@@ -55,7 +56,7 @@ impl ControllerState {
         }
     }
 
-    pub(super) fn votes(self) -> bool {
+    fn votes(self) -> bool {
         matches!(self, Self::Leader | Self::Follower)
     }
 }
@@ -169,6 +170,19 @@ impl ClusterView {
             );
         }
     }
+}
+
+/// Whether sends are acknowledged with these members of the in-sync set, which are those of the other nodes.
+pub fn replicas_suffice<'a>(others: impl IntoIterator<Item = &'a ReplicaIdentity>, min_in_sync: usize) -> bool {
+    others.into_iter().filter(|replica| replica.alive && !replica.draining).count() >= min_in_sync.max(1)
+}
+
+/// Whether the controllers keep their majority if one stops, and `others` are the rest. A single controller, or two,
+/// never have one to spare, so for them it is enough that all others vote.
+pub fn controllers_suffice(others: &[ControllerState]) -> bool {
+    let total = others.len() + 1;
+    let majority = total / 2 + 1;
+    others.iter().filter(|state| state.votes()).count() >= majority.min(others.len())
 }
 
 #[cfg(test)]

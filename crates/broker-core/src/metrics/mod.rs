@@ -18,5 +18,4 @@ mod replication;
 pub mod runtime_info;
 pub mod schedules;
 mod sends;
-pub mod spare;
 pub mod tables;
