@@ -1,7 +1,9 @@
 /** A second address for each broker, and the name server port whose routes have those. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { reservePorts } from '../../ts/cluster/ports.js'
@@ -33,6 +35,23 @@ async function addressesFrom(port: number, code: number, fields: Record<string, 
   return [...new Set(response.body.toString().match(/[\w.]+:\d{4,5}/g))].toSorted()
 }
 
+/** The code with which a server responds to the first frame of a client that has dialed `dialedHost`. */
+async function verdictOn(dialedHost: string, address: string): Promise<number> {
+  const head = { code: 0, flag: 1, opaque: -1, language: 'OTHER', version: 0 }
+  const header = Buffer.from(JSON.stringify({ ...head, extFields: { dialedHost } }))
+  const lengths = Buffer.alloc(8)
+  lengths.writeInt32BE(4 + header.length)
+  lengths.writeInt32BE(header.length, 4)
+  const socket = connect(portOf(address), '127.0.0.1')
+  socket.write(Buffer.concat([lengths, header]))
+  const [frame] = (await once(socket, 'data').finally(() => socket.destroy())) as [Buffer]
+  return (JSON.parse(frame.toString('utf8', 8)) as { code: number }).code
+}
+
+function brokersAt(port: number): Promise<string[]> {
+  return addressesFrom(port, RequestCode.GET_BROKER_CLUSTER_INFO)
+}
+
 function startBehind(nameServer: NameServer, config: Record<string, string | number>): Promise<Server> {
   return startServer({ nameServers: [nameServer.address], config })
 }
@@ -58,7 +77,9 @@ describe('outside addresses', () => {
       }
     }
     const outsidePort = cluster.nodes[0]!.outsideNameServerPort!
-    const outside = { nameServerAddress: cluster.nodes.map(it => `127.0.0.1:${it.outsideNameServerPort}`).join(';') }
+    const outside = {
+      nameServerAddress: cluster.nodes.map(node => `127.0.0.1:${node.outsideNameServerPort}`).join(';')
+    }
     await using admin = new Admin({ namesrvAddr: outside.nameServerAddress, onError: () => undefined })
     await admin.start()
     for (const address of mapped)
@@ -95,6 +116,8 @@ describe('outside addresses', () => {
       }
     }
     await sendToAllQueues('before')
+    const { offsetMsgId } = await producer.send({ topic: 'Orders', body: 'looked up' })
+    assert.equal((await admin.messages.find('Orders', offsetMsgId!))?.body.toString(), 'looked up')
     const master = route.brokerDatas[0]!.brokerAddrs.get(0)
     await cluster.nodes.find(({ brokers }) => brokers[0]!.outsideAddress === master)!.shutdown()
     await sendToAllQueues('after')
@@ -138,10 +161,11 @@ describe('outside addresses', () => {
     const log: string[] = []
     await using nameServer = await NameServer.start({ port: 0, outsidePort: 0, onEvent: line => log.push(line) })
     await using master = await startBehind(nameServer, { brokerName: 'a', outsideAddress: 'mq.example:30911' })
-    await using _slave = await startBehind(nameServer, { brokerName: 'a', brokerId: 1, brokerRole: 'SLAVE' })
-    const listed = (port: number): Promise<string[]> => addressesFrom(port, RequestCode.GET_BROKER_CLUSTER_INFO)
-    await until('the slave is registered', async () => (await listed(portOf(nameServer.address))).length === 2)
-    assert.deepEqual(await listed(nameServer.outsidePort!), [master.brokers[0]!.outsideAddress])
+    await using slave = await startBehind(nameServer, { brokerName: 'a', brokerId: 1, brokerRole: 'SLAVE' })
+    await until('the slave is registered', async () =>
+      (await brokersAt(portOf(nameServer.address))).includes(slave.brokerAddress)
+    )
+    assert.deepEqual(await brokersAt(nameServer.outsidePort!), [master.brokers[0]!.outsideAddress])
 
     await using other = await startBehind(nameServer, { brokerName: 'b' })
     const problem = `broker b at ${other.brokerAddress} has no outside address`
@@ -156,13 +180,25 @@ describe('outside addresses', () => {
     assert.match(doctor.stdout, /no outside address is set at/)
   })
 
+  it("lets a broker accept its outside host where that is a peer's name, and no other peer's", async () => {
+    const controllerAddr = 'localhost:9876;gateway.test:9876;other.test:9876'
+    await using server = await startServer({
+      advertise: 'localhost',
+      outsideAddress: 'gateway.test:30911',
+      config: { controllerAddr }
+    })
+    assert.equal(await verdictOn('gateway.test', server.brokerAddress), ResponseCode.SUCCESS)
+    assert.equal(await verdictOn('other.test', server.brokerAddress), ResponseCode.SYSTEM_ERROR)
+  })
+
   it('reports two brokers with the same outside address', async () => {
     const log: string[] = []
     await using nameServer = await NameServer.start({ port: 0, outsidePort: 0, onEvent: line => log.push(line) })
-    await using _first = await startBehind(nameServer, { brokerName: 'a', outsideAddress: '[2001:db8::1]:30911' })
-    await using _second = await startBehind(nameServer, { brokerName: 'b', outsideAddress: '[2001:db8::1]:30911' })
+    await using first = await startBehind(nameServer, { brokerName: 'a', outsideAddress: '[2001:db8::1]:30911' })
+    await using second = await startBehind(nameServer, { brokerName: 'b', outsideAddress: '[2001:db8::1]:30911' })
+    const both = `${first.brokerAddress} and ${second.brokerAddress}`
     const problem = 'have the same outside address [2001:db8::1]:30911'
-    await until('the name server warns', () => log.some(line => line.includes(problem)))
+    await until('the name server warns', () => log.some(line => line.includes(`${both} ${problem}`)))
     await using doctor = cli('doctor', '-n', nameServer.address)
     assert.equal(await doctor.exited(), 1)
     assert.ok(doctor.stdout.replaceAll(/\s+/g, ' ').includes(problem), doctor.stdout)

@@ -33,7 +33,9 @@ describe("a broker at the other side's name server", () => {
 
   it("is found by both clients when it is our broker at Apache's name server, and leaves when it stops", async () => {
     await using nameServer = await ApacheNameServer.start()
-    await using broker = await NativeServer.start({ nameServerPort: nameServer.port })
+    // Apache's name server has to ignore it.
+    const properties = { outsideAddress: 'mq.example:30911' }
+    await using broker = await NativeServer.start({ nameServerPort: nameServer.port, properties })
     await assertDelivers(java, nameServer.address, 'OursAtApachesByJava')
     await assertDelivers(native, nameServer.address, 'OursAtApachesByTypeScript')
     await broker.stop()

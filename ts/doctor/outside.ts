@@ -7,7 +7,10 @@ interface Responding {
   readonly runtime: Readonly<Record<string, string>>
 }
 
-/** If one broker has an outside address, each needs its own. They are not dialed, because they belong to another network. */
+/**
+ * If one broker has an outside address, each needs its own. They are not dialed, because they belong to another
+ * network.
+ */
 export function outsideAddresses(brokers: readonly Responding[]): Finding[] {
   const having = (outside: string | undefined): string[] =>
     brokers.filter(({ runtime }) => runtime['outsideAddress'] === outside).map(({ address }) => address)
@@ -30,5 +33,8 @@ export function outsideAddresses(brokers: readonly Responding[]): Finding[] {
       )
     )
   }
-  return findings.length > 0 ? findings : [ok(`the outside addresses of the brokers are ${all.join(', ')}`)]
+  if (findings.length > 0) return findings
+  if (brokers.every(({ address }) => all.includes(address)))
+    return [ok("the brokers respond at their outside addresses; only a name server's main port shows the controllers")]
+  return [ok(`the outside addresses of the brokers are ${all.join(', ')}`)]
 }

@@ -2,6 +2,7 @@ import type { Admin } from '../admin/admin.js'
 import { brokerProblems, sendObstacle } from '../admin/runtime-info.js'
 import { ProxyAddressError } from '../admin/name-servers.js'
 import { BrokerError, NotSupportedError, toError } from '../errors.js'
+import { ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID, PermName } from '../route/topic-route-data.js'
 import { span } from '../format.js'
@@ -43,7 +44,8 @@ export async function examineNameServers(
         )
       )
     } else if (view instanceof BrokerError) {
-      findings.push(fault(`name server ${address} refuses the request: ${view.message}`, CHECK_CREDENTIALS))
+      const advice = view.responseCode === ResponseCode.SYSTEM_ERROR ? 'check its log' : CHECK_CREDENTIALS
+      findings.push(fault(`name server ${address} refuses the request: ${view.message}`, advice))
     } else if (view instanceof NotSupportedError) {
       findings.push(
         fault(

@@ -4,7 +4,6 @@ import { MAX_REPLICA_GROUPS } from '../data-directory/groups.js'
 import { ConfigError, quoted } from '../errors.js'
 import { type NativeRecoveryProgress, readBrokerConf } from '../native.js'
 import { type OptionsInput, bool, custom, int, optionalFunction, optionalInt } from '../options.js'
-import { outsideAddress } from './outside.js'
 import { peers } from './peers.js'
 import { auth, credentials, tls } from './security-options.js'
 import { serverError } from './server-error.js'
@@ -235,6 +234,21 @@ export function checkConf(conf: string, file: string): void {
   } catch (error) {
     throw serverError(error)
   }
+}
+
+/** Validates the option `outsideAddress` by the rules of the setting. */
+function outsideAddress(key: string, given: string): string {
+  const problem =
+    `option ${key} (--outside-address) must be one host or host:port that clients can connect to, ` +
+    `such as mq.example:30911 or [2001:db8::1]:30911, not ${quoted(given)}`
+  // These characters have a meaning in a broker.conf.
+  if (typeof given !== 'string' || !/^[^\s\\]+$/.test(given)) throw new ConfigError(problem)
+  try {
+    readBrokerConf(`outsideAddress=${given}`)
+  } catch (cause) {
+    throw new ConfigError(problem, { cause })
+  }
+  return given
 }
 
 function ipAddress(key: string, given: string): string {

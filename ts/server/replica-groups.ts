@@ -1,9 +1,9 @@
+import { isIPv6 } from 'node:net'
 import { join, resolve } from 'node:path'
 import { OWN_LOG } from '../data-directory/files.js'
 import { groupDirectory, letterOf, restoredGroupCount, storedGroups } from '../data-directory/groups.js'
 import { ConfigError } from '../errors.js'
 import type { NativeBrokerConf } from '../native.js'
-import { shiftedOutsideAddress } from './outside.js'
 
 /** The distance between the ports of one group and those of the next. */
 export const PORT_STRIDE = 10
@@ -46,6 +46,18 @@ export function planGroups(first: NativeBrokerConf, wanted: number): GroupPlan[]
     }
     return { brokerName, dataDir, config }
   })
+}
+
+/**
+ * The setting `outsideAddress` with a port that is `distance` higher. One without a port follows the listening port by
+ * itself.
+ */
+function shiftedOutsideAddress(
+  { outsideHost: host, outsidePort: port }: NativeBrokerConf,
+  distance: number
+): { outsideAddress?: string } {
+  if (host === undefined || port === undefined) return {}
+  return { outsideAddress: `${isIPv6(host) ? `[${host}]` : host}:${port + distance}` }
 }
 
 function checkNoneIsLeftOut({ storePathRootDir }: NativeBrokerConf, count: number): void {

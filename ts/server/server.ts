@@ -10,7 +10,6 @@ import { asClusterNode } from './cluster-node.js'
 import { NameServer } from './name-server.js'
 import { NodeBrokers, type ServerBroker } from './node-brokers.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
-import { checkOutsidePort } from './outside.js'
 import { planGroups } from './replica-groups.js'
 import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
@@ -213,6 +212,16 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, store: LocatedSto
   }
   const security = { ...options.tls, ...options.auth, namesrvCredentials: options.nameServerCredentials }
   return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
+}
+
+/** @throws ConfigError if a node has an outside port that could not serve its routes */
+function checkOutsidePort(port: number | undefined, conf: NativeBrokerConf, hasNameServer: boolean): void {
+  if (port === undefined) return
+  const option = 'option outsideNameServerPort (--outside-name-server-port)'
+  if (!hasNameServer) {
+    throw new ConfigError(`${option} needs a name server on this node: open that port where the name servers run`)
+  }
+  if (conf.outsideHost === undefined) throw new ConfigError(`${option} needs outsideAddress (--outside-address)`)
 }
 
 function read(configText: string): NativeBrokerConf {

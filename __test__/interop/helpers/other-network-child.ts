@@ -1,4 +1,7 @@
-/** Holds the namespace of an `OtherNetwork`, and relays each port to the Unix socket of that name. Arguments: DIRECTORY PORT... */
+/**
+ * Holds the namespace of an `OtherNetwork`, and relays each port to the Unix socket of that name. Arguments: DIRECTORY
+ * PORT...
+ */
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'

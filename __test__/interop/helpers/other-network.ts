@@ -27,7 +27,9 @@ export function splice(one: Socket, other: Socket): void {
   }
 }
 
-/** The namespace has a loopback interface of its own. Each mapped port there leads to this machine over a Unix socket. */
+/**
+ * The namespace has a loopback interface of its own. Each mapped port there leads to this machine over a Unix socket.
+ */
 export class OtherNetwork implements AsyncDisposable {
   readonly #directory = new TemporaryDirectory()
   readonly #relays: Server[] = []
@@ -38,7 +40,9 @@ export class OtherNetwork implements AsyncDisposable {
     this.#holder = new OwnedProcess('unshare', [...UNSHARE, ...holder])
   }
 
-  /** @param mapped for each port of 127.0.0.1 in the namespace, the port of 127.0.0.1 on this machine that it leads to */
+  /**
+   * @param mapped for each port of 127.0.0.1 in the namespace, the port of 127.0.0.1 on this machine that it leads to
+   */
   static async open(mapped: ReadonlyMap<number, number>): Promise<OtherNetwork> {
     const network = new OtherNetwork([...mapped.keys()])
     try {

@@ -1,4 +1,5 @@
-//! The second port, for clients in another network. Its responses name each broker by the outside address that it has registered.
+//! The second port, for clients in another network. Its responses name each broker by the outside address that it has
+//! registered.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -47,7 +48,8 @@ impl Service for OutsideService {
     }
 }
 
-/// An allow list of what clients and the administration of topics need, so that a request that is added later stays inside.
+/// An allow list of what clients and the administration of topics need, so that a request that is added later stays
+/// inside.
 pub(crate) fn check_served(code: i32) -> Handled {
     use request_code::*;
     match code {
@@ -79,8 +81,8 @@ pub(crate) fn check_served(code: i32) -> Handled {
 impl RouteTables {
     /// Replaces the addresses of a broker's replicas, and leaves out the slaves that have no outside address.
     ///
-    /// A master without one is an error. Its inner address might lead to another broker out there, and without its queues clients
-    /// would move ordering keys elsewhere. After an error they keep the route that they have.
+    /// A master without one is an error. Its inner address might lead to another broker out there, and without its
+    /// queues clients would move ordering keys elsewhere. After an error they keep the route that they have.
     pub(crate) fn translate_replicas(&self, broker_name: &str, addresses: &mut BTreeMap<i64, String>) -> Handled {
         for (id, inner) in std::mem::take(addresses) {
             match self.outside_address(broker_name, &inner) {
@@ -130,7 +132,8 @@ impl RouteTables {
         Ok(())
     }
 
-    /// What the operator has to know about the outside address in a registration, unless the broker has only repeated it.
+    /// What the operator has to know about the outside address in a registration, unless the broker has only repeated
+    /// it.
     pub(crate) fn outside_problem(&self, registration: &Registration<'_>) -> Option<String> {
         let Registration { broker_name, broker_addr, outside_addr, .. } = *registration;
         let is_known = self.addresses(broker_name).values().any(|known| known == broker_addr);

@@ -1,4 +1,5 @@
-//! Clients in another network. A gateway has a port for each broker, and the name servers' outside ports have to name those.
+//! Clients in another network. A gateway has a port for each broker, and the name servers' outside ports have to name
+//! those.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddrV4;

@@ -4,8 +4,6 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-use crate::meta::advertised::host_and_port;
-
 /// The longest name in the DNS.
 const MAX_HOST_BYTES: usize = 253;
 const EXPECTED: &str =
@@ -38,9 +36,11 @@ impl FromStr for OutsideAddress {
 
 impl fmt::Display for OutsideAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.port {
-            Some(port) => f.write_str(&host_and_port(&self.host, port)),
-            None => f.write_str(&self.host),
+        let Self { host, port } = self;
+        match port {
+            Some(port) if host.contains(':') => write!(f, "[{host}]:{port}"),
+            Some(port) => write!(f, "{host}:{port}"),
+            None => f.write_str(host),
         }
     }
 }
