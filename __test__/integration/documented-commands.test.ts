@@ -28,7 +28,7 @@ describe('the commands in the documentation', { concurrency: 2 }, () => {
     if (commands.length === 0) continue
     it(`work: ${page}`, async () => {
       using directory = new TemporaryDirectory()
-      await using server = await startServer({ auth: { admin: credentials } })
+      await using server = await startServer({ auth: { admin: credentials }, allowTunnels: true })
       const namesrvAddr = server.nameServerAddress
       await using admin = new Admin({ namesrvAddr, credentials })
       await using producer = new Producer({ namesrvAddr, credentials, producerGroup: 'shop' })
