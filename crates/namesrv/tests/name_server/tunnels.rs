@@ -161,10 +161,13 @@ fn a_tunnel_counts_against_the_limit_of_its_address() {
     assert!(is_closed(Peer::connect(&entry)));
 }
 
+/// Ends a tunnel, given its entry and its target.
+type End<'a> = &'a dyn Fn(&Fixture, &Fixture);
+
 #[test]
 fn a_tunnel_ends_when_it_is_idle_or_one_of_its_servers_stops() {
     let stop = |fixture: &Fixture| _ = fixture._loops.first().block_on(fixture.server.shutdown());
-    let ends: [&dyn Fn(&Fixture, &Fixture); 3] =
+    let ends: [End<'_>; 3] =
         [&|entry, _| entry.clock.advance(Duration::from_secs(131)), &|entry, _| stop(entry), &|_, target| stop(target)];
     for end in ends {
         let (entry, target) = entry_and_target("");
