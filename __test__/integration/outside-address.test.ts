@@ -107,9 +107,12 @@ describe('outside addresses', () => {
       sendMessageAfter: () => undefined
     })
     await using consumer = await TestConsumer.start(outside, { topic: 'Orders', onError: () => undefined })
+    // A list that is fetched during the election lacks the queues that have no master.
+    const queues = await producer.fetchPublishMessageQueues('Orders')
+    assert.deepEqual(new Set(queues.map(({ brokerName }) => brokerName)), new Set(['broker-a', 'broker-b']))
     const sent: string[] = []
     const sendToAllQueues = async (round: string): Promise<void> => {
-      for (const [index, messageQueue] of (await producer.fetchPublishMessageQueues('Orders')).entries()) {
+      for (const [index, messageQueue] of queues.entries()) {
         const body = `${round} ${index}`
         await until(`${body} is sent`, () => producer.send({ topic: 'Orders', body }, messageQueue))
         sent.push(body)
