@@ -1,16 +1,17 @@
 /** The Helm chart, on a real control plane. Its pods run as processes: see `chart/pod-runner.ts`. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, after, before, describe, it } from 'node:test'
 import { parse } from 'yaml'
+import { TemporaryDirectory } from '../interop/helpers/owned.js'
 import { repositoryRoot } from '../interop/helpers/repository.js'
 import { until } from '../interop/helpers/until.js'
 import { ControlPlane } from './chart/control-plane.js'
 import type { CronJob, Service, StatefulSet } from './chart/objects.js'
-import { PodRunner } from './chart/pod-runner.js'
+import { PREVIOUS_RELEASE, PodRunner } from './chart/pod-runner.js'
 import { CHART, ON_S3, PASSWORDS, Release } from './chart/release.js'
 
 const on = { enabled: true }
@@ -33,6 +34,8 @@ const RESTORING = {
   restore: { enabled: true, snapshot: '2026-03-01 12:00' }
 }
 const ON_CLAIM = { location: 'mq', existingClaim: 'backups', schedule: '0 3 * * *' }
+const EXPOSED = { tunnel: on, outside: { domain: 'mq.example' } }
+const QUICK = { replicaGroups: 1, drainTimeoutSeconds: 5 }
 
 const withPassword = (password: unknown) => ({ apply: { declaration: { users: { other: { password } } } } })
 const chartFile = (name: string): string => readFileSync(join(CHART, name), 'utf8')
@@ -105,7 +108,15 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null }
     }
     const openOnClaim = { ...OPEN, ...ONE_NODE, backup: ON_CLAIM, restore: on }
-    for (const values of [EVERYTHING, { ...EVERYTHING, ...ONE_NODE }, OPEN, others, openOnClaim])
+    const balancer = { type: 'LoadBalancer', externalTrafficPolicy: 'Local', loadBalancerSourceRanges: ['10.0.0.0/8'] }
+    const services = [
+      { ...others, ...EXPOSED, ipFamily: 'IPv6' },
+      { tunnel: { ...on, service: { type: 'NodePort', nodePort: 30_876, annotations: { note: 'true' } } } },
+      { ...OPEN, tunnel: { ...on, service: balancer }, outside: { ...EXPOSED.outside, service: balancer } }
+    ]
+    // `helm upgrade --reuse-values` passes none of the values that an earlier chart did not have.
+    const reused = { upgrade: null, tunnel: null, outside: null, ipFamily: null }
+    for (const values of [EVERYTHING, { ...EVERYTHING, ...ONE_NODE }, OPEN, others, openOnClaim, reused, ...services])
       await release.validate(await release.template(values))
 
     const escalating = await release.template({ securityContext: { allowPrivilegeEscalation: true } })
@@ -138,6 +149,9 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       [{ backup: { ...ON_CLAIM, schedule: '0 3 * * 0' } }, /set config\.backupMaxAgeHours/],
       [{ restore: on }, /needs backup\.location or restore\.location/],
       [{ backup: ON_CLAIM, restore: { snapshot: '2026-03-01' } }, /need restore\.enabled/],
+      [{ ...OPEN, ...EXPOSED }, /would give everybody full access/],
+      [{ tunnel: { ...on, service: { nodePort: 30_876 } } }, /needs the type NodePort/],
+      [{ outside: { domain: 'mq.example:10911' } }, /domain/],
       [withPassword('in the open'), /password of user other/],
       [withPassword({ env: 'WITHOUT_SECRET' }), /password of user other/]
     ]
@@ -162,6 +176,25 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     assert.equal(data['declaration.yaml'], file)
     assert.deepEqual(JSON.parse(data['rocketmq-native.json']), JSON.parse(chartFile('files/grafana-board.json')))
     assert.deepEqual(objects.find(each => each.kind === 'PrometheusRule').spec, parse(chartFile('files/alerts.yaml')))
+  })
+
+  it('works as a subchart, and refuses a section of the declaration that Helm has emptied', async () => {
+    using parent = new TemporaryDirectory()
+    cpSync(CHART, join(parent.path, 'charts/rocketmq-native'), { recursive: true })
+    const dependencies = [{ name: 'rocketmq-native', version: '*', alias: 'mq', condition: 'mq.enabled' }]
+    const chart = { apiVersion: 'v2', name: 'shop', version: '1.0.0', dependencies }
+    writeFileSync(join(parent.path, 'Chart.yaml'), JSON.stringify(chart))
+    const render = (values: object) => {
+      const mq = { enabled: true, image: { repository: 'registry.example/rocketmq-native' }, ...values }
+      writeFileSync(join(parent.path, 'values.yaml'), JSON.stringify({ global: { team: 'shop' }, mq }))
+      return plane.helm('template', 'shop', parent.path)
+    }
+    assert.doesNotMatch(await render({ enabled: false }), /StatefulSet/)
+    assert.match(await render({ apply: { declaration: { topics: { Orders: {} } } } }), /declaration\.yaml: .*Orders/)
+    assert.match(await render({ apply: { file: 'topics: { Orders: null }' } }), /declaration\.yaml: .*Orders: null/)
+    // Helm 3 keeps the null.
+    const outcome = await render({ apply: { declaration: { topics: { Orders: null } } } }).catch(String)
+    assert.match(outcome, /apply\.declaration\.topics is empty|declaration\.yaml: .*Orders: null/)
   })
 
   it('gives the keys of the backups to the backup and the restore, and not to the broker', async t => {
@@ -291,27 +324,13 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     })
 
     await t.test('an upgrade of a setting drains and replaces one node at a time, and no send fails', async () => {
-      await using producer = release.start('shop', 'send', '-t', 'Orders')
-      const bodies: string[] = []
-      const load = setInterval(() => producer.stdin.write(`order-${bodies.push(`order-${bodies.length + 1}`)}\n`), 100)
-      try {
+      await release.underLoad(async () => {
         await release.deploy({ ...EVERYTHING, config: { fileReservedTime: 96 } }, '--wait')
-        await until('all are replaced', () => release.runs('broker').length === 6, { timeoutMs: 300_000 })
-        await release.untilReady(3)
-      } finally {
-        clearInterval(load)
-      }
-      producer.stdin.end()
-      assert.equal(await producer.exited(), 0, producer.stderr)
-      const steps = release.runs().filter(({ pod }) => /^mq-\d$/.test(pod))
-      assert.deepEqual(
-        steps.slice(3).map(({ pod, step }) => `${pod} ${step}`),
-        ['mq-2', 'mq-1', 'mq-0'].flatMap(pod => [`${pod} preStop`, `${pod} broker`])
-      )
-      for (const { process } of [...steps.slice(0, 3), ...release.runs('preStop')])
+        assert.deepEqual((await release.untilStarted(6)).slice(3), ['mq-2', 'mq-1', 'mq-0'])
+      })
+      for (const { process } of release.runs('broker').slice(0, 3))
         assert.equal(await process.exited(), 0, process.output)
       assert.match(await release.run('admin', 'config', '-b', 'broker-a', 'fileReservedTime'), /96/)
-      await release.receives(...bodies)
     })
 
     await t.test('while one pod is evicted, the budget keeps the other two', async () => {
@@ -319,9 +338,10 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       try {
         await until('mq-0 is evicted', () => evict('mq-0'))
         await assert.rejects(evict('mq-1'), /429.*disruption budget/s)
-        await until('none is ready', async () => (await budget()).status.currentHealthy === 0, { timeoutMs: 150_000 })
-        await assert.rejects(evict('mq-1'), /429.*disruption budget/s)
+        await until('it has stopped', () => !release.runs('broker').at(-1)!.process.running, { timeoutMs: 150_000 })
         await release.run('shop', 'send', '-t', 'Orders', 'meanwhile')
+        assert.equal((await budget()).status.currentHealthy, 2)
+        await assert.rejects(evict('mq-1'), /429.*disruption budget/s)
       } finally {
         runner.isFull = false
       }
@@ -332,7 +352,104 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       await assert.rejects(release.deploy(ONE_NODE), /replicas cannot change from 3 to 1/)
       await assert.rejects(release.validate(await release.template(ONE_NODE)), /422.*statefulsets\/mq.*Forbidden/s)
       await assert.rejects(release.deploy({ replicaGroups: 2 }), /cannot be lowered from 3 to 2/)
+      await assert.rejects(release.preSync(ONE_NODE), /replicas cannot change from 3 to 1/)
+      await assert.rejects(release.preSync({ replicaGroups: 2 }), /cannot be lowered from 3 to 2/)
     })
+  })
+
+  it('fails no send in upgrades that go wrong', async t => {
+    const release = await prepare(t, 'wrong')
+    const values = { ...QUICK, upgrade: { waitSeconds: 1 } }
+    // The first sync of Argo CD has nothing to check.
+    await release.preSync(values)
+    await release.deploy(values, '--wait')
+
+    await t.test('an image that never starts stops the upgrade, and a rollback undoes it', () =>
+      release.underLoad(async () => {
+        const missing = { ...values, image: { tag: 'missing' } }
+        await assert.rejects(release.deploy(missing, '--timeout=5s'), /pre-upgrade/)
+        assert.ok(release.runs('broker').every(({ process }) => process.running))
+
+        await release.deploy(missing, '--no-hooks')
+        await until('mq-2 has that image', async () =>
+          (await release.pod('mq-2')).spec.containers[0]!.image.endsWith('missing')
+        )
+        await assert.rejects(release.preSync(values), /not ready: mq-2\./)
+        await plane.helm('rollback', 'mq', '1', '-n', 'wrong', '--wait')
+        assert.deepEqual((await release.untilStarted(4)).slice(3), ['mq-2'])
+      })
+    )
+
+    await t.test('an upgrade while a pod is down is refused, and a repair replaces only that pod', () =>
+      release.underLoad(async () => {
+        const changed = { ...values, config: { fileReservedTime: 96 } }
+        runner.held.add('mq-0')
+        try {
+          await release.replace('mq-0')
+          await assert.rejects(release.deploy(changed), /pre-upgrade.*not ready: mq-0\./s)
+          await release.deploy({ ...changed, upgrade: { repair: true } })
+          await release.replace('mq-0')
+        } finally {
+          runner.held.clear()
+        }
+        assert.deepEqual((await release.untilStarted(5)).slice(4), ['mq-0'])
+        await release.deploy(changed, '--wait')
+        assert.deepEqual((await release.untilStarted(7)).slice(5), ['mq-2', 'mq-1'])
+      })
+    )
+  })
+
+  const previousChart = PREVIOUS_RELEASE && join(PREVIOUS_RELEASE, 'examples/deployment/chart')
+  const probesReady =
+    previousChart && readFileSync(join(previousChart, 'templates/statefulset.yaml'), 'utf8').includes('path: /ready')
+  const needsPrevious = { skip: !probesReady && 'needs a PREVIOUS_RELEASE whose chart probes /ready' }
+  it('upgrades the previous release one pod at a time, although its pods probe /ready', needsPrevious, async t => {
+    const release = await prepare(t, 'previous')
+    release.chart = previousChart!
+    await release.deploy({ ...QUICK, image: { tag: 'previous' } }, '--wait')
+    release.chart = CHART
+    await release.underLoad(async () => {
+      runner.held.add('mq-2')
+      const noneIsReady = release.untilReady(0).finally(() => runner.held.clear())
+      await Promise.all([release.deploy(QUICK, '--wait'), noneIsReady])
+      assert.deepEqual((await release.untilStarted(6)).slice(3), ['mq-2', 'mq-1', 'mq-0'])
+    })
+    // The hooks have left nothing that would hold up the next upgrade or a repair.
+    assert.equal((await release.updateStrategy()).rollingUpdate?.partition ?? 0, 0)
+    await release.deploy({ ...QUICK, upgrade: { repair: true } })
+    await release.deploy(QUICK)
+    assert.deepEqual(await release.updateStrategy(), { type: 'RollingUpdate' })
+  })
+
+  it('serves clients outside through its Services', async t => {
+    const release = await prepare(t, 'exposed')
+    await release.deploy({ ...QUICK, ...EXPOSED }, '--wait')
+    // The pods' names do not resolve with this DNS.
+    using names = new TemporaryDirectory()
+    const send = async (...words: string[]) => {
+      await using command = release.startWith({ POD_NAMES: names.path }, 'shop', 'send', '-t', 'Orders', ...words)
+      assert.equal(await command.exited(), 0, command.stderr)
+    }
+
+    const entry = `${runner.addresses.get('exposed/mq-2')}:${await release.nameServerPort('mq-tunnel')}`
+    await send('-n', entry, '--tunnel', 'through the tunnel')
+
+    for (const pod of ['mq-0', 'mq-1', 'mq-2']) {
+      const { metadata, spec } = await release.service(`${pod}-outside`)
+      const name = metadata.annotations!['external-dns.alpha.kubernetes.io/hostname']!
+      const address = runner.addresses.get(`exposed/${spec.selector['statefulset.kubernetes.io/pod-name']}`)!
+      writeFileSync(join(names.path, name), address)
+    }
+    await send('-n', `mq-1.mq.example:${await release.nameServerPort('mq-1-outside')}`, 'by its outside address')
+    await release.receives('through the tunnel', 'by its outside address')
+  })
+
+  it('runs a node with IPv6 alone', async t => {
+    const release = await prepare(t, 'six')
+    await release.deploy({ ...ONE_NODE, ipFamily: 'IPv6' }, '--wait')
+    assert.equal(runner.addresses.get('six/mq-0'), '::1')
+    await release.run('shop', 'send', '-t', 'Orders', 'first')
+    await release.receives('first')
   })
 
   it('runs one node, whose messages and users survive an upgrade, and the way to three nodes and back', async t => {
@@ -342,8 +459,8 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     await release.deploy({ ...ONE_NODE, config: { fileReservedTime: 96 } }, '--wait')
     await until('it is replaced', () => release.runs('broker').length === 2)
     await release.untilReady(1)
-    const { process: drain } = release.runs('preStop')[0]!
-    assert.equal(await drain.exited(), 0, drain.output)
+    const { process: stopped } = release.runs('broker')[0]!
+    assert.equal(await stopped.exited(), 0, stopped.output)
     await release.run('shop', 'send', '-t', 'Orders', 'second')
 
     await assert.rejects(release.deploy(), /replicas cannot change from 1 to 3/)
@@ -353,6 +470,7 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
 
     await release.uninstall()
     await assert.rejects(release.deploy(ONE_NODE), /data-mq-1 is left of three nodes/)
+    await assert.rejects(release.preSync(ONE_NODE), /data-mq-1 is left of three nodes/)
     const claims = '/api/v1/namespaces/one/persistentvolumeclaims'
     for (const name of ['data-mq-1', 'data-mq-2']) await plane.send('DELETE', `${claims}/${name}`)
     await until('one claim is left', async () => (await plane.get<{ items: [] }>(claims)).items.length < 2)

@@ -33,7 +33,7 @@ export class ControlPlane {
   readonly #directory = new TemporaryDirectory()
   readonly #processes: OwnedProcess[] = []
   readonly #token = randomUUID()
-  readonly #pem = createSelfSigned(['127.0.0.1'])
+  readonly #pem = createSelfSigned(['127.0.0.1', 'kubernetes.default.svc'])
   readonly #kubeconfig = join(this.#directory.path, 'kubeconfig')
   #url = ''
 
@@ -68,7 +68,7 @@ export class ControlPlane {
       'service-account-issuer': this.#url,
       'service-account-key-file': accountKey,
       'service-account-signing-key-file': accountKey,
-      'service-cluster-ip-range': '10.0.0.0/24'
+      'service-cluster-ip-range': '10.0.0.0/24,fd00:10::/112'
     })
     await until('the API server is ready', () => this.send('GET', '/readyz'), { everyMs: 250 }).catch(() =>
       assert.fail(server.output)
@@ -79,6 +79,17 @@ export class ControlPlane {
       'leader-elect': false,
       'secure-port': 0
     })
+  }
+
+  /** What a pod needs to reach the API server as this ServiceAccount. */
+  async accessOf(namespace: string, account: string): Promise<{ token: string; certificate: string }> {
+    const path = `/api/v1/namespaces/${namespace}/serviceaccounts/${account}/token`
+    const { status } = JSON.parse(await this.send('POST', path, { spec: {} })) as { status: { token: string } }
+    return { token: status.token, certificate: this.#pem.certificate }
+  }
+
+  get port(): string {
+    return new URL(this.#url).port
   }
 
   #run(name: string, flags: Record<string, string | number | boolean>): OwnedProcess {
@@ -96,11 +107,16 @@ export class ControlPlane {
 
   /** Rejects with the status and the text of a refusal. A warning, such as that of Pod Security for a template, counts as one. */
   async send(method: string, path: string, body?: object, type = CONTENT_TYPES[method]): Promise<string> {
-    const headers = { authorization: `Bearer ${this.#token}`, 'content-type': type ?? 'application/json' }
+    const content = body === undefined ? '' : JSON.stringify(body)
+    const headers = {
+      authorization: `Bearer ${this.#token}`,
+      'content-type': type ?? 'application/json',
+      'content-length': Buffer.byteLength(content)
+    }
     const response = await new Promise<IncomingMessage>((resolve, reject) =>
       request(this.#url + path, { method, headers, ca: this.#pem.certificate }, resolve)
         .on('error', reject)
-        .end(body && JSON.stringify(body))
+        .end(content)
     )
     const [{ statusCode, headers: given }, answer] = [response, await text(response)]
     if (statusCode! >= 300 || given.warning) throw new Error(`${statusCode} ${path}: ${given.warning ?? answer}`)

@@ -8,6 +8,8 @@ export interface KubernetesObject {
     readonly namespace: string
     readonly uid: string
     readonly labels: Record<string, string>
+    readonly annotations?: Record<string, string>
+    readonly generation?: number
     readonly deletionTimestamp?: string
   }
   readonly data?: Record<string, string>
@@ -16,6 +18,7 @@ export interface KubernetesObject {
 
 export interface Container {
   readonly name: string
+  readonly image: string
   readonly command: string[]
   readonly args: string[]
   readonly env: {
@@ -26,7 +29,12 @@ export interface Container {
   readonly envFrom?: { secretRef: { name: string } }[]
   readonly ports?: { name: string; containerPort: number }[]
   readonly volumeMounts?: { name: string; mountPath: string }[]
-  readonly readinessProbe?: { httpGet: { path: string; port: string }; timeoutSeconds: number }
+  readonly readinessProbe?: {
+    httpGet: { path: string; port: string }
+    timeoutSeconds: number
+    periodSeconds: number
+    failureThreshold: number
+  }
   readonly lifecycle?: { preStop: { exec: { command: string[] } } }
 }
 
@@ -34,6 +42,7 @@ export interface Volume {
   readonly name: string
   readonly configMap?: { name: string }
   readonly secret?: { secretName: string; items: { key: string; path: string }[] }
+  readonly projected?: object
   readonly persistentVolumeClaim?: { claimName: string }
 }
 
@@ -50,8 +59,15 @@ export interface Pod extends KubernetesObject {
   readonly status: { conditions?: { type: string; status: string }[] }
 }
 
+export const isReady = ({ metadata, status }: Pod) =>
+  !metadata.deletionTimestamp && status.conditions?.some(each => each.type === 'Ready' && each.status === 'True')
+
 export interface StatefulSet extends KubernetesObject {
-  readonly spec: { readonly template: Pod }
+  readonly spec: {
+    readonly template: Pod
+    readonly updateStrategy: { type: string; rollingUpdate?: { partition: number } }
+  }
+  readonly status: { observedGeneration?: number; updateRevision?: string }
 }
 
 export interface CronJob extends KubernetesObject {
@@ -63,6 +79,6 @@ export interface Service extends KubernetesObject {
     readonly clusterIP: string
     readonly publishNotReadyAddresses?: boolean
     readonly selector: Record<string, string>
-    readonly ports: { name: string; port: number }[]
+    readonly ports: { name: string; port: number; targetPort?: number }[]
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Stands in for scheduler, kubelet and DNS: it runs the commands of the pods that the controllers create as processes, and reports
- * their state. Each start of a pod gets a new loopback address. Ports and mount paths are mapped; images, limits and security
- * contexts are ignored.
+ * their state. Each start of a pod gets a new loopback address. Ports and mount paths are mapped; limits and security contexts
+ * are ignored. An image with the tag `missing` never starts, one with `previous` is PREVIOUS_RELEASE, and any other this build.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -13,11 +13,15 @@ import { main } from '../../integration/helpers/cli.js'
 import { OwnedProcess, TemporaryDirectory } from '../../interop/helpers/owned.js'
 import { repositoryRoot } from '../../interop/helpers/repository.js'
 import type { ControlPlane } from './control-plane.js'
+import { deleteOutdatedPods } from './newer-controller.js'
 import type { Container, KubernetesObject, Pod, Service, Volume } from './objects.js'
 
 const POLL_MS = 250
 const RESTART_MS = 2_000
 const MAX_GROUPS = 3
+
+/** The directory of a built checkout of the last release. */
+export const PREVIOUS_RELEASE = process.env['PREVIOUS_RELEASE']
 
 /** A command of a pod. */
 export interface Run {
@@ -55,11 +59,15 @@ export class PodRunner {
     const source = join(repositoryRoot, '__test__/long/chart/pod-names.c')
     execFileSync('cc', ['-shared', '-fPIC', '-o', this.dns.LD_PRELOAD, source, '-ldl'])
     const { first } = await reservePorts(MAX_GROUPS)
-    this.#ports.set(9876, first + 8).set(5557, first + 9)
+    this.#ports
+      .set(9876, first + 8)
+      .set(5557, first + 9)
+      .set(9877, first + 18)
     for (let stride = 0; stride < 10 * MAX_GROUPS; stride += 10) {
       for (const port of [10_909, 10_911, 10_912]) this.#ports.set(port + stride, first + stride + port - 10_907)
       this.#ports.set(8081 + stride, first + stride + 7)
     }
+    writeFileSync(join(this.dns.POD_NAMES, 'kubernetes.default.svc'), '127.0.0.1')
     this.#inBackground(this.#watch())
   }
 
@@ -85,12 +93,18 @@ export class PodRunner {
 
   async #watch(): Promise<void> {
     for (; !this.#isClosed; await pause(POLL_MS)) {
-      for (const pod of (await this.#plane.get<{ items: Pod[] }>('/api/v1/pods')).items) {
+      const { items: pods } = await this.#plane.get<{ items: Pod[] }>('/api/v1/pods')
+      await deleteOutdatedPods(this.#plane, pods)
+      for (const pod of pods) {
+        const { image, args } = pod.spec.containers[0]!
+        if (image.endsWith(':missing')) continue
         const isNew = !this.#pods.has(pod.metadata.uid)
         const isPending = (this.isFull && pod.spec.subdomain !== undefined) || this.held.has(pod.metadata.name)
         if (isNew && (isPending || pod.metadata.deletionTimestamp)) continue
         this.#pods.set(pod.metadata.uid, pod)
-        if (isNew) this.#inBackground(this.#run(pod, `127.0.0.${this.#pods.size + 1}`))
+        // Loopback has only one IPv6 address, which is enough for one node.
+        const address = args.includes('--host=::') ? '::1' : `127.0.0.${this.#pods.size + 1}`
+        if (isNew) this.#inBackground(this.#run(pod, address))
       }
     }
   }
@@ -144,14 +158,18 @@ export class PodRunner {
     const container = pod.spec.containers[0]!
     const start = await this.#prepare(pod, container, address)
     const server = start(container.name, [...container.command, ...container.args])
+    const { periodSeconds, failureThreshold } = container.readinessProbe!
+    const toleratedMs = (failureThreshold - 1) * periodSeconds * 1_000
+    let passedMs = -Infinity
     for (let reported; !isEnding(); await pause(POLL_MS)) {
-      const status = (await this.#probe(container, address)) ? 'True' : 'False'
+      if (await this.#probe(container, address)) passedMs = performance.now()
+      const status = performance.now() - passedMs <= toleratedMs ? 'True' : 'False'
       if (status !== reported) await report({ phase: 'Running', conditions: [{ type: 'Ready', status }] })
       reported = status
     }
     if (this.#isClosed) return
     const deadlineMs = performance.now() + pod.spec.terminationGracePeriodSeconds * 1_000
-    if (server.running) await start('preStop', container.lifecycle!.preStop.exec.command).exited()
+    if (server.running && container.lifecycle) await start('preStop', container.lifecycle.preStop.exec.command).exited()
     await server.stop(deadlineMs - performance.now())
   }
 
@@ -175,7 +193,8 @@ export class PodRunner {
     const port = this.#ports.get(ports!.find(({ name }) => name === httpGet.port)!.containerPort)
     try {
       const signal = AbortSignal.timeout(timeoutSeconds * 1_000)
-      const response = await fetch(`http://${address}:${port}${httpGet.path}`, { signal })
+      const host = address.includes(':') ? `[${address}]` : address
+      const response = await fetch(`http://${host}:${port}${httpGet.path}`, { signal })
       await response.text()
       return response.ok
     } catch {
@@ -186,7 +205,8 @@ export class PodRunner {
   /** Fills the volumes and the environment of a container. Returns the way to start a command in it. */
   async #prepare(pod: Pod, container: Container, address: string) {
     const { name, namespace } = pod.metadata
-    const onLoopback = (text: string) => this.withPorts(text).replaceAll(/\b(?:0\.0\.0\.0|127\.0\.0\.1)\b/g, address)
+    const onLoopback = (text: string) =>
+      this.withPorts(text).replaceAll(/\b(?:0\.0\.0\.0|127\.0\.0\.1)\b|(?<==)::$/gm, address)
     const mounts = new Map<string, string>()
     for (const mount of container.volumeMounts ?? []) {
       const volume = pod.spec.volumes.find(each => each.name === mount.name)!
@@ -197,8 +217,14 @@ export class PodRunner {
       return to + path.slice(from.length)
     }
     const mapped = (text: string) => onLoopback(text).replace(/(?<=^|=)\/.*/, mounted)
-    const addon = process.env['ROCKETMQ_TEST_ADDON']
-    const env: Record<string, string> = { ...this.dns, ...(addon && { ROCKETMQ_TEST_ADDON: addon }) }
+    const isPrevious = container.image.endsWith(':previous')
+    const cli = isPrevious ? join(PREVIOUS_RELEASE!, 'dist/cli/main.js') : main
+    const addon = isPrevious ? undefined : process.env['ROCKETMQ_TEST_ADDON']
+    const env: Record<string, string> = {
+      ...this.dns,
+      ...(addon && { ROCKETMQ_TEST_ADDON: addon }),
+      KUBERNETES_SERVICE_PORT: this.#plane.port
+    }
     const expanded = (text: string) => text.replaceAll(/\$\((\w+)\)/g, (all, variable: string) => env[variable] ?? all)
     for (const { name: variable, value, valueFrom } of container.env) {
       const secret = valueFrom?.secretKeyRef
@@ -206,20 +232,26 @@ export class PodRunner {
       else env[variable] = valueFrom?.fieldRef?.fieldPath === 'metadata.name' ? name : mapped(expanded(value!))
     }
     return (step: string, [program, ...words]: string[]): OwnedProcess => {
-      assert.ok(program === 'rocketmq-native' && !this.#isClosed)
+      assert.ok((program === 'rocketmq-native' || program === 'node') && !this.#isClosed)
       // Kubernetes expands no variables in a hook.
       const given = (step === 'preStop' ? words : words.map(expanded)).map(mapped)
-      const started = new OwnedProcess(process.execPath, [main, ...given], { env, cwd: this.#folder('empty') })
+      const forNode = program === 'node' ? given : [cli, ...given]
+      const started = new OwnedProcess(process.execPath, forNode, { env, cwd: this.#folder('empty') })
       this.runs.push({ namespace, pod: name, step, process: started })
       return started
     }
   }
 
-  async #fill({ metadata }: Pod, volume: Volume, edit: (text: string) => string): Promise<string> {
+  async #fill({ metadata, spec }: Pod, volume: Volume, edit: (text: string) => string): Promise<string> {
     const { namespace, uid } = metadata
     const { persistentVolumeClaim: claim, configMap, secret } = volume
     if (claim) return this.volume(namespace, claim.claimName)
     const folder = this.#folder(uid, volume.name)
+    if (volume.projected) {
+      const { token, certificate } = await this.#plane.accessOf(namespace, spec.serviceAccountName!)
+      writeFileSync(join(folder, 'token'), token)
+      writeFileSync(join(folder, 'ca.crt'), certificate)
+    }
     for (const { key, path } of secret?.items ?? [])
       writeFileSync(join(folder, path), await this.#secret(namespace, secret!.secretName, key))
     if (configMap === undefined) return folder

@@ -1,5 +1,6 @@
 /** The release `mq` of the chart in a namespace of its own, with the Secrets that docs/kubernetes.md asks for. */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, parseAllDocuments } from 'yaml'
@@ -8,7 +9,7 @@ import { Cli } from '../../integration/helpers/cli.js'
 import { repositoryRoot } from '../../interop/helpers/repository.js'
 import { until } from '../../interop/helpers/until.js'
 import type { ControlPlane } from './control-plane.js'
-import type { KubernetesObject, Pod } from './objects.js'
+import { type KubernetesObject, type Pod, type Service, type StatefulSet, isReady } from './objects.js'
 import type { PodRunner, Run } from './pod-runner.js'
 
 export const CHART = join(repositoryRoot, 'examples/deployment/chart')
@@ -19,11 +20,15 @@ const EXAMPLE = /^```yaml\n(# values\.yaml\n.*?)^```/ms.exec(manual)![1]!
 /** The manual's further values for backups on S3. */
 export const ON_S3: { backup: object } = parse(/^```yaml\n(# backup\.yaml\n.*?)^```/ms.exec(manual)![1]!)
 
-const isReady = ({ metadata, status }: Pod) =>
-  !metadata.deletionTimestamp && status.conditions?.some(each => each.type === 'Ready' && each.status === 'True')
+function pathOf({ apiVersion, kind, metadata }: KubernetesObject): string {
+  const root = apiVersion === 'v1' ? 'api' : 'apis'
+  return `/${root}/${apiVersion}/namespaces/${metadata.namespace}/${kind.toLowerCase()}s/${metadata.name}`
+}
 
 export class Release {
   readonly namespace: string
+  /** The directory of the chart that Helm is given. */
+  chart = CHART
   readonly #plane: ControlPlane
   readonly #runner: PodRunner
   #ca = ''
@@ -39,7 +44,7 @@ export class Release {
   static async prepare(plane: ControlPlane, runner: PodRunner, namespace: string): Promise<Release> {
     const labels = Object.fromEntries(['enforce', 'warn'].map(it => [`pod-security.kubernetes.io/${it}`, 'restricted']))
     await plane.send('POST', '/api/v1/namespaces', { metadata: { name: namespace, labels } })
-    const { certificate, key } = createSelfSigned([`*.mq.${namespace}.svc.cluster.local`])
+    const { certificate, key } = createSelfSigned([`*.mq.${namespace}.svc.cluster.local`, '*.mq.example'])
     const secrets = {
       'mq-tls': { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': certificate },
       'mq-auth': { 'admin-password': PASSWORDS.admin, 'nodes-password': PASSWORDS.nodes },
@@ -55,7 +60,7 @@ export class Release {
   /** Runs Helm with the example of the manual, and these values on top. */
   #helm(command: string[], values: object, ...flags: string[]): Promise<string> {
     const files = ['-f', this.#plane.file('example.yaml', EXAMPLE), '-f', this.#plane.file('values.json', values)]
-    return this.#plane.helm(...command, 'mq', CHART, '-n', this.namespace, ...files, ...flags)
+    return this.#plane.helm(...command, 'mq', this.chart, '-n', this.namespace, ...files, ...flags)
   }
 
   async template(values: object = {}, ...flags: string[]): Promise<KubernetesObject[]> {
@@ -64,13 +69,26 @@ export class Release {
 
   /** Has the API server judge the objects strictly, and store none. */
   async validate(objects: readonly KubernetesObject[]): Promise<void> {
-    for (const object of objects) {
-      const { apiVersion, kind, metadata } = object
-      const path = `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}/namespaces/${metadata.namespace}`
-      const query = 'dryRun=All&fieldValidation=Strict&fieldManager=test&force=true'
-      const url = `${path}/${kind.toLowerCase()}s/${metadata.name}?${query}`
-      await this.#plane.send('PATCH', url, object, 'application/apply-patch+yaml')
+    for (const object of objects) await this.#apply(object, 'dryRun=All&fieldValidation=Strict')
+  }
+
+  #apply(object: KubernetesObject, query = ''): Promise<string> {
+    const url = `${pathOf(object)}?fieldManager=test&force=true&${query}`
+    return this.#plane.send('PATCH', url, object, 'application/apply-patch+yaml')
+  }
+
+  /** Runs the hooks that Argo CD runs before each sync, from manifests that were rendered without `lookup`. Rejects if they fail. */
+  async preSync(values: object = {}): Promise<void> {
+    const objects = await this.template(values)
+    const hooks = objects.filter(({ metadata }) => metadata.annotations?.['helm.sh/hook']?.includes('pre-upgrade'))
+    const earlier = this.runs('check').length
+    for (const hook of hooks) {
+      const exists = await this.#plane.get(pathOf(hook)).then(Boolean, () => false)
+      if (exists) await this.#plane.send('DELETE', `${pathOf(hook)}?propagationPolicy=Background`)
+      await this.#apply(hook)
     }
+    const { process } = await until('the check runs', () => this.runs('check')[earlier])
+    if ((await process.exited()) !== 0) throw new Error(process.output)
   }
 
   /** Installs or upgrades it. An error has the output of the pods. */
@@ -91,6 +109,32 @@ export class Release {
     await until('the pods are gone', async () => (await this.#brokers()).length === 0, { timeoutMs: 150_000 })
   }
 
+  pod(name: string): Promise<Pod> {
+    return this.#plane.get(`/api/v1/namespaces/${this.namespace}/pods/${name}`)
+  }
+
+  service(name: string): Promise<Service> {
+    return this.#plane.get(`/api/v1/namespaces/${this.namespace}/services/${name}`)
+  }
+
+  /** The port of a pod's process to which this Service leads the clients of a name server. */
+  async nameServerPort(service: string): Promise<string> {
+    const { ports } = (await this.service(service)).spec
+    return this.#runner.withPorts(String(ports.find(({ name }) => name === 'namesrv')!.targetPort))
+  }
+
+  async updateStrategy(): Promise<StatefulSet['spec']['updateStrategy']> {
+    const path = `/apis/apps/v1/namespaces/${this.namespace}/statefulsets/mq`
+    return (await this.#plane.get<StatefulSet>(path)).spec.updateStrategy
+  }
+
+  /** Deletes a pod, and waits until its successor exists. */
+  async replace(name: string): Promise<void> {
+    const { uid } = (await this.pod(name)).metadata
+    await this.#plane.send('DELETE', `/api/v1/namespaces/${this.namespace}/pods/${name}`)
+    await until(`${name} is new`, async () => (await this.pod(name)).metadata.uid !== uid)
+  }
+
   async #brokers(): Promise<Pod[]> {
     const path = `/api/v1/namespaces/${this.namespace}/pods?labelSelector=app.kubernetes.io/component=broker`
     return (await this.#plane.get<{ items: Pod[] }>(path)).items
@@ -103,6 +147,15 @@ export class Release {
     )
   }
 
+  /** Waits until so many brokers have started in all, and the three pods are ready. Returns the pods in the order of their starts. */
+  async untilStarted(count: number): Promise<string[]> {
+    await until(`${count} brokers have started`, () => this.runs('broker').length >= count, {
+      timeoutMs: 300_000
+    }).catch((error: Error) => this.#failWithLogs(error))
+    await this.untilReady(3)
+    return this.runs('broker').map(({ pod }) => pod)
+  }
+
   /** The commands that its pods have started. */
   runs(step?: string): Run[] {
     return this.#runner.runs.filter(run => run.namespace === this.namespace && run.step === (step ?? run.step))
@@ -110,12 +163,16 @@ export class Release {
 
   /** Starts a command outside the pods, with the addresses that Helm has printed. Without a user it has no TLS either. */
   start(user: 'admin' | 'shop' | undefined, ...words: string[]): Cli {
+    return this.startWith({}, user, ...words)
+  }
+
+  startWith(env: NodeJS.ProcessEnv, user: 'admin' | 'shop' | undefined, ...words: string[]): Cli {
     const security = user && {
       ROCKETMQ_TLS_CA: this.#ca,
       ROCKETMQ_ACCESS_KEY: user,
       ROCKETMQ_SECRET_KEY: PASSWORDS[user]
     }
-    return new Cli(words, { ...this.#runner.dns, NAMESRV_ADDR: this.#namesrvAddr, ...security })
+    return new Cli(words, { ...this.#runner.dns, NAMESRV_ADDR: this.#namesrvAddr, ...security, ...env })
   }
 
   /** The output of a command that must succeed. */
@@ -123,6 +180,20 @@ export class Release {
     await using command = this.start(user, ...words)
     assert.equal(await command.exited(), 0, command.stderr)
     return command.stdout
+  }
+
+  /** Sends ten messages a second while `work` runs. No send may fail, and all must arrive. */
+  async underLoad(work: () => Promise<void>): Promise<void> {
+    await using producer = this.start('shop', 'send', '-t', 'Orders')
+    const bodies: string[] = []
+    const load = setInterval(() => {
+      bodies.push(randomUUID())
+      producer.stdin.write(`${bodies.at(-1)}\n`)
+    }, 100)
+    await work().finally(() => clearInterval(load))
+    producer.stdin.end()
+    assert.equal(await producer.exited(), 0, producer.stderr)
+    await this.receives(...bodies)
   }
 
   /** Consumes as the declared user until all these bodies have arrived. */

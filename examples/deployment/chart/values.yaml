@@ -19,6 +19,25 @@ replicaGroups: 1
 # Clients and nodes reach a pod as <name>-0.<name>.<namespace>.svc.<clusterDomain>. The name is by default that of the release.
 fullnameOverride: ''
 clusterDomain: cluster.local
+# Set IPv6 where the pods have only IPv6 addresses, or have them first. Otherwise the nodes listen on IPv4.
+ipFamily: ''
+
+# One address for this package's clients and commands outside the cluster: the Service <name>-tunnel, or `kubectl port-forward`.
+tunnel:
+  enabled: false
+  # It also takes nodePort, annotations, externalTrafficPolicy, loadBalancerClass and loadBalancerSourceRanges.
+  service:
+    # ClusterIP, NodePort or LoadBalancer.
+    type: ClusterIP
+
+# An address for each pod, for Apache's remoting clients outside the cluster: the Services <name>-0-outside and so on.
+outside:
+  # Naming one turns it on. Clients reach a pod as <name>-0.<domain>, which must resolve to its Service.
+  domain: ''
+  # It also takes annotations, externalTrafficPolicy, loadBalancerClass and loadBalancerSourceRanges.
+  service:
+    # LoadBalancer, or ClusterIP where that is routed to the clients.
+    type: LoadBalancer
 
 # The settings of broker.conf (docs/settings.md). The chart sets addresses, ports, the data directory and credentials itself.
 config:
@@ -40,6 +59,7 @@ storage:
 tls:
   # A Secret with tls.crt, tls.key and the CA's certificate. Naming one turns TLS on.
   # The certificate must be valid for *.<name>.<namespace>.svc.<clusterDomain>, and for gRPC clients also without the "*.".
+  # Clients outside need their own names in it too.
   existingSecret: ''
   caKey: ca.crt
   # `permissive` also accepts plain connections.
@@ -48,7 +68,7 @@ tls:
 auth:
   # A Secret with the two passwords below. Naming one turns authentication and authorization on.
   existingSecret: ''
-  # The first super user. The apply Job, the drain and commands in `kubectl exec` act as this user.
+  # The first super user. The apply Job, the backups and commands in `kubectl exec` act as this user.
   adminUser: admin
   adminPasswordKey: admin-password
   # The user as which the nodes sign their requests to each other.
@@ -57,7 +77,7 @@ auth:
 
 # After each install and upgrade, a Job runs `rocketmq-native apply` (docs/apply.md), if something is declared.
 apply:
-  # Topics, groups, users, quotas and schedules.
+  # Topics, groups, users, quotas and schedules. In a subchart use `file`, because Helm 4 drops a parent chart's nulls.
   declaration: {}
   # Or the text of such a file, from --set-file apply.file=cluster.yaml. Errors then name the lines of that file.
   file: ''
@@ -115,6 +135,14 @@ restore:
 # Before a pod stops, it hands over its masters and waits at most this long for its clients to move.
 # Its grace period is 60 s longer, for the requests in flight and the last flush.
 drainTimeoutSeconds: 60
+
+upgrade:
+  # A Job refuses an upgrade while a pod is down. It needs a Role, which the chart creates for the time of the upgrade.
+  hooks: true
+  # How long that Job waits for all pods to be ready.
+  waitSeconds: 60
+  # Upgrades although a pod is down, and replaces only the pods that you delete. Unset it when all are ready.
+  repair: false
 
 # Lets evictions take one of three pods at a time. A single node has no budget, because that could only block them for good.
 podDisruptionBudget:

@@ -30,6 +30,9 @@ app.kubernetes.io/component: broker
 {{- define "rocketmq.ports" -}}
 namesrv: 9876
 metrics: 5557
+{{- if (.Values.outside).domain }}
+namesrv-outside: 9877
+{{- end }}
 {{- range $index := until (int .Values.replicaGroups) }}
 {{- $suffix := ternary "" (printf "-%c" (add 97 $index)) (eq $index 0) }}
 broker{{ $suffix }}: {{ add 10911 (mul 10 $index) }}
@@ -43,7 +46,7 @@ replication{{ $suffix }}: {{ add 10912 (mul 10 $index) }}
 
 {{/* Helm reads numbers as floats, and would print a large one with an exponent unless it goes through JSON. */}}
 {{- define "rocketmq.brokerConf" -}}
-metricsPromExporterHost={{ .Values.config.metricsPromExporterHost | default "0.0.0.0" }}
+metricsPromExporterHost={{ .Values.config.metricsPromExporterHost | default (include "rocketmq.listenAddress" .) }}
 {{- range $key, $value := omit .Values.config "metricsPromExporterHost" }}
 {{ $key }}={{ if kindIs "string" $value }}{{ replace "\\" "\\\\" $value }}{{ else }}{{ toJson $value }}{{ end }}
 {{- end }}
@@ -138,4 +141,44 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- with .extraEnv }}
 {{ toYaml . }}
 {{- end }}
+{{- end }}
+
+{{/* The values under `upgrade`. `helm upgrade --reuse-values` passes no defaults that the release's chart did not have. */}}
+{{- define "rocketmq.upgrade" -}}
+{{- $given := .Values.upgrade | default dict -}}
+hooks: {{ dig "hooks" true $given }}
+repair: {{ dig "repair" false $given }}
+waitSeconds: {{ dig "waitSeconds" 60 $given }}
+{{- end }}
+
+{{/* In a repair Kubernetes replaces no pod by itself, because before 1.37 it would begin with one that serves. */}}
+{{- define "rocketmq.updateStrategy" -}}
+{{ ternary "OnDelete" "RollingUpdate" (include "rocketmq.upgrade" . | fromYaml).repair }}
+{{- end }}
+
+{{- define "rocketmq.listenAddress" -}}
+{{ if eq (toString .Values.ipFamily) "IPv6" }}::{{ else }}0.0.0.0{{ end }}
+{{- end }}
+
+{{/* In a dual-stack cluster, a Service must have the family on which the nodes listen. */}}
+{{- define "rocketmq.ipFamilies" -}}
+{{- with .Values.ipFamily }}ipFamilies: [{{ . }}]{{ end }}
+{{- end }}
+
+{{/* The start of the spec of a Service for clients outside. It takes Values, the values of the `service`, and its default `type`. */}}
+{{- define "rocketmq.outsideService" -}}
+{{- $type := .service.type | default .type }}
+{{- if and (eq $type "LoadBalancer") (not .Values.auth.existingSecret) (not .service.loadBalancerSourceRanges) }}
+{{- fail "a LoadBalancer would give everybody full access: set auth.existingSecret, or the Service's loadBalancerSourceRanges" }}
+{{- end }}
+{{- if and .service.nodePort (eq $type "ClusterIP") }}
+{{- fail "tunnel.service.nodePort needs the type NodePort or LoadBalancer" }}
+{{- end -}}
+type: {{ $type }}
+{{- range $key, $value := pick .service "externalTrafficPolicy" "loadBalancerClass" "loadBalancerSourceRanges" }}
+{{- if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{ include "rocketmq.ipFamilies" . }}
 {{- end }}

@@ -1,4 +1,5 @@
-{{- if include "rocketmq.declaration" . }}
+{{- /* In a repair it would wait in vain for the pod that is down. */}}
+{{- if and (include "rocketmq.declaration" .) (not (include "rocketmq.upgrade" . | fromYaml).repair) }}
 {{- $name := include "rocketmq.name" . }}
 apiVersion: batch/v1
 kind: Job

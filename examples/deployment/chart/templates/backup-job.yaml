@@ -14,7 +14,7 @@ spec:
   jobTemplate:
     spec:
       # A backup is safe to repeat. It fails while a replica group has no master, and so also until a restore has ended.
-      # It does not wait for ready nodes, because none is ready while one of three is down.
+      # It does not wait for ready nodes, because a backup must also run while one of three is down.
       backoffLimit: 4
       activeDeadlineSeconds: {{ int $backup.timeoutSeconds }}
       template:

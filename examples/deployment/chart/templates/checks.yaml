@@ -26,6 +26,12 @@
 {{- if and .Values.apply.declaration .Values.apply.file }}
 {{- fail "set either apply.declaration or apply.file" }}
 {{- end }}
+{{- /* Helm 4 removes the nulls from the values.yaml of a parent chart. An empty section is the only trace of that. */}}
+{{- range $section, $entries := .Values.apply.declaration }}
+{{- if and (not $entries) (kindIs "map" $entries) (contains "/charts/" $.Template.BasePath) }}
+{{- fail (printf "apply.declaration.%s is empty, and Helm drops a subchart's entries that are null: write each as {}, or put the declaration as text into apply.file" $section) }}
+{{- end }}
+{{- end }}
 {{- $declared := include "rocketmq.declaration" . | fromYaml }}
 {{- if hasKey $declared "Error" }}
 {{- fail "apply.file is not a YAML or JSON map: `rocketmq-native apply --dry-run` names the line" }}
@@ -62,7 +68,7 @@
 {{- end }}
 {{- end }}
 
-{{- /* `helm template` looks nothing up. The StatefulSet's selector then makes the API server refuse another number of nodes. */}}
+{{- /* `helm template` and Argo CD look nothing up, so files/upgrade-hooks.mjs repeats these checks. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $had := dig "spec" "selector" "matchLabels" "rocketmq-native/nodes" $replicas . | int }}
 {{- if ne $had $replicas }}

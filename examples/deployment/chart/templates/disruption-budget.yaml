@@ -7,7 +7,7 @@ metadata:
   labels: {{- include "rocketmq.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
-  # While one node is down, the two that serve are not ready. AlwaysAllow would let them be evicted.
+  # A pod that is catching up is not ready, but may be needed for a majority. AlwaysAllow would let it be evicted.
   unhealthyPodEvictionPolicy: IfHealthyBudget
   selector:
     matchLabels: {{- include "rocketmq.selector" . | nindent 6 }}

@@ -7,7 +7,8 @@ metadata:
 spec:
   # Headless: clients and peers connect to individual pods.
   clusterIP: None
-  # Nodes and clients must resolve pods that are not ready: while one of three is down, none is.
+  {{- include "rocketmq.ipFamilies" . | nindent 2 }}
+  # A pod gets in sync only if its peers resolve it, and it serves its clients while it is being drained.
   publishNotReadyAddresses: true
   selector: {{- include "rocketmq.selector" . | nindent 4 }}
   ports:

@@ -21,8 +21,8 @@ spec:
   replicas: {{ .Values.replicas }}
   # No pod is ready before all three run, so they must not wait for each other to start.
   podManagementPolicy: Parallel
-  # Replaces the next pod only when the last one is ready.
-  updateStrategy: { type: RollingUpdate }
+  # It names no partition, because the upgrade hooks may set one.
+  updateStrategy: { type: {{ include "rocketmq.updateStrategy" . }} }
   selector:
     # A selector cannot change, so the API server refuses manifests for another number of nodes.
     matchLabels: {{- merge (dict) $selector $nodes | toYaml | nindent 6 }}
@@ -35,7 +35,7 @@ spec:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "rocketmq.pod" . | nindent 6 }}
-      # It includes the time of the preStop hook.
+      # It includes the time of the drain.
       terminationGracePeriodSeconds: {{ add .Values.drainTimeoutSeconds 60 }}
       {{- if and $isCluster (ne .Values.antiAffinity.mode "none") }}
       {{- $term := dict "topologyKey" .Values.antiAffinity.topologyKey "labelSelector" (dict "matchLabels" $selector) }}
@@ -109,7 +109,7 @@ spec:
           {{- include "rocketmq.container" . | nindent 10 }}
           command: [rocketmq-native, broker]
           args:
-            - --host=0.0.0.0
+            - "--host={{ include "rocketmq.listenAddress" . }}"
             - --advertise={{ $host }}
             - --name-server-port=9876
             - --port=10911
@@ -118,6 +118,14 @@ spec:
             - --data=/data
             - --config=/etc/rocketmq/config/broker.conf
             - --log-format=json
+            - --drain-timeout={{ .Values.drainTimeoutSeconds }}s
+            {{- if (.Values.tunnel).enabled }}
+            - --allow-tunnels
+            {{- end }}
+            {{- with (.Values.outside).domain }}
+            - --outside-address=$(POD_NAME).{{ . }}:10911
+            - --outside-name-server-port=9877
+            {{- end }}
             {{- if $isCluster }}
             - --peers={{ include "rocketmq.namesrvAddr" . | replace ";" "," }}
             - --replica-groups={{ .Values.replicaGroups }}
@@ -160,17 +168,13 @@ spec:
             {{- range $name, $port := include "rocketmq.ports" . | fromYaml }}
             - { name: {{ $name }}, containerPort: {{ $port }} }
             {{- end }}
-          # Ready means "in sync, and the next pod may be stopped".
+          # It does not depend on the other pods, because Kubernetes 1.37 deletes all outdated pods that are not ready at once.
           # There is no liveness probe, because it could interrupt a long crash recovery.
           readinessProbe:
-            httpGet: { path: /ready, port: metrics }
+            httpGet: { path: /in-sync, port: metrics }
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2
-          lifecycle:
-            preStop:
-              exec:
-                command: [rocketmq-native, drain, "127.0.0.1:10911", --timeout={{ .Values.drainTimeoutSeconds }}s]
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /data }
