@@ -1,4 +1,7 @@
-/** `backup`, `snapshots` and `restore` on a real S3 server: the table of tests that directories pass too, and S3's own faults. */
+/**
+ * `backup`, `snapshots` and `restore` on a real S3 server: the table of tests that directories pass too, and S3's own
+ * faults.
+ */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { mkdirSync, symlinkSync } from 'node:fs'

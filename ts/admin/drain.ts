@@ -30,7 +30,9 @@ export interface DrainResult {
   readonly handedOver: readonly string[]
   /** No other replica can take these over, so their sends fail while the node is down. */
   readonly kept: readonly string[]
-  /** Set if the stop would leave these brokers too few in-sync replicas or controllers, so that their sends fail too. */
+  /**
+   * Set if the stop would leave these brokers too few in-sync replicas or controllers, so that their sends fail too.
+   */
   readonly tooFewReplicas?: readonly string[]
 }
 

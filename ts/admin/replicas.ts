@@ -103,8 +103,9 @@ export class ReplicaAdmin {
 
   /**
    * Prepares a node for its stop, and resolves when no client would notice the stop. Its masters move to other nodes, and it goes on forwarding
-   * until Apache's clients have refreshed their routes, which takes them 32 s. It also waits for a node that is needed but still catching up. It
-   * resolves at once if no replica can take over. The node takes masters again after its restart, or after ten minutes.
+   * until Apache's clients have refreshed their routes, which takes them 32 s. It also waits for a node that is needed
+   * but still catching up. It resolves at once if no replica can take over. The node takes masters again after its
+   * restart, or after ten minutes.
    *
    * @param address `host:port` of any broker of the node
    * @throws TimeoutError, which says what it was waiting for; the node stays drained

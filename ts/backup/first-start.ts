@@ -1,8 +1,8 @@
 /**
  * Decides what a restore does that runs before every start of a node, as an init container does.
  *
- * A node restores only when all its peers have shown that they are empty too. Only the first gets the messages, so no two
- * can choose different snapshots. The others get the settings, and cannot found a cluster without the first.
+ * A node restores only when all its peers have shown that they are empty too. Only the first gets the messages, so no
+ * two can choose different snapshots. The others get the settings, and cannot found a cluster without the first.
  */
 import { controllerAt } from '../admin/controllers.js'
 import type { AdminRequests } from '../admin/requests.js'

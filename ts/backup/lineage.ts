@@ -12,8 +12,9 @@ export interface Lineage {
 }
 
 /**
- * The id of a log does not suffice, because it stays when a disk is put back to an earlier image, or when a standby that
- * lags takes over. Such a store must not prune the snapshots that have what it has lost, so it gets an id of its own.
+ * The id of a log does not suffice, because it stays when a disk is put back to an earlier image, or when a standby
+ * that lags takes over. Such a store must not prune the snapshots that have what it has lost, so it gets an id of its
+ * own.
  */
 export async function findLineage(source: Source, repository: Repository, series: Series): Promise<Lineage> {
   const logId = source.summary.store
@@ -31,7 +32,8 @@ export async function isContinued(source: Source, repository: Repository, copy: 
   const { store, lastFile, stateMs } = copy
   const { summary } = source
   if (lastFile !== undefined && lastFile.start >= summary.logStart) return agrees(source, repository, lastFile, 'any')
-  // No record can be compared: the copy has none, or this log has grown so far beyond it that retention has deleted them.
+  // No record can be compared: the copy has none, or this log has grown so far beyond it that retention has deleted
+  // them.
   if (isInferred(store) || summary.store === undefined) return true
   return logIdOf(store) === summary.store || summary.lastBackupMs === stateMs
 }

@@ -1,4 +1,6 @@
-/** Drains the node of this process before it stops. It takes the steps of `drain`, but needs no connection and no user. */
+/**
+ * Drains the node of this process before it stops. It takes the steps of `drain`, but needs no connection and no user.
+ */
 import { Drain, type DrainResult, POLL_MS, parseDrainedNode } from '../admin/drain.js'
 import { parseGroups } from '../admin/replica-groups.js'
 import { ResponseBody } from '../admin/response-body.js'
@@ -11,7 +13,10 @@ import { print } from './terminal.js'
 /** With the shutdown after it, this fits into the 10 s that Docker allows by default. */
 const HAND_OVER_TIMEOUT_MS = 5_000
 
-/** Hands over the node's masters, and waits up to `clientsTimeoutMs` for Apache's clients. It never rejects: the stop has to go on. */
+/**
+ * Hands over the node's masters, and waits up to `clientsTimeoutMs` for Apache's clients. It never rejects: the stop
+ * has to go on.
+ */
 export async function drainBeforeStop(brokers: NodeBrokers, clientsTimeoutMs: number): Promise<void> {
   try {
     const { handedOver } = await drainOwnNode(brokers, clientsTimeoutMs)

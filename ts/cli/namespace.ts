@@ -5,8 +5,8 @@ import { quoted } from '../errors.js'
 const NAMES_RESOURCE = /<(?:\w+-)?(?:topic|group)>$/
 
 /**
- * Adds the flag to this command and its subcommands, wherever the placeholder of a flag or argument is a topic or a group. The
- * commands get the full names, as `Admin` needs them.
+ * Adds the flag to this command and its subcommands, wherever the placeholder of a flag or argument is a topic or a
+ * group. The commands get the full names, as `Admin` needs them.
  */
 export function addNamespaceFlag(command: Command): void {
   command.commands.forEach(addNamespaceFlag)

@@ -5,9 +5,9 @@ import type { Remoting } from './remoting.js'
 const TIMEOUT_MS = 3_000
 
 /**
- * The name servers of a client with the option `tunnel`. The addresses that it was given are only the entries, and a balancer leads
- * each connection to another node. But a failover is found by comparing all name servers, and an administrator's change has to reach
- * each. So the client asks an entry for its peers.
+ * The name servers of a client with the option `tunnel`. The addresses that it was given are only the entries, and a
+ * balancer leads each connection to another node. But a failover is found by comparing all name servers, and an
+ * administrator's change has to reach each. So the client asks an entry for its peers.
  */
 export class TunneledNameServers implements NameServerSource {
   readonly description: string

@@ -5,8 +5,8 @@ import { isUint8Array } from '../realm.js'
 
 /**
  * PEM data, or the path of a PEM file. A string is PEM data if it contains `-----BEGIN`, directly or after base64
- * decoding. Line breaks may be escaped as `\n`, as is common in environment variables. A file is read again for each new
- * connection.
+ * decoding. Line breaks may be escaped as `\n`, as is common in environment variables. A file is read again for each
+ * new connection.
  */
 export type PemSource = string | Uint8Array
 

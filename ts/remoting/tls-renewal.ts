@@ -4,8 +4,8 @@ import { type Pem, readAgain } from './pem.js'
 import { type TlsInput, type TlsSettings, nativeTlsOf, revealTls, revealTlsInput } from './tls-settings.js'
 
 /**
- * The TLS settings that a client uses now. Its files are compared by content before each new connection. That costs less than
- * the handshake, needs no timer, and also notices the symbolic links that Kubernetes and certbot swap.
+ * The TLS settings that a client uses now. Its files are compared by content before each new connection. That costs
+ * less than the handshake, needs no timer, and also notices the symbolic links that Kubernetes and certbot swap.
  */
 export class TlsRenewal {
   /** Whether a certificate or key is in a file, and can therefore change. */

@@ -5,8 +5,8 @@ const ADVICE =
   '; if only the name server can be reached from here, set the option tunnel, and start the servers with --allow-tunnels'
 
 /**
- * Suggests the option `tunnel` to a client that gets addresses from a name server, and has never reached anything else. Once it has,
- * an address that cannot be reached is an ordinary outage.
+ * Suggests the option `tunnel` to a client that gets addresses from a name server, and has never reached anything else.
+ * Once it has, an address that cannot be reached is an ordinary outage.
  */
 export class TunnelAdvice {
   readonly #nameServers = new Set<string>()

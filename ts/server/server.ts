@@ -166,8 +166,8 @@ export class Server {
    * Stops the broker, then the name server, and removes the data directory if it is temporary. Idempotent. With
    * `replicaGroups`, the summary adds up those of all groups.
    *
-   * A node of a cluster stops at once, and the others elect new masters. To hand its masters over first, as the `broker` command does on
-   * SIGTERM, call `admin.replicas.drain()` before.
+   * A node of a cluster stops at once, and the others elect new masters. To hand its masters over first, as the
+   * `broker` command does on SIGTERM, call `admin.replicas.drain()` before.
    *
    * @throws ServerError if the store could not be flushed, or a panic has stopped the server
    */

@@ -1,6 +1,7 @@
 /**
- * A model of a rule that the StatefulSet controller has from Kubernetes 1.37 on, and the test's control plane lacks: it deletes
- * all outdated pods that are not ready at once, except those below the partition (kubernetes/kubernetes#137666).
+ * A model of a rule that the StatefulSet controller has from Kubernetes 1.37 on, and the test's control plane lacks: it
+ * deletes all outdated pods that are not ready at once, except those below the partition
+ * (kubernetes/kubernetes#137666).
  */
 import type { ControlPlane } from './control-plane.js'
 import { type Pod, type StatefulSet, isReady } from './objects.js'

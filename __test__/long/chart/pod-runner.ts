@@ -1,7 +1,8 @@
 /**
  * Stands in for scheduler, kubelet and DNS: it runs the commands of the pods that the controllers create as processes, and reports
- * their state. Each start of a pod gets a new loopback address. Ports and mount paths are mapped; limits and security contexts
- * are ignored. An image with the tag `missing` never starts, one with `previous` is PREVIOUS_RELEASE, and any other this build.
+ * their state. Each start of a pod gets a new loopback address. Ports and mount paths are mapped; limits and security
+ * contexts are ignored. An image with the tag `missing` never starts, one with `previous` is PREVIOUS_RELEASE, and any
+ * other this build.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

@@ -77,7 +77,10 @@ export class Release {
     return this.#plane.send('PATCH', url, object, 'application/apply-patch+yaml')
   }
 
-  /** Runs the hooks that Argo CD runs before each sync, from manifests that were rendered without `lookup`. Rejects if they fail. */
+  /**
+   * Runs the hooks that Argo CD runs before each sync, from manifests that were rendered without `lookup`. Rejects if
+   * they fail.
+   */
   async preSync(values: object = {}): Promise<void> {
     const objects = await this.template(values)
     const hooks = objects.filter(({ metadata }) => metadata.annotations?.['helm.sh/hook']?.includes('pre-upgrade'))
@@ -147,7 +150,10 @@ export class Release {
     )
   }
 
-  /** Waits until so many brokers have started in all, and the three pods are ready. Returns the pods in the order of their starts. */
+  /**
+   * Waits until so many brokers have started in all, and the three pods are ready. Returns the pods in the order of
+   * their starts.
+   */
   async untilStarted(count: number): Promise<string[]> {
     await until(`${count} brokers have started`, () => this.runs('broker').length >= count, {
       timeoutMs: 300_000

@@ -1,4 +1,7 @@
-/** An HTTP proxy in front of an S3 server, which shortens the pages of listings and causes the faults that a test asks for. */
+/**
+ * An HTTP proxy in front of an S3 server, which shortens the pages of listings and causes the faults that a test asks
+ * for.
+ */
 import { once } from 'node:events'
 import { type IncomingHttpHeaders, type IncomingMessage, type ServerResponse, createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'

@@ -11,7 +11,8 @@ use crate::config::{Credentials, SecurityConfig};
 /// The servers of one process trust each other, whether or not they have credentials.
 static PROCESS_KEY: LazyLock<Option<Key>> = LazyLock::new(|| Key::generate(HMAC_SHA256, &SystemRandom::new()).ok());
 
-/// The keys of the nodes' credentials. Requests are signed with another hash, so a proof is never a request's signature.
+/// The keys of the nodes' credentials. Requests are signed with another hash, so a proof is never a request's
+/// signature.
 #[derive(Debug)]
 pub struct NodeProofs {
     /// The first one signs.

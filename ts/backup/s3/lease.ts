@@ -1,6 +1,8 @@
 /** The time for which the holder of a lock may write. */
 
-/** A reading of both clocks. The monotonic one may stand still while a machine sleeps, and the other can be set back. */
+/**
+ * A reading of both clocks. The monotonic one may stand still while a machine sleeps, and the other can be set back.
+ */
 export interface Moment {
   readonly monotonicMs: number
   readonly wallMs: number

@@ -3,7 +3,9 @@ import type { MessageExt } from '../../message/message-ext.js'
 /** This many ids take about 20 MB. */
 const MAX_IDS = 200_000
 
-/** Counts the delayed messages of a topic that were still waiting at the end of a log, from its records in their order. */
+/**
+ * Counts the delayed messages of a topic that were still waiting at the end of a log, from its records in their order.
+ */
 export class DelayedCount {
   /** False once there were too many to count. */
   isComplete = true

@@ -19,8 +19,8 @@ const clientId = `restore@${randomUUID()}`
 export class LockLapsed extends Error {}
 
 /**
- * The lock of the first queue on each broker of the topic. A broker grants it only once its replicas have all that it stored
- * before, so the holder can read every message that an earlier restore has left.
+ * The lock of the first queue on each broker of the topic. A broker grants it only once its replicas have all that it
+ * stored before, so the holder can read every message that an earlier restore has left.
  */
 export class RestoreLock implements AsyncDisposable {
   readonly #held: BrokerAt[] = []

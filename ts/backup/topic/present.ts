@@ -11,8 +11,8 @@ const TAKEN = 2
 type ReadSource = () => AsyncIterable<readonly MessageExt[]>
 
 /**
- * A message is known by its id, born time and body, which a restore keeps. Each message of the target stands for one of the
- * snapshot, because a topic may have had a message twice.
+ * A message is known by its id, born time and body, which a restore keeps. Each message of the target stands for one of
+ * the snapshot, because a topic may have had a message twice.
  */
 export class PresentMessages {
   readonly #table: Fingerprints
@@ -68,7 +68,10 @@ function bitOf(number: number): number {
   return 1 << (number % 8)
 }
 
-/** A hash table with linear probing. One hash chooses the slot and two others are stored, so a mix-up needs 63 equal bits. */
+/**
+ * A hash table with linear probing. One hash chooses the slot and two others are stored, so a mix-up needs 63 equal
+ * bits.
+ */
 class Fingerprints {
   readonly #words: Int32Array
   readonly #slots: number

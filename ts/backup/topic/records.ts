@@ -53,8 +53,8 @@ export async function* recordsOfObject(
 }
 
 /**
- * The intact records of an object that was damaged in the broker's archive. Their checksums follow them, so the object is
- * read twice, side by side.
+ * The intact records of an object that was damaged in the broker's archive. Their checksums follow them, so the object
+ * is read twice, side by side.
  *
  * @param onLost receives how many records of a run are not intact
  */

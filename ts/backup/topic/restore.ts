@@ -1,6 +1,6 @@
 /**
- * Brings one topic of a snapshot back into a running cluster. The target alone says what is still missing, so a restore keeps
- * no state, and can be repeated at any time.
+ * Brings one topic of a snapshot back into a running cluster. The target alone says what is still missing, so a restore
+ * keeps no state, and can be repeated at any time.
  */
 import type { Admin } from '../../admin/admin.js'
 import { BrokerError, ConnectionError, RouteError, TimeoutError, hasCause, toError } from '../../errors.js'

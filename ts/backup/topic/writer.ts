@@ -53,8 +53,8 @@ export interface WriterOptions {
 let lastSeries = 0
 
 /**
- * Collects a chunk of messages while the one before it is in flight. They are single sends that share a frame, because the
- * messages of a batch would all have one born time and one kind of compression.
+ * Collects a chunk of messages while the one before it is in flight. They are single sends that share a frame, because
+ * the messages of a batch would all have one born time and one kind of compression.
  */
 export class TopicWriter implements AsyncDisposable {
   readonly #sender: Sender

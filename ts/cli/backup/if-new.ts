@@ -30,7 +30,11 @@ export function addIfNewOptions(command: Command): Command {
     .option('--node <host>', "this node's entry in --peers")
 }
 
-/** It is `all` without `--if-new`. Prints why there is nothing to restore. @throws Error if the flags do not fit together */
+/**
+ * It is `all` without `--if-new`. Prints why there is nothing to restore.
+ *
+ * @throws Error if the flags do not fit together
+ */
 export async function extentOf(flags: IfNewFlags): Promise<Extent | 'nothing'> {
   const { data, ifNew, peers, node } = flags
   if (ifNew === undefined) {

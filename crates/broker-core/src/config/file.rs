@@ -121,7 +121,8 @@ const ONCE_IGNORED_OF_USERS: &str = "authenticationMetadataProvider authenticati
 
 /// Settings of Apache's that may have a password or a key in them.
 const SECRETS: [&str; 2] = ["metricsGrpcExporterHeader", "socksProxyConfig"];
-/// Defaults that programs expect in the list of settings. Setting one to that value is not the same as leaving it unset.
+/// Defaults that programs expect in the list of settings. Setting one to that value is not the same as leaving it
+/// unset.
 const LISTED_WHEN_UNSET: &[(&str, &str)] =
     &[("popFromRetryProbabilityForPriority", "0"), ("useSeparateRetryQueue", "false"), ("backupMaxAgeHours", "192")];
 

@@ -145,8 +145,8 @@ impl LiveConfig {
         self.updates.lock().clone()
     }
 
-    /// Saves the [`updates`](Self::updates) of a backup, whose values are in force already. With them, a restored broker
-    /// that is given the original's `broker.conf` keeps those values, as the original would after a restart.
+    /// Saves the [`updates`](Self::updates) of a backup, whose values are in force already. With them, a restored
+    /// broker that is given the original's `broker.conf` keeps those values, as the original would after a restart.
     pub(crate) fn restore_updates(&self, updates: BTreeMap<String, Update>) {
         *self.updates.lock() = updates;
         self.file.changed("", false);

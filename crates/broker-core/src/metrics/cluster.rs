@@ -1,6 +1,7 @@
 //! The controllers and replicas as one broker finds them, and whether that allows another node to be stopped.
 //!
-//! `ready` asks [`replicas_suffice`] and [`controllers_suffice`] about the stop of any node, and `drain` about that of one.
+//! `ready` asks [`replicas_suffice`] and [`controllers_suffice`] about the stop of any node, and `drain` about that of
+//! one.
 
 use rocketmq_codec::body::{ReplicaIdentity, ReplicasInfo};
 

@@ -1,5 +1,5 @@
-//! What the state of a [backup](super::backup) says about one topic, so that its messages can be picked from the log and
-//! the archive without a store.
+//! What the state of a [backup](super::backup) says about one topic, so that its messages can be picked from the log
+//! and the archive without a store.
 
 use std::path::Path;
 

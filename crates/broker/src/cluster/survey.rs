@@ -50,7 +50,8 @@ pub(crate) async fn node_readiness(core: &Arc<Core>, client: &Weak<Client>) -> R
     check_groups(core, views.iter().map(|(core, view)| (core, view.readiness(core))).collect())
 }
 
-/// Whether every broker in this process is [in sync](check_in_sync), or the first reason why not. It asks no other node.
+/// Whether every broker in this process is [in sync](check_in_sync), or the first reason why not. It asks no other
+/// node.
 pub(crate) fn node_in_sync(core: &Arc<Core>) -> Result<(), String> {
     let cores = [vec![Arc::clone(core)], core.neighbors()].concat();
     check_groups(core, cores.iter().map(|core| (core, check_in_sync(core))).collect())

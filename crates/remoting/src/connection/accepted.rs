@@ -1,4 +1,5 @@
-//! The start of a connection that a server accepted: a tunnel, plain or TLS, and the deadlines until the peer has authenticated.
+//! The start of a connection that a server accepted: a tunnel, plain or TLS, and the deadlines until the peer has
+//! authenticated.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -108,7 +109,8 @@ impl Connection {
         None
     }
 
-    /// Tells TLS from plain text (`NettyRemotingServer.HandshakeHandler`). Closes the connection unless its kind is allowed.
+    /// Tells TLS from plain text (`NettyRemotingServer.HandshakeHandler`). Closes the connection unless its kind is
+    /// allowed.
     async fn detect_tls(&self, stream: &TcpStream, first_byte: u8, admission: &Admission) {
         match admission.tls.accept(first_byte).await {
             Ok(session) => {

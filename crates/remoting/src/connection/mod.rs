@@ -91,7 +91,8 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Where a tunnel to `target` (`host:port`, or `None` for this server) leads. The error tells the client why there is none.
+    /// Where a tunnel to `target` (`host:port`, or `None` for this server) leads. The error tells the client why there
+    /// is none.
     fn destination(&self, target: Option<&str>) -> Result<Destination, String> {
         let _ = target;
         Err("this is not the main port of a name server, which is 9876 by default".to_owned())

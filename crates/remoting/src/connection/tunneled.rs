@@ -1,4 +1,5 @@
-//! An accepted connection that begins with a [tunnel](crate::tunnel)'s message: this server is its entry, or its target.
+//! An accepted connection that begins with a [tunnel](crate::tunnel)'s message: this server is its entry, or its
+//! target.
 
 use std::io::{self, ErrorKind};
 use std::sync::atomic::Ordering;
@@ -40,7 +41,8 @@ fn refusal(cause: impl Into<String>) -> io::Error {
 }
 
 impl<S: Service> Opening<'_, S> {
-    /// Returns with the connection open if this server is to serve what follows. Otherwise it returns when the tunnel has ended.
+    /// Returns with the connection open if this server is to serve what follows. Otherwise it returns when the tunnel
+    /// has ended.
     pub(super) async fn run(mut self) {
         let Self { connection, stream, admission, .. } = self;
         let opened = tokio::select! {
@@ -101,7 +103,8 @@ impl<S: Service> Opening<'_, S> {
         }
     }
 
-    /// Only the client port of one of our servers responds with a challenge, so no other port gets a byte of the client's.
+    /// Only the client port of one of our servers responds with a challenge, so no other port gets a byte of the
+    /// client's.
     async fn connect(&self, address: &str, target: &str) -> io::Result<Onward> {
         let socket = Resolver::system().connect(address).await?.socket;
         let descriptor = self.connection.slot().map(|slot| slot.afford(Descriptor::of(&socket)));
@@ -146,7 +149,8 @@ impl<S: Service> Opening<'_, S> {
     async fn carry(self, target: &TcpStream) {
         let Self { connection, stream, admission, reservation, .. } = self;
         let clock = &connection.clock;
-        // The entry cannot see whether the client authenticates. By this time the target has closed one that had to and did not.
+        // The entry cannot see whether the client authenticates. By this time the target has closed one that had to and
+        // did not.
         connection.raise_trust(Trust::Anonymous);
         let release = async {
             sleep(clock, admission.limits.timeout).await;

@@ -83,7 +83,8 @@ impl TunnelEntries {
                 self.current.store(attempt + 1, Ordering::Relaxed);
             }
             let has_tried_all = attempt + 1 >= first + entries.len();
-            // After an entry has accepted, the target is probably down, and a failover must not wait for each to find that out.
+            // After an entry has accepted, the target is probably down, and a failover must not wait for each to find
+            // that out.
             if was_entered || has_tried_all && error.kind() == ErrorKind::PermissionDenied {
                 break;
             }
@@ -104,7 +105,8 @@ impl Entered {
     async fn into_tunnel(self, address: &str, is_entry: bool) -> io::Result<Tunnel> {
         let Self { socket, advertised } = self;
         Message::expect_opened(&socket).await?;
-        // No certificate has the name of a forwarded port. Across a network, the entry must not choose the name that it is checked by.
+        // No certificate has the name of a forwarded port. Across a network, the entry must not choose the name that it
+        // is checked by.
         let is_forwarded_port = is_entry && socket.peer_addr()?.ip().to_canonical().is_loopback();
         let certified_address = match advertised {
             Some(advertised) if is_forwarded_port => advertised,

@@ -8,7 +8,8 @@ use tokio::net::TcpStream;
 
 use super::copy::write_all;
 
-/// Neither a frame nor TLS starts with this byte. A server that knows no tunnels sees an invalid length, and closes the connection.
+/// Neither a frame nor TLS starts with this byte. A server that knows no tunnels sees an invalid length, and closes the
+/// connection.
 pub(crate) const MARK: u8 = 0xF7;
 const MAX_BYTES: u16 = 4096;
 

@@ -9,8 +9,8 @@
 //!   | <- Opened --- | <- Opened --- |
 //! ```
 //!
-//! After these messages the entry only copies bytes, so TLS and signatures run from end to end. `connection/tunneled.rs` is the part
-//! of the two servers.
+//! After these messages the entry only copies bytes, so TLS and signatures run from end to end.
+//! `connection/tunneled.rs` is the part of the two servers.
 
 pub(crate) mod copy;
 mod entries;
