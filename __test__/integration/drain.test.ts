@@ -37,7 +37,7 @@ describe('a drain', () => {
     assert.notEqual(await masterOfFirst(), node.brokerAddress)
     assert.match((await admin.replicas.readiness(node.brokerAddress)).reason!, /being drained/)
     const other = cluster.nodes.find(each => each !== node)!
-    assert.match((await admin.replicas.readiness(other.brokerAddress)).reason!, /can be spared/)
+    assert.match((await admin.replicas.readiness(other.brokerAddress)).reason!, /can be spared, because \S+ is drained/)
 
     await node.stop()
     await until('it is missed', async () =>

@@ -69,6 +69,14 @@ describe('a namespace with a bar', () => {
     assert.match(await run('messages export -t Jobs --namespace other'), /^[^\n]*"body":"elsewhere"}\n$/)
   })
 
+  it('does not replace the schedule of another namespace', async () => {
+    await run('topics create Reports')
+    await run('topics create Reports --namespace other')
+    for (const every of ['1h', '2h']) await run(`schedules set nightly x -t Reports --every ${every}`)
+    await using other = start('schedules set nightly x -t Reports --every 1h --namespace other')
+    await other.failsWith(/exists for topic rocketmq-abc123\|shop%Reports, outside the namespace other/)
+  })
+
   it('is quoted in a command that is advised', async () => {
     await run('topics create Closed --perm w')
     await using doctor = start('doctor -t Closed --json')

@@ -28,8 +28,11 @@ export async function drainBeforeStop(brokers: NodeBrokers, clientsTimeoutMs: nu
 
 async function drainOwnNode(brokers: NodeBrokers, clientsTimeoutMs: number): Promise<DrainResult> {
   const progress = new Drain()
+  let servesClients = false
   for (let reported: string | undefined; ; await pause(POLL_MS)) {
-    const report = ResponseBody.parse('the state of the drain', await brokers.drain())
+    const limitMs = servesClients ? clientsTimeoutMs + HAND_OVER_TIMEOUT_MS : HAND_OVER_TIMEOUT_MS
+    const state = await within(brokers.drain(), progress.startMs, limitMs, reported ?? 'the controllers')
+    const report = ResponseBody.parse('the state of the drain', state)
     const node = parseDrainedNode(report.object('node'))
     const elapsedMs = timers.now() - progress.startMs
     const clientsNeedMs = elapsedMs < clientsTimeoutMs ? node.clientsNeedMs : 0
@@ -37,10 +40,20 @@ async function drainOwnNode(brokers: NodeBrokers, clientsTimeoutMs: number): Pro
       ? 'the controllers to elect a leader'
       : await progress.step({ ...node, clientsNeedMs }, parseGroups(report), (name, to) => brokers.handOver(name, to))
     if (typeof outcome !== 'string') return outcome
-    const servesClients = node.leads.length === 0 && clientsNeedMs !== 0
+    servesClients = node.leads.length === 0 && clientsNeedMs !== 0
     if (elapsedMs >= HAND_OVER_TIMEOUT_MS && !servesClients)
       throw new Error(`it has waited ${span(elapsedMs)} for ${outcome}`)
     if (outcome !== reported) print(`waiting for ${outcome}`)
     reported = outcome
   }
+}
+
+/** A controller that hangs holds up each poll for seconds, which must not extend the stop. */
+async function within<T>(work: Promise<T>, startMs: number, limitMs: number, awaited: string): Promise<T> {
+  let timer: NodeJS.Timeout | undefined
+  const expiry = new Promise<never>((_, reject) => {
+    const expire = (): void => reject(new Error(`it has waited ${span(limitMs)} for ${awaited}`))
+    timer = timers.setTimeout(expire, Math.max(0, startMs + limitMs - timers.now()))
+  })
+  return await Promise.race([work, expiry]).finally(() => timers.clearTimeout(timer))
 }

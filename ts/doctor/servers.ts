@@ -118,7 +118,7 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
   })
   return [
     ...findings,
-    ...examined.flatMap(judge),
+    ...examined.flatMap(each => judge(each, admin.requests.instance.config.tunnel)),
     ...mixedVersions(responding),
     ...outsideAddresses(responding),
     ...unequalSettings(configured),
@@ -135,10 +135,15 @@ async function examine(admin: Admin, machine: { brokerName: string; address: str
   return { ...machine, runtime, config, period: [fromMs, Date.now()] }
 }
 
-function judge({ brokerName, address, runtime, config, period }: Examined): Finding[] {
+function judge({ brokerName, address, runtime, config, period }: Examined, usesTunnel: boolean): Finding[] {
   const who = `broker ${brokerName} (${address})`
   if (runtime instanceof BrokerError) {
     return [fault(`${who} refuses to report its state: ${runtime.message}`, CHECK_CREDENTIALS)]
+  }
+  if (isError(runtime) && usesTunnel) {
+    const advice =
+      'check that it is running, that all entries have --allow-tunnels, and that the nodes have credentials'
+    return [fault(`${who} cannot be reached through the tunnel: ${runtime.message}`, advice)]
   }
   if (isError(runtime)) {
     const advice = isLoopback(address)

@@ -1,4 +1,5 @@
 import { Command, Option } from 'commander'
+import type { Admin } from '../../admin/admin.js'
 import type { CatchUp, ScheduleInfo, ScheduleTiming } from '../../admin/schedule-settings.js'
 import { grouped, timingText } from '../../format.js'
 import { duration, nonBlank, pairs, whole } from '../arguments.js'
@@ -25,6 +26,7 @@ interface Options extends AdminCommandOptions {
 
 interface SetOptions extends Options {
   readonly topic: string
+  readonly namespace?: string
   readonly cron?: string
   readonly timeZone?: string
   /** In milliseconds. */
@@ -136,6 +138,7 @@ async function set(name: string, body: string, options: SetOptions): Promise<voi
     message: { topic, body, tags, keys, priority, properties }
   }
   await withAdmin(options, async admin => {
+    await checkNotOfOtherNamespace(admin, name, options)
     const { message: _message, ...info } = await admin.schedules.set(name, settings, options)
     await show(
       options,
@@ -143,6 +146,19 @@ async function set(name: string, body: string, options: SetOptions): Promise<voi
       (result, width) => lines([result], width)
     )
   })
+}
+
+/** The name of a schedule has no namespace, so two teams may choose the same one. */
+async function checkNotOfOtherNamespace(admin: Admin, name: string, options: SetOptions): Promise<void> {
+  const { namespace } = options
+  if (namespace === undefined || namespace === '') return
+  const { wrapNamespace } = await import('../../client/namespace.js')
+  const existing = await admin.schedules.get(name, options)
+  if (existing === undefined || wrapNamespace(namespace, existing.topic) === existing.topic) return
+  throw new Error(
+    `schedule ${name} exists for topic ${existing.topic}, outside the namespace ${namespace}; all namespaces share the ` +
+      'names of schedules, so choose another one'
+  )
 }
 
 async function pause(name: string, options: Options): Promise<void> {

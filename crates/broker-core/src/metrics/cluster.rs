@@ -138,7 +138,9 @@ impl ClusterView {
             return Ok(());
         }
         let count = members.iter().filter(|replica| !replica.draining).count();
-        Err(format!("with minInSyncReplicas={min_in_sync}, none of the {count} in-sync replicas can be spared"))
+        let cause = format!("with minInSyncReplicas={min_in_sync}, none of the {count} in-sync replicas can be spared");
+        let Some(drained) = members.iter().find(|replica| replica.draining) else { return Err(cause) };
+        Err(format!("{cause}, because {} is drained; restart it, or run \"drain --cancel\"", drained.broker_address))
     }
 
     /// Whether the controllers have a leader, or enough of them run to elect one.

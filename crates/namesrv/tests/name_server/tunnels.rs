@@ -161,6 +161,15 @@ fn a_tunnel_counts_against_the_limit_of_its_address() {
     assert!(is_closed(Peer::connect(&entry)));
 }
 
+#[test]
+fn an_entry_that_was_paused_does_not_pass_on_what_has_waited() {
+    let (entry, _target) = entry_and_target("");
+    let mut client = outcome(request(&entry, Some("broker:1"))).unwrap();
+    client.route("A");
+    entry.clock.advance(Duration::from_secs(3));
+    assert!(is_closed(client));
+}
+
 /// Ends a tunnel, given its entry and its target.
 type End<'a> = &'a dyn Fn(&Fixture, &Fixture);
 

@@ -14,7 +14,7 @@ use super::{CloseKind, Connection, Service, Trust, uptime_ms};
 use crate::admission::{Admission, Reservation};
 use crate::resolver::{Resolver, name_in};
 use crate::tunnel::Destination;
-use crate::tunnel::copy::copy;
+use crate::tunnel::copy::{copy, stalled};
 use crate::tunnel::message::{Message, origin_statement, unexpected};
 
 /// Shorter than a client waits for a connection, so that it learns the cause.
@@ -164,6 +164,8 @@ impl<S: Service> Opening<'_, S> {
             connection.slot().inspect(|slot| slot.set_unread(unread_bytes));
         });
         let ended = tokio::select! {
+            biased;
+            () = stalled(clock) => Err(io::Error::other("this process was paused, so its requests may be outdated")),
             ended = requests => ended,
             ended = responses => ended,
             never = release => never,

@@ -1,8 +1,11 @@
 //! One direction of an open tunnel.
 
 use std::cell::RefCell;
+use std::future::poll_fn;
 use std::io::{self, ErrorKind};
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use rocketmq_env::{Clock, sleep};
@@ -12,6 +15,9 @@ use tokio::net::TcpStream;
 const CHUNK_BYTES: usize = 128 * 1024;
 /// How long the other direction may go on after a failed write. It delivers what that peer sent before it closed.
 const LAST_WORDS: Duration = Duration::from_secs(1);
+/// A tunnel whose task has not run for this long is closed. It is less than the default timeout of a send.
+const MAX_STALL: Duration = Duration::from_millis(2_500);
+const STALL_TICK: Duration = Duration::from_millis(500);
 
 thread_local! {
     /// The tunnels of an event loop share it, so one holds memory only while its receiver is behind.
@@ -45,6 +51,26 @@ pub(crate) async fn copy(
         on_progress(0);
         if count == CHUNK_BYTES {
             tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Resolves when the task runs again after its process was paused. Poll it before the copies: meanwhile the client may
+/// have given up on the requests that wait in the socket, and sent later ones through another entry. Passing the old
+/// ones on would store them out of order.
+pub(crate) async fn stalled(clock: &Arc<dyn Clock>) {
+    loop {
+        let deadline = clock.uptime().saturating_add(MAX_STALL);
+        let mut tick = pin!(sleep(clock, STALL_TICK));
+        // A socket may wake the task before the timer does, so every poll looks at the clock.
+        let is_late = poll_fn(|context| {
+            if clock.uptime() > deadline {
+                return Poll::Ready(true);
+            }
+            tick.as_mut().poll(context).map(|()| false)
+        });
+        if is_late.await {
+            return;
         }
     }
 }

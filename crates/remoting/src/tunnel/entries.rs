@@ -14,7 +14,8 @@ use crate::resolver::Resolver;
 
 /// How long the first entry may stay silent. It doubles with each that does, so that a slow network gets through.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// A single address may be a balancer's, which sends some connections to a node that has just failed.
+/// A single address may be a balancer's, which sends some connections to a node that has just failed, or that does
+/// not allow tunnels yet.
 const MIN_ATTEMPTS: usize = 5;
 const IF_CLOSED: &str = "it closed the connection without a response: check that a name server runs there, and that it \
                          is neither Apache's nor of a release without tunnels";
@@ -82,10 +83,9 @@ impl TunnelEntries {
             if !is_entry {
                 self.current.store(attempt + 1, Ordering::Relaxed);
             }
-            let has_tried_all = attempt + 1 >= first + entries.len();
             // After an entry has accepted, the target is probably down, and a failover must not wait for each to find
             // that out.
-            if was_entered || has_tried_all && error.kind() == ErrorKind::PermissionDenied {
+            if was_entered {
                 break;
             }
         }
