@@ -1,8 +1,11 @@
 /** `--namespace`, for every command that names a topic or a group of a cluster. */
-import { type Argument, type Command, Option } from 'commander'
+import { Argument, type Command, Option } from 'commander'
 import { quoted } from '../errors.js'
 
-const NAMES_RESOURCE = /<(?:\w+-)?(?:topic|group)>$/
+const NAMES_RESOURCE = /<(?:topic|group)>$/
+
+/** An argument that names a topic or a group, although its placeholder does not say so. */
+export class ResourceArgument extends Argument {}
 
 /**
  * Adds the flag to this command and its subcommands, wherever the placeholder of a flag or argument is a topic or a
@@ -19,7 +22,7 @@ export function addNamespaceFlag(command: Command): void {
 }
 
 function isResource(argument: Argument): boolean {
-  return NAMES_RESOURCE.test(`<${argument.name()}>`)
+  return argument instanceof ResourceArgument || NAMES_RESOURCE.test(`<${argument.name()}>`)
 }
 
 async function applyNamespace(command: Command, options: readonly Option[]): Promise<void> {

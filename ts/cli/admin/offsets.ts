@@ -8,6 +8,7 @@ import { MessageQueue } from '../../message/message-queue.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { time } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
+import { ResourceArgument } from '../namespace.js'
 import { table } from '../table.js'
 import { counted, grouped } from '../../format.js'
 import type { AdminCommandOptions } from './command.js'
@@ -48,8 +49,8 @@ export function offsetsCommand(): Command {
   )
   offsets.addCommand(
     changeCommand('clone', "copy a group's offsets in a topic to another group")
-      .argument('<from-group>', 'source group')
-      .argument('<to-group>', 'target group')
+      .addArgument(new ResourceArgument('<from>', 'source group'))
+      .addArgument(new ResourceArgument('<to>', 'target group'))
       .requiredOption('-t, --topic <topic>', 'topic')
       .addOption(yesOption())
       .action(clone)
