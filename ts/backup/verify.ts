@@ -102,7 +102,8 @@ export class Verification {
       return parse()
     } catch (cause) {
       // An error of JSON quotes its input, which may be a password.
-      const why = cause instanceof SyntaxError ? 'it is not JSON' : toError(cause).message
+      const { name: kind, message } = toError(cause)
+      const why = kind === 'SyntaxError' ? 'it is not JSON' : message
       throw new DamagedFile(`${this.repository.storage.locate(name)} is damaged: ${why}`)
     }
   }
