@@ -161,12 +161,19 @@ export type { AllocateMessageQueueStrategy } from './consumer/allocation/strateg
 
 export { Admin } from './admin/admin.js'
 export type { AdminOptions } from './admin/options.js'
-export type { AdminCallOptions, BrokerChoice } from './admin/requests.js'
-export type { AccessAdmin, AccessChange, AccessRules, Policy, User, UserSettings } from './admin/access.js'
-export type { ClusterAdmin, ClusterChoice } from './admin/cluster.js'
-export type { StateChange } from './admin/state-changes.js'
-export type { Difference, OutdatedBroker } from './admin/state-copies.js'
-export type { SettingSource } from './admin/brokers.js'
+export type { AdminCallOptions, BrokerChoice } from './admin/requests/requests.js'
+export type {
+  AccessAdmin,
+  AccessChange,
+  AccessRules,
+  Policy,
+  User,
+  UserSettings
+} from './admin/cluster-state/access.js'
+export type { ClusterAdmin, ClusterChoice } from './admin/cluster-state/cluster.js'
+export type { StateChange } from './admin/cluster-state/state-changes.js'
+export type { Difference, OutdatedBroker } from './admin/cluster-state/state-copies.js'
+export type { SettingSource } from './admin/servers/brokers.js'
 export type {
   BrokerAdmin,
   BrokerStats,
@@ -175,32 +182,32 @@ export type {
   SlaveStatus,
   StatsItem,
   WaitingMessages
-} from './admin/brokers.js'
-export type { ControllerStatus, Replica, ReplicaGroup } from './admin/failover-state.js'
-export type { DrainOptions, DrainResult } from './admin/drain.js'
-export type { LogCopy, PeerProgress } from './admin/peer-progress.js'
-export type { RecoveryPlan, SurvivingReplica } from './admin/peer-recovery.js'
-export type { PeerAdmin, PeerChangeOptions } from './admin/peers.js'
-export type { ControllerCallOptions, Readiness, ReplicaAdmin } from './admin/replicas.js'
-export type { ClientAdmin, ConsumerInfo, ProducerInfo } from './admin/clients.js'
-export type { ClientConnection, GroupMembers, GroupSubscription } from './admin/group-members.js'
-export type { GroupConfig, GroupSettings } from './admin/group-settings.js'
-export type { GroupTopicSettings } from './admin/group-topic-settings.js'
-export type { GroupLimitSettings, GroupLimits } from './admin/group-limit-settings.js'
+} from './admin/servers/brokers.js'
+export type { ControllerStatus, Replica, ReplicaGroup } from './admin/failover/failover-state.js'
+export type { DrainOptions, DrainResult } from './admin/failover/drain.js'
+export type { LogCopy, PeerProgress } from './admin/failover/peer-progress.js'
+export type { RecoveryPlan, SurvivingReplica } from './admin/failover/peer-recovery.js'
+export type { PeerAdmin, PeerChangeOptions } from './admin/failover/peers.js'
+export type { ControllerCallOptions, Readiness, ReplicaAdmin } from './admin/failover/replicas.js'
+export type { ClientAdmin, ConsumerInfo, ProducerInfo } from './admin/groups/clients.js'
+export type { ClientConnection, GroupMembers, GroupSubscription } from './admin/groups/group-members.js'
+export type { GroupConfig, GroupSettings } from './admin/groups/group-settings.js'
+export type { GroupTopicSettings } from './admin/groups/group-topic-settings.js'
+export type { GroupLimitSettings, GroupLimits } from './admin/groups/group-limit-settings.js'
 export type { GroupLimitState } from './client/group-limits.js'
-export type { LiteGroupSettings } from './admin/lite-group-settings.js'
-export type { GroupAdmin } from './admin/groups.js'
-export type { GroupLag, QueueLag, QueueTimeSpan } from './admin/lag.js'
+export type { LiteGroupSettings } from './admin/groups/lite-group-settings.js'
+export type { GroupAdmin } from './admin/groups/groups.js'
+export type { GroupLag, QueueLag, QueueTimeSpan } from './admin/groups/lag.js'
 export type {
   LiteTopicAdmin,
   LiteTopicDetails,
   LiteTopicListOptions,
   LiteTopicPage,
   LiteTopicStats
-} from './admin/lite-topics.js'
-export type { FailureReason } from './admin/failure-reasons.js'
-export type { DeadLetterOptions, MessageAdmin, ReadOptions } from './admin/messages.js'
-export type { ReplayOptions, ReplaySelection } from './admin/replay.js'
+} from './admin/topics/lite-topics.js'
+export type { FailureReason } from './admin/dead-letters/failure-reasons.js'
+export type { DeadLetterOptions, MessageAdmin, ReadOptions } from './admin/messages/messages.js'
+export type { ReplayOptions, ReplaySelection } from './admin/dead-letters/replay.js'
 export type {
   BrokerStorage,
   DroppedMessages,
@@ -208,7 +215,7 @@ export type {
   WaitingCopies,
   StoredMessages,
   TopicStorage
-} from './admin/retention.js'
+} from './admin/topics/retention.js'
 export type {
   Absent,
   AnyKind,
@@ -229,7 +236,7 @@ export type {
   TopicDeclaration,
   UserDeclaration
 } from './admin/declaration/types.js'
-export type { QuotaAdmin } from './admin/quotas.js'
+export type { QuotaAdmin } from './admin/cluster-state/quotas.js'
 export type {
   Quota,
   QuotaLimits,
@@ -238,8 +245,8 @@ export type {
   QuotaSubject,
   QuotaUsage,
   WhenFull
-} from './admin/quota-settings.js'
-export type { ScheduleAdmin, ScheduleCallOptions } from './admin/schedules.js'
+} from './admin/cluster-state/quota-settings.js'
+export type { ScheduleAdmin, ScheduleCallOptions } from './admin/schedules/schedules.js'
 export type {
   CatchUp,
   Schedule,
@@ -247,15 +254,15 @@ export type {
   ScheduleMessage,
   ScheduleSettings,
   ScheduleTiming
-} from './admin/schedule-settings.js'
+} from './admin/schedules/schedule-settings.js'
 export type { MessageSchedule } from './message/schedule.js'
 export type { MessageLookup, StatusOptions } from './admin/status/status.js'
 export type { MessageState, MessageStatus } from './admin/status/types.js'
-export type { MessageTrack, TrackType } from './admin/track.js'
-export type { NameServerAdmin } from './admin/name-servers.js'
-export type { MemberPosition, OffsetAdmin, OffsetMove, QueuePosition } from './admin/offsets.js'
-export type { TopicConfig, TopicSettings } from './admin/topic-settings.js'
-export type { QueueEntry, QueueStats, TopicAdmin, TopicStats } from './admin/topics.js'
+export type { MessageTrack, TrackType } from './admin/status/track.js'
+export type { NameServerAdmin } from './admin/servers/name-servers.js'
+export type { MemberPosition, OffsetAdmin, OffsetMove, QueuePosition } from './admin/groups/offsets.js'
+export type { TopicConfig, TopicSettings } from './admin/topics/topic-settings.js'
+export type { QueueEntry, QueueStats, TopicAdmin, TopicStats } from './admin/topics/topics.js'
 export type { ConsumeMessageDirectlyResult, ConsumeStatus, ProcessQueueInfo } from './client/consumer-info.js'
 export { PermName } from './route/topic-route-data.js'
 export type { BrokerData, QueueData, TopicRouteData } from './route/topic-route-data.js'

@@ -4,8 +4,8 @@
  * A node restores only when all its peers have shown that they are empty too. Only the first gets the messages, so no
  * two can choose different snapshots. The others get the settings, and cannot found a cluster without the first.
  */
-import { controllerAt } from '../admin/controllers.js'
-import type { AdminRequests } from '../admin/requests.js'
+import { controllerAt } from '../admin/failover/controllers.js'
+import type { AdminRequests } from '../admin/requests/requests.js'
 import { UNFINISHED_RESTORE } from '../data-directory/files.js'
 import { toError } from '../errors.js'
 import { pause } from '../timers.js'

@@ -1,6 +1,6 @@
 /** The requests with which a backup reads one master. */
 import { randomUUID } from 'node:crypto'
-import type { AdminRequests, BrokerAt } from '../admin/requests.js'
+import type { AdminRequests, BrokerAt } from '../admin/requests/requests.js'
 import type { Protection } from '../data-directory/record.js'
 import { NotSupportedError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'

@@ -1,9 +1,9 @@
 /** Takes the backup of a running cluster. */
 import type { Admin } from '../admin/admin.js'
-import { parseProperties } from '../admin/properties.js'
-import { ORDER_TOPIC_CONFIG } from '../admin/topics.js'
-import { type BrokerChoice, hasResponseCode } from '../admin/requests.js'
-import { ResponseBody } from '../admin/response-body.js'
+import { parseProperties } from '../admin/requests/properties.js'
+import { ORDER_TOPIC_CONFIG } from '../admin/topics/topics.js'
+import { type BrokerChoice, hasResponseCode } from '../admin/requests/requests.js'
+import { ResponseBody } from '../admin/requests/response-body.js'
 import { ConnectionError, RouteError, TimeoutError, toError } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { pause } from '../timers.js'

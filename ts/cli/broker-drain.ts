@@ -1,9 +1,9 @@
 /**
  * Drains the node of this process before it stops. It takes the steps of `drain`, but needs no connection and no user.
  */
-import { Drain, type DrainResult, POLL_MS, parseDrainedNode } from '../admin/drain.js'
-import { parseGroups } from '../admin/replica-groups.js'
-import { ResponseBody } from '../admin/response-body.js'
+import { Drain, type DrainResult, POLL_MS, parseDrainedNode } from '../admin/failover/drain.js'
+import { parseGroups } from '../admin/failover/replica-groups.js'
+import { ResponseBody } from '../admin/requests/response-body.js'
 import { toError } from '../errors.js'
 import { span } from '../format.js'
 import type { NodeBrokers } from '../server/node-brokers.js'

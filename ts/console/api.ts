@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { listBrokers, showFailover } from './brokers.js'
 import { listDeadLetters, replay, showDeadLetters } from './dead-letters.js'
 import { listDelayed } from './delayed.js'

@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import { brokerProblems, sendObstacle } from '../admin/runtime-info.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import { brokerProblems, sendObstacle } from '../admin/servers/runtime-info.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { orFailed } from './pages.js'
 import type { BrokerRow, BrokerRuntime, Failover } from './types.js'
 

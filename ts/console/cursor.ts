@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { InvalidArgumentError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import { subscribeQueues } from '../route/topic-route-data.js'

@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import { countReasons, reasonOf } from '../admin/failure-reasons.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import { countReasons, reasonOf } from '../admin/dead-letters/failure-reasons.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { DEAD_LETTER_PREFIX } from '../message/topics.js'
 import { messageAt, rowOf } from './messages.js'

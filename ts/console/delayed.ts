@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import type { AdminCallOptions } from '../admin/requests.js'
-import type { QueueStats } from '../admin/topics.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
+import type { QueueStats } from '../admin/topics/topics.js'
 import { RouteError, toError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import { rowOf } from './messages.js'

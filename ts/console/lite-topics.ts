@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import { MAX_LISTED } from '../admin/lite-topics.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import { MAX_LISTED } from '../admin/topics/lite-topics.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { cursorOf } from './cursor.js'
 import { rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'

@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import { ORIGINAL_MSG_ID, originOf } from '../admin/message-content.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import { ORIGINAL_MSG_ID, originOf } from '../admin/messages/message-content.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { topicOf } from '../admin/status/copies.js'
 import type { MessageStatus } from '../admin/status/types.js'
 import { RouteError } from '../errors.js'

@@ -1,7 +1,7 @@
 import type { Admin } from '../admin/admin.js'
-import type { OffsetMove } from '../admin/offsets.js'
-import type { AdminCallOptions } from '../admin/requests.js'
-import { resetEffect } from '../admin/reset-effect.js'
+import type { OffsetMove } from '../admin/groups/offsets.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
+import { resetEffect } from '../admin/groups/reset-effect.js'
 import type { Query } from './query.js'
 import type { ResetPlan } from './types.js'
 

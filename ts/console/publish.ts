@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import type { Query } from './query.js'
 import type { Published } from './types.js'
 

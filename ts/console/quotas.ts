@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import type { AdminCallOptions } from '../admin/requests.js'
+import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { quotaState, quotaSubject } from '../format.js'
 import { pageOf } from './pages.js'
 import type { Query } from './query.js'

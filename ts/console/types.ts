@@ -3,8 +3,8 @@
  *
  * @packageDocumentation
  */
-import type { ControllerStatus, ReplicaGroup } from '../admin/failover-state.js'
-import type { FailureReason } from '../admin/failure-reasons.js'
+import type { ControllerStatus, ReplicaGroup } from '../admin/failover/failover-state.js'
+import type { FailureReason } from '../admin/dead-letters/failure-reasons.js'
 import type { GroupLimitState } from '../client/group-limits.js'
 import type { Finding } from '../doctor/finding.js'
 import type { MessageFailure } from '../message/failure.js'

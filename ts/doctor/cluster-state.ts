@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import { surveyState } from '../admin/state-changes.js'
-import type { Difference, Keeper, OutdatedBroker } from '../admin/state-copies.js'
+import { surveyState } from '../admin/cluster-state/state-changes.js'
+import type { Difference, Keeper, OutdatedBroker } from '../admin/cluster-state/state-copies.js'
 import type { Finding } from './finding.js'
 import { warning } from './finding.js'
 

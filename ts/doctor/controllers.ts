@@ -1,6 +1,6 @@
-import { problemUnder } from '../admin/controllers.js'
-import type { ControllerStatus, ReplicaGroup } from '../admin/failover-state.js'
-import { crowdedMasters, groupGaps } from '../admin/node-layout.js'
+import { problemUnder } from '../admin/failover/controllers.js'
+import type { ControllerStatus, ReplicaGroup } from '../admin/failover/failover-state.js'
+import { crowdedMasters, groupGaps } from '../admin/failover/node-layout.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 

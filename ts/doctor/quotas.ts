@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import type { QuotaUsage } from '../admin/quota-settings.js'
+import type { QuotaUsage } from '../admin/cluster-state/quota-settings.js'
 import { asArgument, quotaAmount, quotaSubject } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'

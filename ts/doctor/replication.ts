@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import type { ControllerStatus, Replica, ReplicaGroup } from '../admin/failover-state.js'
+import type { ControllerStatus, Replica, ReplicaGroup } from '../admin/failover/failover-state.js'
 import { RouteError } from '../errors.js'
 import type { BrokerData } from '../route/topic-route-data.js'
 import { MASTER_ID } from '../route/topic-route-data.js'

@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import { brokerProblems, sendObstacle } from '../admin/runtime-info.js'
-import { ProxyAddressError } from '../admin/name-servers.js'
+import { brokerProblems, sendObstacle } from '../admin/servers/runtime-info.js'
+import { ProxyAddressError } from '../admin/servers/name-servers.js'
 import { BrokerError, NotSupportedError, toError } from '../errors.js'
 import { ResponseCode } from '../remoting/request-code.js'
 import type { BrokerData } from '../route/topic-route-data.js'

@@ -1,5 +1,5 @@
 import type { Admin } from '../admin/admin.js'
-import { orIfUnsupported } from '../admin/requests.js'
+import { orIfUnsupported } from '../admin/requests/requests.js'
 import { ClientErrorCode, RouteError } from '../errors.js'
 import { suggestion } from '../options.js'
 import { whyNoQueue } from '../route/no-queue.js'

@@ -1,5 +1,5 @@
 /** What works today, and fails later unless somebody acts. */
-import { isNativeBroker } from '../admin/runtime-info.js'
+import { isNativeBroker } from '../admin/servers/runtime-info.js'
 import { localTime, span } from '../format.js'
 import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'

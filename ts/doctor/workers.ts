@@ -1,5 +1,5 @@
 /** Findings about the limits of a group, and about POP workers that hang. */
-import type { GroupLimits } from '../admin/group-limit-settings.js'
+import type { GroupLimits } from '../admin/groups/group-limit-settings.js'
 import { limitsText } from '../client/group-limits.js'
 import { LONGEST_CALL_PROPERTY, SLOW_CALLS_PROPERTY } from '../client/consumer-info.js'
 import { asArgument, counted, span } from '../format.js'

@@ -3,7 +3,7 @@
  * in-sync set. They are repeated for these reasons only, and any other failure fails the test.
  */
 import assert from 'node:assert/strict'
-import { hasResponseCode } from '../../../ts/admin/requests.js'
+import { hasResponseCode } from '../../../ts/admin/requests/requests.js'
 import {
   type Admin,
   type Cluster,

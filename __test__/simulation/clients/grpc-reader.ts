@@ -1,4 +1,4 @@
-import { ResponseBody } from '../../../ts/admin/response-body.js'
+import { ResponseBody } from '../../../ts/admin/requests/response-body.js'
 import { MessageQueue } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { GrpcClient } from '../../integration/helpers/grpc.js'

@@ -1,5 +1,5 @@
 /** The rules of a replica group. */
-import { ResponseBody } from '../../../ts/admin/response-body.js'
+import { ResponseBody } from '../../../ts/admin/requests/response-body.js'
 import { MessageQueue } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FILLER_TOPIC } from '../clients/producers.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { countReasons, reasonOf } from '../../../ts/admin/failure-reasons.js'
+import { countReasons, reasonOf } from '../../../ts/admin/dead-letters/failure-reasons.js'
 
 const failure = (message: string, timestamp = 1) => ({ name: 'Error', message, timestamp, clientId: 'c' })
 

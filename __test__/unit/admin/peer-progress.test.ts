@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ControllerStatus, ReplicaGroup } from '../../../ts/admin/failover-state.js'
-import { progressOf } from '../../../ts/admin/peer-progress.js'
-import type { AdminRequests } from '../../../ts/admin/requests.js'
+import type { ControllerStatus, ReplicaGroup } from '../../../ts/admin/failover/failover-state.js'
+import { progressOf } from '../../../ts/admin/failover/peer-progress.js'
+import type { AdminRequests } from '../../../ts/admin/requests/requests.js'
 import { judgeControllers, judgeLayout } from '../../../ts/doctor/controllers.js'
 
 interface Cluster {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ControllerStatus } from '../../../ts/admin/failover-state.js'
+import type { ControllerStatus } from '../../../ts/admin/failover/failover-state.js'
 import { judgeControllers } from '../../../ts/doctor/controllers.js'
 
 const leader: ControllerStatus = {

@@ -1,7 +1,7 @@
 /** Topics and groups exist on each broker by themselves, so a change may concern only some brokers. */
 import { isDeepStrictEqual } from 'node:util'
 import { compareText } from '../../message/message-queue.js'
-import type { BrokerAt } from '../requests.js'
+import type { BrokerAt } from '../requests/requests.js'
 import { type Path, mistake } from './paths.js'
 import { type Step, type Survey, differences, unlessNotFound } from './section.js'
 import type { Fields } from './shape.js'

@@ -1,6 +1,6 @@
 /** The policies of a declared user. */
 import { isIP } from 'node:net'
-import type { Policy } from '../access.js'
+import type { Policy } from '../cluster-state/access.js'
 import { type Path, mistake } from './paths.js'
 import { NOT_EXPANDED, hasPlaceholder } from './placeholders.js'
 import { type Step, type Survey, differences, withoutDefaults } from './section.js'

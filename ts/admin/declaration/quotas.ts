@@ -1,9 +1,9 @@
 /** The section `quotas`. */
 import { isDeepStrictEqual } from 'node:util'
 import { quotaSubject, size } from '../../format.js'
-import type { Quota, QuotaSettings, QuotaSubject } from '../quota-settings.js'
-import { QUOTA_NAMES, encodeSettings, encodeSubject } from '../quota-settings.js'
-import { orIfUnsupported } from '../requests.js'
+import type { Quota, QuotaSettings, QuotaSubject } from '../cluster-state/quota-settings.js'
+import { QUOTA_NAMES, encodeSettings, encodeSubject } from '../cluster-state/quota-settings.js'
+import { orIfUnsupported } from '../requests/requests.js'
 import { type Path, checkAt, mistake } from './paths.js'
 import { type Entry, type Step, type Survey, differences, unlessNotFound, withoutDefaults } from './section.js'
 import { type FieldType, type Fields, checkType, entriesAt, fieldsAt, isAbsent } from './shape.js'

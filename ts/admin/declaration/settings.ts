@@ -1,6 +1,6 @@
 /** The section `settings`. */
 import { suggestion } from '../../options.js'
-import type { SettingSource } from '../brokers.js'
+import type { SettingSource } from '../servers/brokers.js'
 import { type Path, mistake } from './paths.js'
 import type { Entry, Step, Survey } from './section.js'
 import type { SettingDeclarations } from './types.js'

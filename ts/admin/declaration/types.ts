@@ -1,13 +1,13 @@
-import type { Policy, UserSettings } from '../access.js'
-import type { GroupLimitSettings } from '../group-limit-settings.js'
-import type { GroupTopicSettings } from '../group-topic-settings.js'
-import type { GroupSettings } from '../group-settings.js'
-import type { LiteGroupSettings } from '../lite-group-settings.js'
-import type { QuotaName, WhenFull } from '../quota-settings.js'
-import type { AdminCallOptions } from '../requests.js'
-import type { CatchUp, ScheduleMessage, ScheduleTiming } from '../schedule-settings.js'
-import type { TopicSettings } from '../topic-settings.js'
-import type { OutdatedBroker } from '../state-copies.js'
+import type { Policy, UserSettings } from '../cluster-state/access.js'
+import type { GroupLimitSettings } from '../groups/group-limit-settings.js'
+import type { GroupTopicSettings } from '../groups/group-topic-settings.js'
+import type { GroupSettings } from '../groups/group-settings.js'
+import type { LiteGroupSettings } from '../groups/lite-group-settings.js'
+import type { QuotaName, WhenFull } from '../cluster-state/quota-settings.js'
+import type { AdminCallOptions } from '../requests/requests.js'
+import type { CatchUp, ScheduleMessage, ScheduleTiming } from '../schedules/schedule-settings.js'
+import type { TopicSettings } from '../topics/topic-settings.js'
+import type { OutdatedBroker } from '../cluster-state/state-copies.js'
 
 /** Declares that something must not exist. */
 export interface Absent {

@@ -1,7 +1,7 @@
 /** Decides whether a change may let a user do more than before. In doubt it says that it does. */
 import { BlockList, isIPv4 } from 'node:net'
 import { PermName } from '../../route/topic-route-data.js'
-import type { Policy } from '../access.js'
+import type { Policy } from '../cluster-state/access.js'
 import type { ChangedSetting } from './types.js'
 
 const TOPIC_USES = [

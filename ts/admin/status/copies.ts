@@ -4,9 +4,9 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
 import { SCHEDULE_TOPIC, TIMER_TOPIC, deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
-import { originOf } from '../message-content.js'
-import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests.js'
-import { hasResponseCode, orIfUnsupported } from '../requests.js'
+import { originOf } from '../messages/message-content.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
+import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
 
 /** The most that brokers return for one key by default (`maxMsgsNumBatch`). */
 const MAX_COPIES = 64

@@ -2,10 +2,10 @@
 import type { MessageFailure } from '../../message/failure.js'
 import { decodeFailure } from '../../message/failure.js'
 import { RequestCode } from '../../remoting/request-code.js'
-import { queueOf } from '../read-queue.js'
-import type { AdminCallOptions, AdminRequests } from '../requests.js'
-import { orIfUnsupported } from '../requests.js'
-import { ResponseBody } from '../response-body.js'
+import { queueOf } from '../requests/read-queue.js'
+import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
+import { orIfUnsupported } from '../requests/requests.js'
+import { ResponseBody } from '../requests/response-body.js'
 import type { StoredCopy } from './copies.js'
 
 /** `crates/broker-core/src/metrics/delivery_state.rs` documents the members. */

@@ -1,9 +1,9 @@
 /** The state of a message in the groups that consume lite topics. */
 import type { MessageExt } from '../../message/message-ext.js'
-import { isLiteGroupOf, readLiteGroupInfo, readParentInfo } from '../lite-groups.js'
-import { queueOf } from '../read-queue.js'
-import type { AdminCallOptions, AdminRequests } from '../requests.js'
-import { unlessRefused } from '../requests.js'
+import { isLiteGroupOf, readLiteGroupInfo, readParentInfo } from '../groups/lite-groups.js'
+import { queueOf } from '../requests/read-queue.js'
+import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
+import { unlessRefused } from '../requests/requests.js'
 import type { StoredCopy } from './copies.js'
 import type { Progress } from './types.js'
 

@@ -1,4 +1,4 @@
-import type { TopicConfig } from '../../admin/topic-settings.js'
+import type { TopicConfig } from '../../admin/topics/topic-settings.js'
 import { byPriority, fixedQueue } from '../../client/send/choose-queue.js'
 import type { SendContent } from '../../client/send/types.js'
 import type { MessageExt } from '../../message/message-ext.js'

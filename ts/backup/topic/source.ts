@@ -1,6 +1,6 @@
 /** The messages that one topic had at a snapshot. */
-import { ResponseBody } from '../../admin/response-body.js'
-import { type TopicConfig, topicConfig } from '../../admin/topic-settings.js'
+import { ResponseBody } from '../../admin/requests/response-body.js'
+import { type TopicConfig, topicConfig } from '../../admin/topics/topic-settings.js'
 import { bodyCrc } from '../../message/compression.js'
 import type { MessageExt, ReceivedFrom } from '../../message/message-ext.js'
 import { compareText } from '../../message/message-queue.js'

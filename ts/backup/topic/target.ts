@@ -1,9 +1,9 @@
 /** The topic that a restore writes to. */
 import type Long from 'long'
 import type { Admin } from '../../admin/admin.js'
-import { readQueue } from '../../admin/read-queue.js'
-import type { BrokerAt } from '../../admin/requests.js'
-import type { TopicConfig } from '../../admin/topic-settings.js'
+import { readQueue } from '../../admin/requests/read-queue.js'
+import type { BrokerAt } from '../../admin/requests/requests.js'
+import type { TopicConfig } from '../../admin/topics/topic-settings.js'
 import { mapPaced } from '../../client/paced.js'
 import { InvalidArgumentError, RouteError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'

@@ -1,5 +1,5 @@
 /** Sends restored messages, in order within each queue. */
-import type { TopicConfig } from '../../admin/topic-settings.js'
+import type { TopicConfig } from '../../admin/topics/topic-settings.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import { INNER_SEND_SETTINGS } from '../../client/inner-producer.js'
 import { BackPressure } from '../../client/send/back-pressure.js'

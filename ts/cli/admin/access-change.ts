@@ -1,4 +1,4 @@
-import type { AccessChange } from '../../admin/access.js'
+import type { AccessChange } from '../../admin/cluster-state/access.js'
 import { printError } from '../terminal.js'
 
 /** Warns of each broker at which a change of the cluster's users, quotas or settings is not in force yet. */

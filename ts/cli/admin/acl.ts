@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError } from 'commander'
-import type { AccessRules } from '../../admin/access.js'
+import type { AccessRules } from '../../admin/cluster-state/access.js'
 import type { Admin } from '../../admin/admin.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'

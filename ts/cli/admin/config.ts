@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import { printableSetting } from '../../admin/properties.js'
+import { printableSetting } from '../../admin/requests/properties.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { pairs } from '../arguments.js'
 import { tableOr } from '../table.js'

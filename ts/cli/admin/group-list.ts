@@ -1,6 +1,6 @@
 import type { Admin } from '../../admin/admin.js'
-import type { GroupConfig } from '../../admin/group-settings.js'
-import { isGroupOfUser } from '../../admin/group-settings.js'
+import type { GroupConfig } from '../../admin/groups/group-settings.js'
+import { isGroupOfUser } from '../../admin/groups/group-settings.js'
 import { compareText } from '../../message/message-queue.js'
 import { forEachBroker, type ReportGap } from './command.js'
 

@@ -1,5 +1,5 @@
 import { Command, Option } from 'commander'
-import type { LiteTopicDetails, LiteTopicPage, LiteTopicStats } from '../../admin/lite-topics.js'
+import type { LiteTopicDetails, LiteTopicPage, LiteTopicStats } from '../../admin/topics/lite-topics.js'
 import { counted, grouped } from '../../format.js'
 import { nonBlank, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'

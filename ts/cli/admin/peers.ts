@@ -1,8 +1,8 @@
 import { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { PeerProgress } from '../../admin/peer-progress.js'
-import type { RecoveryPlan } from '../../admin/peer-recovery.js'
-import type { PeerChangeOptions } from '../../admin/peers.js'
+import type { PeerProgress } from '../../admin/failover/peer-progress.js'
+import type { RecoveryPlan } from '../../admin/failover/peer-recovery.js'
+import type { PeerChangeOptions } from '../../admin/failover/peers.js'
 import { grouped, size } from '../../format.js'
 import { duration, hosts } from '../arguments.js'
 import { ProgressBar } from '../progress-bar.js'
@@ -114,7 +114,7 @@ async function remove(given: string[], options: Options): Promise<void> {
   const nodes = given.flatMap(hosts)
   await confirm(`Remove ${nodes.join(', ')} from the cluster? A removed node can return only empty.`, options)
   await change(options, async (admin, call) => {
-    const { UnknownPeerError } = await import('../../admin/peers.js')
+    const { UnknownPeerError } = await import('../../admin/failover/peers.js')
     let skipped = 0
     for (const node of nodes) {
       try {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import type { DroppedMessages, PurgeOptions, StoredMessages, WaitingCopies } from '../../admin/retention.js'
+import type { DroppedMessages, PurgeOptions, StoredMessages, WaitingCopies } from '../../admin/topics/retention.js'
 import { counted, grouped, localTime, size } from '../../format.js'
 import { time } from '../arguments.js'
 import type { AdminCommandOptions } from './command.js'

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { Readiness } from '../../admin/replicas.js'
+import type { Readiness } from '../../admin/failover/replicas.js'
 import { NotSupportedError, toError } from '../../errors.js'
 import { duration } from '../arguments.js'
 import { print } from '../terminal.js'

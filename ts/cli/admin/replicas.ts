@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { crowdedMasters } from '../../admin/node-layout.js'
+import { crowdedMasters } from '../../admin/failover/node-layout.js'
 import { addresses, whole } from '../arguments.js'
 import { size } from '../../format.js'
 import { table } from '../table.js'

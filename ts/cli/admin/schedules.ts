@@ -1,6 +1,6 @@
 import { Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { CatchUp, ScheduleInfo, ScheduleTiming } from '../../admin/schedule-settings.js'
+import type { CatchUp, ScheduleInfo, ScheduleTiming } from '../../admin/schedules/schedule-settings.js'
 import { grouped, timingText } from '../../format.js'
 import { duration, nonBlank, pairs, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import type { QueueStats } from '../../admin/topics.js'
+import type { QueueStats } from '../../admin/topics/topics.js'
 import { NotSupportedError } from '../../errors.js'
 import { type MessageQueue, compareMessageQueues } from '../../message/message-queue.js'
 import { storedQueues } from '../../route/topic-route-data.js'

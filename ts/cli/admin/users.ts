@@ -1,6 +1,6 @@
 import { text } from 'node:stream/consumers'
 import { Command, Option } from 'commander'
-import type { UserSettings } from '../../admin/access.js'
+import type { UserSettings } from '../../admin/cluster-state/access.js'
 import { print } from '../terminal.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { FailureReason } from '../../admin/failure-reasons.js'
+import type { FailureReason } from '../../admin/dead-letters/failure-reasons.js'
 import type { DeadLetterDetails, DeadLetterRow, Page } from '../types.js'
 import { ago, count } from './format.js'
 import { MessageTable, shortError } from './message-table.js'

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { ControllerStatus, Replica, ReplicaGroup } from '../../admin/failover-state.js'
+import type { ControllerStatus, Replica, ReplicaGroup } from '../../admin/failover/failover-state.js'
 import type { Failover } from '../types.js'
 import type { Column } from './parts.js'
 import { Alert, Table } from './parts.js'

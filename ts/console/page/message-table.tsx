@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { failureText } from '../../admin/failure-reasons.js'
+import { failureText } from '../../admin/dead-letters/failure-reasons.js'
 import type { MessageRow } from '../types.js'
 import { time } from './format.js'
 import type { Column } from './parts.js'

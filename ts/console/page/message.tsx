@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { failureText } from '../../admin/failure-reasons.js'
+import { failureText } from '../../admin/dead-letters/failure-reasons.js'
 import type { MessageStatus } from '../../admin/status/types.js'
 import { statusText } from '../../admin/status/types.js'
 import type { MessageDetails } from '../types.js'

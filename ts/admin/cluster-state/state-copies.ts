@@ -1,0 +1,133 @@
+/** Asks brokers which master keeps the state of their cluster, and compares their copies with it. */
+import { toError } from '../../errors.js'
+import { RequestCode } from '../../remoting/request-code.js'
+import type { RemotingCommand } from '../../remoting/types.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
+import { ResponseBody } from '../requests/response-body.js'
+
+/** A server that does not know the field `part` lists the users whose names contain this. */
+const NO_USER = '\t'
+/** For a replica that its controller takes for dead, so that it does not hold up every change. */
+const DEAD_TIMEOUT_MS = 500
+
+/**
+ * A broker that lacks a change of the cluster's users, policies, quotas or settings. It keeps serving with those that
+ * it has.
+ */
+export interface OutdatedBroker {
+  readonly brokerName: string
+  /** `host:port` */
+  readonly address: string
+  /** Why it could not be compared with the cluster. Without this, it is known to differ. */
+  readonly error?: string
+}
+
+/**
+ * An entry in which a set of nodes differed from the cluster when it was upgraded. The set keeps its own version until
+ * one is chosen.
+ */
+export interface Difference {
+  /** `User:name` for a user with its policies, or `Quota:User:name`, `Quota:Topic:name` or `Quota:Default`. */
+  readonly entry: string
+  /** The name of the set's first broker. */
+  readonly set: string
+}
+
+/** The replica group that keeps the state, as its master describes it. */
+export interface Keeper {
+  readonly name: string
+  /** An earlier release keeps only users, and only for its own nodes. */
+  readonly isOfEarlierRelease: boolean
+  /** The names of the brokers that have its state, its own included. */
+  readonly brokerNames: readonly string[]
+  /** The name of its set, for each broker of a further set. */
+  readonly sets: Readonly<Record<string, string>>
+  /** All replicas that its controllers know, which includes those that are down and those of other brokers. */
+  readonly replicas: readonly (BrokerAt & { readonly isAlive: boolean })[]
+  readonly differences: readonly Difference[]
+  /** What a broker compares its copy with. */
+  readonly digests: Readonly<Record<string, string | undefined>>
+}
+
+/** How the replicas of a keeper's brokers stand. */
+export interface Comparison {
+  readonly outdated: readonly OutdatedBroker[]
+  /** Apache's brokers, which copy nothing. */
+  readonly foreign: readonly BrokerAt[]
+  /** Brokers of an earlier release, which copy only users. */
+  readonly earlier: readonly BrokerAt[]
+}
+
+/** The keeper that a broker reaches; undefined for Apache's brokers and those of the first releases. */
+export async function keeperOf(
+  requests: AdminRequests,
+  address: string,
+  options: AdminCallOptions
+): Promise<Keeper | undefined> {
+  const fields = { filter: NO_USER, part: 'mastersDigest', withMembers: true }
+  const { extFields, body } = await requests.invoke(address, RequestCode.AUTH_LIST_USER, { fields }, options)
+  const { group: name, epoch, digest, sharedDigest } = extFields
+  if (name === undefined) return undefined
+  const digests = { epoch, digest, sharedDigest }
+  if (sharedDigest === undefined) {
+    const neighbors = await requests.replicaGroupsOf(address, options)
+    const brokerNames = neighbors.length > 0 ? neighbors : [name]
+    return { name, isOfEarlierRelease: true, brokerNames, sets: {}, replicas: [], differences: [], digests }
+  }
+  const members = ResponseBody.parse('the members of the cluster', body)
+  const replicas = members.objects('replicas').map(each => ({
+    brokerName: each.text('brokerName'),
+    address: each.text('address'),
+    isAlive: each.flag('isAlive')
+  }))
+  const differences = members.objects('differences').map(each => ({ entry: each.text('entry'), set: each.text('set') }))
+  const [brokerNames, sets] = [members.texts('groups'), members.textEntries('sets')]
+  return { name, isOfEarlierRelease: false, brokerNames, sets, replicas, differences, digests }
+}
+
+/**
+ * Compares all replicas with their keeper. One that differs first tries for 2 s to get the state. It never rejects.
+ *
+ * @param registered the replicas that a name server lists. With fixed roles no controller knows them
+ * @param options with `awaitsDead`, a replica that is only cut off from its controller has the time to say that it
+ * differs
+ */
+export async function compareWith(
+  requests: AdminRequests,
+  keeper: Keeper,
+  registered: readonly BrokerAt[],
+  options: AdminCallOptions & { readonly awaitsDead?: boolean }
+): Promise<Comparison> {
+  const followers = [...registered, ...keeper.replicas].filter(({ brokerName }) =>
+    keeper.brokerNames.includes(brokerName)
+  )
+  const replicas = new Map(followers.map(({ brokerName, address }) => [address, brokerName]))
+  // A replaced machine leaves a dead replica at the address of a live one.
+  const isDead = (address: string): boolean => {
+    const known = keeper.replicas.filter(each => each.address === address)
+    return known.length > 0 && !known.some(({ isAlive }) => isAlive)
+  }
+  const ask = async (address: string): Promise<RemotingCommand> => {
+    const isBrief = options.awaitsDead !== true && isDead(address)
+    const limits = { ...requests.limits(options), ...(isBrief && { timeoutMs: DEAD_TIMEOUT_MS }) }
+    const fields = { filter: NO_USER, part: 'compare', ...keeper.digests }
+    return requests.instance.brokerApi.invoke(address, RequestCode.AUTH_LIST_USER, fields, limits)
+  }
+  const brokers = Array.from(replicas, ([address, brokerName]) => ({ brokerName, address }))
+  const results = await Promise.allSettled(brokers.map(({ address }) => ask(address)))
+  const outdated: OutdatedBroker[] = []
+  const foreign: BrokerAt[] = []
+  const earlier: BrokerAt[] = []
+  for (const [at, result] of results.entries()) {
+    const broker = brokers[at]!
+    if (result.status === 'rejected') {
+      outdated.push({ ...broker, error: toError(result.reason).message })
+      continue
+    }
+    const { isCurrent, keeper: followed } = result.value.extFields
+    if (isCurrent === undefined) foreign.push(broker)
+    else if (isCurrent !== 'true') outdated.push(broker)
+    else if (followed === undefined) earlier.push(broker)
+  }
+  return { outdated, foreign, earlier }
+}

@@ -1,0 +1,121 @@
+import { BrokerError, NotSupportedError, toError } from '../../errors.js'
+import { RequestCode } from '../../remoting/request-code.js'
+import type { ControllerStatus } from './failover-state.js'
+import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
+import { ResponseBody } from '../requests/response-body.js'
+
+interface Report {
+  readonly status: ControllerStatus
+  /** Its position in `peers`. */
+  readonly index?: number
+  readonly peers?: readonly string[]
+  /** Whether an operator has changed the peers. Their addresses are then the same for all. */
+  readonly hasChangedPeers?: boolean
+}
+
+/** The controllers at these addresses, and their other peers. Empty if none of the servers that respond runs a controller. */
+export async function surveyControllers(
+  requests: AdminRequests,
+  addresses: readonly string[],
+  options: AdminCallOptions
+): Promise<ControllerStatus[]> {
+  const ask = async (some: readonly string[]): Promise<Report[]> =>
+    (await Promise.all(some.map(address => reportOf(requests, address, options)))).filter(each => each !== undefined)
+  const reports = await ask(addresses)
+  if (reports.every(({ status }) => status.state === 'unreachable')) return []
+  const changed = reports.filter(report => report.hasChangedPeers)
+  const current = (changed.find(({ status }) => status.hasQuorum) ?? changed[0])?.peers
+  if (current !== undefined) {
+    // The given addresses may be outdated: one that does not respond and is not a peer is not a controller.
+    const running = reports.filter(({ status }) => status.state !== 'unreachable' || current.includes(status.address))
+    const isKnown = (peer: string): boolean =>
+      running.some(({ status, peers, index = -1 }) => status.address === peer || peers?.[index] === peer)
+    return [...running, ...(await ask(current.filter(peer => !isKnown(peer))))].map(({ status }) => status)
+  }
+  // Nodes may know each other by other addresses than clients do, so peers are compared by position.
+  const peers = reports.find(report => report.peers !== undefined)?.peers ?? []
+  const isListed = (peer: string, at: number): boolean =>
+    addresses.includes(peer) || reports.some(({ index }) => index === at)
+  if (reports.length < peers.length) reports.push(...(await ask(peers.filter((peer, at) => !isListed(peer, at)))))
+  return reports.map(({ status }) => status)
+}
+
+/**
+ * A controller's problem, for a cluster that has a leader. The controller itself cannot tell joining, or being cut off, from the loss of
+ * a majority, so it advises a recovery, which would give up the other nodes' data.
+ */
+export function problemUnder(
+  leader: ControllerStatus,
+  { address, state, problem }: ControllerStatus
+): string | undefined {
+  const isCatchingUp = state === 'learner' || (state === 'follower' && leader.joining?.includes(address))
+  if (isCatchingUp) return undefined
+  const sentences = problem?.split('. ').filter(sentence => !sentence.includes('peers recover'))
+  return sentences?.join('. ') || undefined
+}
+
+/** `undefined` if the server there runs no controller. */
+export async function controllerAt(
+  requests: AdminRequests,
+  address: string,
+  options: AdminCallOptions
+): Promise<ControllerStatus | undefined> {
+  return (await reportOf(requests, address, options))?.status
+}
+
+async function reportOf(
+  requests: AdminRequests,
+  address: string,
+  options: AdminCallOptions
+): Promise<Report | undefined> {
+  try {
+    return await statusOf(requests, address, options).catch((error: unknown) => {
+      // A name server of an earlier release asks for credentials before it finds the request unknown.
+      if (error instanceof NotSupportedError || error instanceof BrokerError)
+        return metadataOf(requests, address, options)
+      throw error
+    })
+  } catch (error) {
+    if (options.signal?.aborted === true) throw error
+    if (error instanceof NotSupportedError || error instanceof BrokerError) return undefined
+    return {
+      status: { address, state: 'unreachable', hasQuorum: false, clusterId: undefined, problem: toError(error).message }
+    }
+  }
+}
+
+async function statusOf(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<Report> {
+  const response = await requests.invoke(address, RequestCode.CONTROLLER_GET_STATUS, {}, options)
+  const body = ResponseBody.parse('the status of a controller', response.body)
+  const status = {
+    address,
+    state:
+      (['leader', 'follower', 'learner', 'waiting'] as const).find(each => each === body.text('state')) ?? 'failed',
+    hasQuorum: body.flag('hasQuorum'),
+    clusterId: body.text('clusterId') || undefined,
+    problem: body.text('problem') || undefined,
+    refusals: body.texts('refusals')
+  } as const
+  const [peers, configured] = [body.texts('peers'), body.texts('configuredPeers')]
+  if (configured.length === 0) return { status, index: body.number('index'), peers }
+  return {
+    status: {
+      ...status,
+      peers,
+      joining: body.texts('joining'),
+      hasOutdatedPeers: configured.length !== peers.length || configured.some(peer => !peers.includes(peer)),
+      brokers: body.flag('isOpening') ? undefined : body.texts('brokers'),
+      brokerNames: body.texts('brokerNames')
+    },
+    index: body.members['index'] === null ? -1 : body.number('index'),
+    peers,
+    hasChangedPeers: body.flag('hasChangedPeers')
+  }
+}
+
+async function metadataOf(requests: AdminRequests, address: string, options: AdminCallOptions): Promise<Report> {
+  const { extFields } = await requests.invoke(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, options)
+  const state = extFields['isLeader'] === 'true' ? 'leader' : 'follower'
+  const hasQuorum = state === 'leader' || Boolean(extFields['controllerLeaderAddress'])
+  return { status: { address, state, hasQuorum, clusterId: undefined, problem: undefined } }
+}

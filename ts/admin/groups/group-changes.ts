@@ -1,0 +1,137 @@
+/** The requests that create and change groups, with the checks that brokers leave to the client. */
+import { NotSupportedError } from '../../errors.js'
+import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import type { GroupLimitSettings } from './group-limit-settings.js'
+import { limitAttributeChanges, setsLimit } from './group-limit-settings.js'
+import type { GroupSettings } from './group-settings.js'
+import { GROUP_DEFAULTS, checkedGroup, givenGroupSettings } from './group-settings.js'
+import type { GroupTopicSettings } from './group-topic-settings.js'
+import { topicAttributeChanges } from './group-topic-settings.js'
+import type { LiteGroupSettings } from './lite-group-settings.js'
+import { liteAttributeChanges } from './lite-group-settings.js'
+import { readParentInfo } from './lite-groups.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
+import { hasResponseCode } from '../requests/requests.js'
+
+/** All that can be set on a group. */
+type AllGroupSettings = GroupSettings & GroupLimitSettings & GroupTopicSettings & LiteGroupSettings
+
+/** A group that is to be created. */
+export interface NewGroup {
+  readonly name: string
+  readonly settings: AllGroupSettings
+  /** Of the request. */
+  readonly body: object
+}
+
+/** The given settings that brokers keep as fields of a group. @throws InvalidArgumentError */
+export function fieldChanges(settings: AllGroupSettings): GroupSettings {
+  const {
+    liteParent: _parent,
+    liteMode: _mode,
+    maxInFlight: _max,
+    rateLimit: _rate,
+    topics: _topics,
+    ...others
+  } = settings
+  return givenGroupSettings(others)
+}
+
+/**
+ * The changes for those that they keep as attributes.
+ *
+ * @param present undefined for a new group
+ * @throws InvalidArgumentError
+ */
+export function attributeChanges(
+  group: string,
+  settings: AllGroupSettings,
+  present?: Readonly<Record<string, string>>
+): object {
+  return {
+    ...liteAttributeChanges(group, settings, present),
+    ...limitAttributeChanges(settings, present),
+    ...topicAttributeChanges(settings, present)
+  }
+}
+
+/** @throws InvalidArgumentError if the name or a setting is invalid */
+export function newGroup(name: string, settings: AllGroupSettings): NewGroup {
+  const attributes = attributeChanges(checkedGroup(name), settings)
+  // Apache's SDKs keep the order of a lite topic only in an orderly group.
+  const lite = settings.liteParent !== undefined && { consumeMessageOrderly: true }
+  return {
+    name,
+    settings,
+    body: { ...GROUP_DEFAULTS, ...lite, ...fieldChanges(settings), attributes, groupName: name }
+  }
+}
+
+/** It would overwrite an existing group, so the caller has listed the groups of these brokers first. */
+export async function createGroup(
+  requests: AdminRequests,
+  { name, settings, body }: NewGroup,
+  brokers: readonly BrokerAt[],
+  options: AdminCallOptions
+): Promise<void> {
+  checkSupported(requests, brokers, settings)
+  if (setsLimit(settings)) await checkHasLimits(requests, name, brokers, options)
+  if (settings.liteParent !== undefined) await checkParent(requests, settings.liteParent, options)
+  await Promise.all(
+    brokers.map(broker =>
+      requests.onMaster(broker, options, ({ address }) => putGroup(requests, address, body, options))
+    )
+  )
+}
+
+export function checkSupported(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  settings: AllGroupSettings
+): void {
+  // Apache's 4.x would ignore the attribute. Other brokers that do not know it refuse it.
+  if (settings.topics?.length) requests.require5x(brokers, 'group setting topics')
+  for (const name of ['consumeMessageOrderly', 'consumeTimeoutMinute'] as const) {
+    if ((settings[name] ?? GROUP_DEFAULTS[name]) !== GROUP_DEFAULTS[name])
+      requests.require5x(brokers, `group setting ${name}`)
+  }
+}
+
+/** Before any change, because Apache's 4.x would accept the attributes and ignore them. */
+export async function checkHasLimits(
+  requests: AdminRequests,
+  group: string,
+  brokers: readonly BrokerAt[],
+  options: AdminCallOptions
+): Promise<void> {
+  const fields = { consumerGroup: group }
+  for (const { brokerName, address } of brokers) {
+    try {
+      await requests.invoke(address, RequestCode.GET_GROUP_LIMITS, { fields }, options)
+    } catch (error) {
+      // The change itself needs only Create.
+      if (hasResponseCode(error, ResponseCode.NO_PERMISSION)) continue
+      if (!(error instanceof NotSupportedError)) throw error
+      throw new NotSupportedError(
+        `broker ${brokerName} cannot limit group ${group}: Apache's broker and earlier releases have no group limits; ` +
+          'set rateLimit and consumeThreadMax on each consumer instead',
+        { cause: error }
+      )
+    }
+  }
+}
+
+/** Brokers bind a group to any name, and it would never get a message. */
+async function checkParent(requests: AdminRequests, parent: string, options: AdminCallOptions): Promise<void> {
+  const brokers = await requests.mastersOf(parent, options, 'shared')
+  await Promise.all(brokers.map(({ address }) => readParentInfo(requests, address, parent, options)))
+}
+
+export async function putGroup(
+  requests: AdminRequests,
+  address: string,
+  body: object,
+  options: AdminCallOptions
+): Promise<void> {
+  await requests.invoke(address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, { body }, options)
+}

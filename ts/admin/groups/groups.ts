@@ -1,0 +1,324 @@
+import { InvalidArgumentError, RouteError } from '../../errors.js'
+import { compareMessageQueues, compareText } from '../../message/message-queue.js'
+import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { ResponseBody } from '../requests/response-body.js'
+import {
+  attributeChanges,
+  checkHasLimits,
+  checkSupported,
+  createGroup,
+  fieldChanges,
+  newGroup,
+  putGroup
+} from './group-changes.js'
+import type { GroupLimitSettings } from './group-limit-settings.js'
+import { setsLimit } from './group-limit-settings.js'
+import type { GroupMembers, GroupSubscription } from './group-members.js'
+import { readMembers, subscriptionOf } from './group-members.js'
+import type { GroupConfig, GroupSettings } from './group-settings.js'
+import { checkedGroup, groupConfig, isGroupOfUser } from './group-settings.js'
+import type { GroupTopicSettings } from './group-topic-settings.js'
+import type { GroupLag, QueueTimeSpan } from './lag.js'
+import { readConsumedTopics, readLag, readTimeSpans } from './lag.js'
+import type { LiteGroupSettings } from './lite-group-settings.js'
+import { readPages } from '../requests/pages.js'
+import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
+import type { AdminCallOptions, AdminRequests, BrokerChoice } from '../requests/requests.js'
+import { hasResponseCode, isChosen, orIfUnsupported } from '../requests/requests.js'
+import type { TopicAdmin } from '../topics/topics.js'
+import { deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
+
+const GROUP_PAGE = { from: 'groupSeq', most: 'maxGroupNum', total: 'totalGroupNum' }
+
+/** The consumer groups of a cluster; `admin.groups`. */
+export class GroupAdmin {
+  readonly #requests: AdminRequests
+  readonly #topics: TopicAdmin
+  /** Caches which groups exist, because a lookup reads all groups of a broker. */
+  readonly #seen = new Set<string>()
+
+  constructor(requests: AdminRequests, topics: TopicAdmin) {
+    this.#requests = requests
+    this.#topics = topics
+  }
+
+  /**
+   * The sorted names of all groups, by default in all clusters.
+   *
+   * @param options `all` includes system groups
+   * @throws RouteError if only slaves are up
+   */
+  async list(options: BrokerChoice & { readonly all?: boolean } = {}): Promise<string[]> {
+    const brokers = await this.#requests.chosenForListing(options)
+    const names = new Set<string>()
+    await Promise.all(
+      brokers.map(async ({ address }) => {
+        for await (const { group } of this.configs(address, options)) names.add(group)
+      })
+    )
+    return [...names].filter(group => options.all === true || isGroupOfUser(group)).sort(compareText)
+  }
+
+  /** The settings of all groups on a broker, given by name or address. They are fetched in pages of 2,000. */
+  async *configs(broker: string, options: AdminCallOptions = {}): AsyncGenerator<GroupConfig, void, void> {
+    for await (const response of this.#configBodies(broker, options)) yield groupConfig(response)
+  }
+
+  /** The settings of a group on one broker; undefined when it has none. */
+  async config(group: string, broker: string, options: AdminCallOptions = {}): Promise<GroupConfig | undefined> {
+    const response = await this.#find(checkedGroup(group), broker, options)
+    return response && groupConfig(response)
+  }
+
+  /**
+   * Creates a group on the selected brokers.
+   *
+   * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the group exists on one of
+   *   the brokers; nothing is changed
+   * @throws RouteError if `liteParent` does not exist, BrokerError (29) if it is not a parent, NotSupportedError before Apache's 5.5
+   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group
+   */
+  async create(
+    group: string,
+    settings: GroupSettings & GroupLimitSettings & GroupTopicSettings & LiteGroupSettings = {},
+    where: BrokerChoice = {}
+  ): Promise<void> {
+    const wanted = newGroup(group, settings)
+    const brokers = await this.#requests.chosen(where, 'shared')
+    const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, where)))
+    const taken = brokers.find((_broker, at) => present[at] !== undefined)
+    if (taken !== undefined) {
+      throw new InvalidArgumentError(
+        `broker ${taken.brokerName} already has a group ${group}; use update() to change it`,
+        { reason: 'exists' }
+      )
+    }
+    await createGroup(this.#requests, wanted, brokers, where)
+  }
+
+  /**
+   * Changes only the given settings, on the selected brokers.
+   *
+   * @param where @default all brokers that have the group
+   * @throws RouteError if a selected broker, or every broker, lacks the group; nothing is changed
+   * @throws NotSupportedError for a limit on Apache's broker, BrokerError for one on a lite group
+   */
+  async update(
+    group: string,
+    settings: GroupSettings & GroupLimitSettings & GroupTopicSettings & LiteGroupSettings,
+    where: BrokerChoice = {}
+  ): Promise<void> {
+    const changes = fieldChanges(settings)
+    const brokers = await this.#requests.chosenOrAll(where, 'shared')
+    const present = await Promise.all(brokers.map(({ address }) => this.#find(checkedGroup(group), address, where)))
+    const missing = brokers.filter((_broker, at) => present[at] === undefined)
+    if (missing.length === brokers.length || (isChosen(where) && missing.length > 0)) {
+      throw new RouteError(`broker ${missing.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`, {
+        reason: 'notFound'
+      })
+    }
+    checkSupported(this.#requests, brokers, settings)
+    const attributes = present.map(
+      config => config && attributeChanges(group, settings, config.textEntries('attributes'))
+    )
+    if (setsLimit(settings))
+      await checkHasLimits(
+        this.#requests,
+        group,
+        brokers.filter(broker => !missing.includes(broker)),
+        where
+      )
+    await Promise.all(
+      brokers.map((broker, at) =>
+        this.#requests.onMaster(broker, where, async ({ address }, isRepeat) => {
+          // The next master may have the change already, and would refuse to remove an attribute again.
+          const config = isRepeat ? await this.#find(group, address, where) : present[at]
+          if (config === undefined) return
+          const open = isRepeat ? attributeChanges(group, settings, config.textEntries('attributes')) : attributes[at]
+          await putGroup(this.#requests, address, { ...config.members, ...changes, attributes: open }, where)
+        })
+      )
+    )
+  }
+
+  /**
+   * Deletes a group. Unless `brokers` is given, its retry topic and dead letters are deleted too.
+   *
+   * @param options `offsets` also deletes its committed offsets, and on this package's broker its POP retries. Without it,
+   * Apache's 5.5 broker at once creates the group again with default settings, unless `autoCreateSubscriptionGroup` is off.
+   * @throws RouteError if none of the brokers has the group
+   */
+  async delete(group: string, options: BrokerChoice & { readonly offsets?: boolean } = {}): Promise<void> {
+    const brokers = await this.#requests.chosen(options)
+    const fields = { groupName: checkedGroup(group), cleanOffset: options.offsets ?? false }
+    const present = await Promise.all(brokers.map(({ address }) => this.#find(group, address, options)))
+    if (present.every(each => each === undefined)) {
+      throw new RouteError(`${brokers.map(({ brokerName }) => brokerName).join(', ')} has no group ${group}`, {
+        reason: 'notFound'
+      })
+    }
+    await Promise.all(
+      brokers.map(broker =>
+        this.#requests.invokeMaster(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, { fields }, options)
+      )
+    )
+    this.#seen.delete(group)
+    if (options.brokers !== undefined) return
+    for (const topic of [retryTopicOf(group), deadLetterTopicOf(group), REPLAY_LOG_PREFIX + group]) {
+      try {
+        await this.#topics.delete(topic, {
+          signal: options.signal,
+          ...(options.cluster && { cluster: options.cluster })
+        })
+      } catch (error) {
+        // Group `a_b` shares its retry topic with the POP retries of group `a` on topic `b`, which stay.
+        if (hasResponseCode(error, ResponseCode.ILLEGAL_OPERATION)) continue
+        // The topic does not exist, or cannot because its name would be too long.
+        if (!(error instanceof RouteError || error instanceof InvalidArgumentError)) throw error
+      }
+    }
+  }
+
+  /** The connected members; undefined if there are none. */
+  async members(group: string, options: AdminCallOptions = {}): Promise<GroupMembers | undefined> {
+    const brokers = await this.#requests.brokersOfGroup(checkedGroup(group), options)
+    return readMembers(this.#requests, brokers, group, options)
+  }
+
+  /**
+   * The offsets and lag of a group. Brokers keep no offsets for broadcasting groups.
+   *
+   * @param options `topic` limits it to one topic, even one that the group has not consumed yet; `cluster` and `brokers` limit it
+   *   to those brokers
+   * @throws RouteError if the topic does not exist, without `topic` if the group does not, and if a master is down
+   */
+  async lag(group: string, options: BrokerChoice & { readonly topic?: string } = {}): Promise<GroupLag> {
+    const { topic } = options
+    checkedGroup(group)
+    const brokers = isChosen(options)
+      ? this.#requests.chosen(options)
+      : topic === undefined
+        ? this.#requests.mastersOfGroup(group, options)
+        : this.#requests.mastersOf(topic, options)
+    const lag = await readLag(this.#requests, await brokers, group, options)
+    if (lag.queues.length === 0 && !(await this.#isKnown(group, options))) {
+      throw new RouteError(`group ${group} does not exist on any broker`, { reason: 'notFound' })
+    }
+    return lag
+  }
+
+  /** The sorted topics for which a group has committed offsets. */
+  async topics(group: string, options: AdminCallOptions = {}): Promise<string[]> {
+    const brokers = await this.#requests.mastersOfGroup(checkedGroup(group), options)
+    const topics = await Promise.all(
+      brokers.map(({ address }) => readConsumedTopics(this.#requests, address, group, options))
+    )
+    return [...new Set(topics.flat())].sort(compareText)
+  }
+
+  /** A connected group's subscription to a topic; undefined if it has none. */
+  async subscription(
+    group: string,
+    topic: string,
+    options: AdminCallOptions = {}
+  ): Promise<GroupSubscription | undefined> {
+    const fields = { group: checkedGroup(group), topic }
+    const brokers = await this.#requests.brokersOf(topic, options)
+    const query = async (): Promise<GroupSubscription | undefined> => {
+      for (const { address } of brokers) {
+        const { body } = await this.#requests.invoke(
+          address,
+          RequestCode.QUERY_SUBSCRIPTION_BY_CONSUMER,
+          { fields },
+          options
+        )
+        const data = ResponseBody.parse('the subscription', body).object('subscriptionData')
+        if (data.text('topic') !== '') return subscriptionOf(data)
+      }
+      return undefined
+    }
+    return orIfUnsupported(query(), async () => {
+      const members = await readMembers(this.#requests, brokers, group, options)
+      return members?.subscriptions.find(each => each.topic === topic)
+    })
+  }
+
+  /** For each queue, the store times of its messages and the age of the group's backlog. */
+  async timeSpans(group: string, topic: string, options: AdminCallOptions = {}): Promise<QueueTimeSpan[]> {
+    checkedGroup(group)
+    const brokers = await this.#requests.mastersOf(topic, options)
+    const spans = await Promise.all(
+      brokers.map(({ address }) => readTimeSpans(this.#requests, address, group, topic, options))
+    )
+    return spans.flat().sort((a, b) => compareMessageQueues(a.queue, b.queue))
+  }
+
+  /**
+   * Gets a group's permission to read a topic on the selected brokers, after setting it if `readable` is given.
+   *
+   * @returns true if it may read on all of them
+   */
+  async readable(group: string, topic: string, readable?: boolean, where: BrokerChoice = {}): Promise<boolean> {
+    const fields = { group: checkedGroup(group), topic, readable }
+    const responses = await Promise.all(
+      (await this.#requests.chosen(where, 'shared')).map(async broker => {
+        const { body } = await this.#requests.invokeMaster(
+          broker,
+          RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN,
+          { fields },
+          where
+        )
+        return ResponseBody.parse('the permission of the group', body).flag('readable')
+      })
+    )
+    return responses.every(Boolean)
+  }
+
+  /**
+   * Sets whether a group consumes a topic by PULL or by POP, on the selected brokers.
+   *
+   * @param where for POP, `popShareQueueNum` is the number of other members that share each queue; 0 means all
+   */
+  async setConsumeMode(
+    group: string,
+    topic: string,
+    mode: 'PULL' | 'POP',
+    where: BrokerChoice & { readonly popShareQueueNum?: number } = {}
+  ): Promise<void> {
+    if (mode !== 'PULL' && mode !== 'POP') throw new InvalidArgumentError('the mode must be PULL or POP')
+    const body = { consumerGroup: checkedGroup(group), topic, mode, popShareQueueNum: where.popShareQueueNum ?? 0 }
+    await Promise.all(
+      (await this.#requests.chosen(where, 'shared')).map(broker =>
+        this.#requests.invokeMaster(broker, RequestCode.SET_MESSAGE_REQUEST_MODE, { body }, where)
+      )
+    )
+  }
+
+  async #isKnown(group: string, options: AdminCallOptions): Promise<boolean> {
+    if (this.#seen.has(group)) return true
+    for (const { address } of await this.#requests.chosenForListing({ signal: options.signal })) {
+      if ((await this.#find(group, address, options)) !== undefined) return true
+    }
+    return false
+  }
+
+  async *#configBodies(broker: string, options: AdminCallOptions): AsyncGenerator<ResponseBody, void, void> {
+    const { address } = await this.#requests.broker(broker, options)
+    const pages = {
+      code: RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+      table: 'subscriptionGroupTable',
+      names: GROUP_PAGE
+    }
+    for await (const response of readPages(this.#requests, address, pages, options)) {
+      this.#seen.add(response.text('groupName'))
+      yield response
+    }
+  }
+
+  /** Scans all groups, because the request for a single group (352) creates it (`subscription/SubscriptionGroupManager.java`). */
+  async #find(group: string, broker: string, options: AdminCallOptions): Promise<ResponseBody | undefined> {
+    for await (const response of this.#configBodies(broker, options))
+      if (response.text('groupName') === group) return response
+    return undefined
+  }
+}

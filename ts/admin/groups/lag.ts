@@ -1,0 +1,281 @@
+import Long from 'long'
+import type { GroupLimitState } from '../../client/group-limits.js'
+import { limitStateOf } from '../../client/group-limits.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { compareMessageQueues } from '../../message/message-queue.js'
+import { RequestCode } from '../../remoting/request-code.js'
+import { ResponseBody } from '../requests/response-body.js'
+import { readMembers } from './group-members.js'
+import { oldestWaitingOffset } from './lag-figures.js'
+import { readLiteLag } from './lite-groups.js'
+import { readMessage } from '../requests/read-queue.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
+import { orIfUnsupported, unlessRefused } from '../requests/requests.js'
+
+/** A group's lag in one queue (`remoting/protocol/admin/OffsetWrapper.java`). */
+export interface QueueLag {
+  readonly queue: MessageQueue
+  /** The end of the queue: the offset of the next message to be stored. */
+  readonly brokerOffset: Long
+  /** The committed offset. All messages before it are consumed. */
+  readonly consumerOffset: Long
+  /** The offset of the next message to be delivered. */
+  readonly pullOffset: Long
+  /** Messages that are stored and not consumed. */
+  readonly lag: Long
+  /** The part of `lag` that members have fetched. */
+  readonly inflight: Long
+  /** The store time of the last consumed message, in milliseconds since the epoch; 0 if unknown. */
+  readonly lastTimestamp: number
+  /** Age of the oldest waiting message, in milliseconds. Absent when nothing waits, or the broker does not report it. */
+  readonly oldestAgeMs?: number
+  /**
+   * Messages that retention deleted before the group consumed them. They are not part of `lag`, and are counted until the
+   * group's offset moves past them. Absent when there are none.
+   */
+  readonly expired?: Long
+  /** Set when the broker does not report `pullOffset` and `inflight` (4.x). */
+  readonly inflightUnknown?: true
+  /** Set for a lite group. The row then has the sums over its lite topics on one broker, and its offsets are no positions in the queue. */
+  readonly lite?: true
+}
+
+/** A group's lag (`remoting/protocol/admin/ConsumeStats.java`). */
+export interface GroupLag {
+  /** Sorted, including the queues of its retry topic. */
+  readonly queues: readonly QueueLag[]
+  /** Messages that are not consumed, in all queues. */
+  readonly lag: Long
+  /** The part of `lag` that members have fetched. */
+  readonly inflight: Long
+  /** Messages delivered per second, over the last minute. */
+  readonly consumeTps: number
+  /** Set when the connected members broadcast. Each keeps its own offsets, so these figures do not show their progress. */
+  readonly broadcasting?: true
+  /**
+   * Set when the connected members consume by POP. They acknowledge in any order, so `oldestAgeMs` is then the age of the oldest
+   * message that was not delivered yet, and 0 if the whole lag is in flight.
+   */
+  readonly pop?: true
+  /** The group's limits, if it has any. With several brokers, those of one that has reached a limit. */
+  readonly limits?: GroupLimitState
+}
+
+/** The store times of a queue's messages (`remoting/protocol/body/QueueTimeSpan.java`), in milliseconds since the epoch. */
+export interface QueueTimeSpan {
+  readonly queue: MessageQueue
+  readonly minTimeStamp: number
+  readonly maxTimeStamp: number
+  /** When the last consumed message was stored. */
+  readonly consumeTimeStamp: number
+  /** How long the next message has waited, in milliseconds. */
+  readonly delayTime: number
+}
+
+/** The lag of a group at these masters, in one topic or in all. */
+export async function readLag(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  group: string,
+  options: AdminCallOptions & { readonly topic?: string }
+): Promise<GroupLag> {
+  const parts = await Promise.all(
+    brokers.map(async broker => {
+      const { address } = broker
+      const [stats, members] = await Promise.all([
+        readStats(requests, address, group, options.topic, options),
+        unlessRefused(readMembers(requests, [broker], group, options))
+      ])
+      if (members?.messageModel === 'BROADCASTING') return { ...stats, broadcasting: true as const }
+      // Brokers list only topics with a committed offset, which hides a group that is stuck at its first message.
+      const uncommitted = (options.topic === undefined ? (members?.subscriptions ?? []) : []).filter(
+        ({ topic }) => !stats.queues.some(({ queue }) => queue.topic === topic)
+      )
+      const more = await Promise.all(
+        uncommitted.map(({ topic }) => unlessRefused(readStats(requests, address, group, topic, options)))
+      )
+      const reported: GroupLag = {
+        ...sumOf([stats, ...more.filter(each => each !== undefined)]),
+        ...(members?.consumeType === 'CONSUME_POP' && { pop: true })
+      }
+      return inspectBacklog(requests, address, group, reported, options)
+    })
+  )
+  return sumOf(parts)
+}
+
+/** The topics for which one broker has offsets of a group. */
+export function readConsumedTopics(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  options: AdminCallOptions
+): Promise<string[]> {
+  const request = requests.invoke(address, RequestCode.QUERY_TOPICS_BY_CONSUMER, { fields: { group } }, options)
+  return orIfUnsupported(
+    request.then(({ body }) => ResponseBody.parse('the topic list', body).texts('topicList')),
+    async () => (await readStats(requests, address, group, undefined, options)).queues.map(({ queue }) => queue.topic)
+  )
+}
+
+/** The time spans of a topic's queues at one broker. */
+export async function readTimeSpans(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  topic: string,
+  options: AdminCallOptions
+): Promise<QueueTimeSpan[]> {
+  const { body } = await requests.invoke(
+    address,
+    RequestCode.QUERY_CONSUME_TIME_SPAN,
+    { fields: { group, topic } },
+    options
+  )
+  return ResponseBody.parse('the time spans', body)
+    .objects('consumeTimeSpanSet')
+    .map(span => {
+      const times = span.numbers(['minTimeStamp', 'maxTimeStamp', 'consumeTimeStamp', 'delayTime'])
+      const { minTimeStamp, delayTime } = times
+      // If the group's offset points at no message, Apache's brokers count from 1970. The oldest message is the next one then.
+      const waited = delayTime > minTimeStamp ? delayTime - minTimeStamp : delayTime
+      return { queue: span.queue('messageQueue'), ...times, delayTime: minTimeStamp > 0 ? Math.max(0, waited) : 0 }
+    })
+}
+
+/** Reads `ConsumeStats.java`. */
+export function parseLag(responses: readonly ResponseBody[]): GroupLag {
+  return sumOf(
+    responses.map(response => {
+      const limits = limitStateOf(response.members['limits'])
+      return {
+        queues: response.queues('offsetTable').map(([queue, value]) => parseQueueLag(queue, value)),
+        consumeTps: response.number('consumeTps'),
+        ...(limits && { limits })
+      }
+    })
+  )
+}
+
+/** Adds what the consume stats of a broker lack: how old the backlog is, and how much of it has expired. */
+export async function inspectBacklog(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  stats: GroupLag,
+  options: AdminCallOptions
+): Promise<GroupLag> {
+  const lite = await readLiteLag(requests, address, group, stats.queues, options)
+  if (lite !== undefined) return sumOf([{ ...stats, queues: [lite] }])
+  const topics = new Set(stats.queues.filter(({ lag }) => lag.gt(0) && !stats.pop).map(({ queue }) => queue.topic))
+  const spans = await Promise.all(
+    [...topics].map(topic => unlessRefused(readTimeSpans(requests, address, group, topic, options)))
+  )
+  const ages = new Map(
+    spans
+      .flatMap(each => each ?? [])
+      .filter(span => span.minTimeStamp > 0)
+      .map(span => [span.queue.key, span.delayTime])
+  )
+  const queues = await Promise.all(
+    stats.queues.map(async reported => {
+      const queue = (await unlessRefused(withoutExpired(requests, address, group, reported, options))) ?? reported
+      if (queue.lag.isZero()) return queue
+      // Apache's time spans leave out queues that are being drained.
+      const oldestAgeMs = ages.get(queue.queue.key) ?? (await unlessRefused(readAge(requests, queue, stats, options)))
+      return oldestAgeMs === undefined ? queue : { ...queue, oldestAgeMs }
+    })
+  )
+  return sumOf([{ ...stats, queues }])
+}
+
+async function withoutExpired(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  reported: QueueLag,
+  options: AdminCallOptions
+): Promise<QueueLag> {
+  const { queue, lag, lastTimestamp, consumerOffset, brokerOffset, pullOffset } = reported
+  // While the last consumed message is stored, so are all later ones.
+  if (lag.isZero() || lastTimestamp > 0) return reported
+  const { brokerApi } = requests.instance
+  const limits = requests.limits(options)
+  const min = await brokerApi.minOffset(address, queue, limits)
+  if (min.lte(consumerOffset)) return reported
+  // A group without an offset has missed nothing.
+  const hasOffset =
+    consumerOffset.gt(0) || (await brokerApi.queryConsumerOffset(address, group, queue, limits)) !== undefined
+  return {
+    ...reported,
+    lag: distance(min, brokerOffset),
+    inflight: distance(min, pullOffset),
+    ...(hasOffset && { expired: min.sub(consumerOffset) })
+  }
+}
+
+async function readAge(
+  requests: AdminRequests,
+  queueLag: QueueLag,
+  stats: GroupLag,
+  options: AdminCallOptions
+): Promise<number | undefined> {
+  const offset = oldestWaitingOffset(queueLag, stats)
+  if (offset === undefined) return 0
+  const oldest = await readMessage(requests, queueLag.queue, offset, options)
+  return oldest && Math.max(0, Date.now() - oldest.storeTimestamp)
+}
+
+async function readStats(
+  requests: AdminRequests,
+  address: string,
+  consumerGroup: string,
+  topic: string | undefined,
+  options: AdminCallOptions
+): Promise<GroupLag> {
+  const { body } = await requests.invoke(
+    address,
+    RequestCode.GET_CONSUME_STATS,
+    { fields: { consumerGroup, topic } },
+    options
+  )
+  return parseLag([ResponseBody.parse('the consume stats', body)])
+}
+
+function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {
+  const queues = parts.flatMap(part => part.queues).sort((a, b) => compareMessageQueues(a.queue, b.queue))
+  const limited = parts.flatMap(part => part.limits ?? [])
+  const limits = limited.find(({ reached }) => reached !== undefined) ?? limited[0]
+  return {
+    queues,
+    lag: queues.reduce((sum, { lag }) => sum.add(lag), Long.ZERO),
+    inflight: queues.reduce((sum, { inflight }) => sum.add(inflight), Long.ZERO),
+    consumeTps: parts.reduce((sum, { consumeTps }) => sum + consumeTps, 0),
+    ...(parts.some(({ broadcasting }) => broadcasting) && { broadcasting: true }),
+    ...(parts.some(({ pop }) => pop) && { pop: true }),
+    ...(limits && { limits })
+  }
+}
+
+function parseQueueLag(queue: MessageQueue, value: unknown): QueueLag {
+  const stats = new ResponseBody('the consume stats', value)
+  const brokerOffset = stats.long('brokerOffset')
+  // Apache's brokers report -1 for a queue of a static topic that the group has not read.
+  const consumerOffset = Long.fromNumber(Math.max(0, stats.number('consumerOffset')))
+  const inflight = distance(consumerOffset, stats.long('pullOffset'))
+  return {
+    queue,
+    brokerOffset,
+    consumerOffset,
+    pullOffset: consumerOffset.add(inflight),
+    lag: distance(consumerOffset, brokerOffset),
+    inflight,
+    lastTimestamp: stats.number('lastTimestamp'),
+    ...(stats.members['pullOffset'] === undefined && { inflightUnknown: true })
+  }
+}
+
+/** Never negative: an offset beyond the end of one queue must not cancel the lag of another. */
+function distance(from: Long, to: Long): Long {
+  return to.gt(from) ? to.sub(from) : Long.ZERO
+}

@@ -1,0 +1,204 @@
+import { randomUUID } from 'node:crypto'
+import { checkedSignal } from '../../abort-listeners.js'
+import { abortable } from '../../client/abortable.js'
+import { findMessage } from '../../client/stored-messages.js'
+import { checkSendTopic } from '../../client/validators.js'
+import {
+  AbortedError,
+  BrokerError,
+  InvalidArgumentError,
+  NotSupportedError,
+  RouteError,
+  TimeoutError
+} from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { createUniqueId } from '../../message/message-id.js'
+import type { Message } from '../../message/message.js'
+import { jobFieldsOf, messageFromStored } from '../../message/message.js'
+import { MessageConst, encodeProperty, userProperties } from '../../message/properties.js'
+import { COMPRESSION_FLAGS } from '../../message/sys-flag.js'
+import { DEAD_LETTER_PREFIX, RETRY_PREFIX, deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
+import type { ClientAdmin } from '../groups/clients.js'
+import { readMembers } from '../groups/group-members.js'
+import { readLiteGroupInfo } from '../groups/lite-groups.js'
+import { ORIGINAL_MSG_ID, REPLAY_OF, letterName, originOf } from './message-content.js'
+import { queueOf } from '../requests/read-queue.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
+import { unlessRefused } from '../requests/requests.js'
+
+/** The brokers' default. */
+const MAX_RECONSUME_TIMES = 16
+/** The shortest delay, and a retry limit that the dead letter cannot have reached. */
+const SEND_BACK = { delayLevel: 1, maxReconsumeTimes: 2 ** 31 - 1 }
+
+/** @throws InvalidArgumentError if the message does not name its original topic */
+function requireOrigin(message: MessageExt): string {
+  const topic = originOf(message)
+  if (topic !== undefined) return topic
+  throw new InvalidArgumentError(`message ${message.msgId} does not name its original topic: use resend() with a topic`)
+}
+
+interface SentIds {
+  readonly msgId: string
+  readonly offsetMsgId: string
+}
+
+/**
+ * Sends a new message.
+ *
+ * @param extra flags and encoded properties that applications cannot set, and the broker to try first
+ */
+export async function sendMessage(
+  requests: AdminRequests,
+  message: Message,
+  { signal }: AdminCallOptions,
+  extra: { sysFlag: number; properties: string; brokerName?: string | undefined } = { sysFlag: 0, properties: '' }
+): Promise<SentIds> {
+  const { topic, flag, body } = message
+  const msgId = createUniqueId(Date.now())
+  const properties = message.encodeProperties(msgId) + extra.properties
+  const fields = { sysFlag: extra.sysFlag, flag, bornTimestampMs: Date.now(), properties, body }
+  if (checkedSignal(signal)?.aborted === true) throw new AbortedError('sending the message', signal!)
+  // Brokers do not recognize a duplicate in a retry topic by its message id, which all retries of a message share.
+  const copyId = topic.startsWith(RETRY_PREFIX) ? randomUUID() : undefined
+  const sent = requests.instance.innerProducer.send(
+    topic,
+    { ...fields, copyId, maxReconsumeTimes: MAX_RECONSUME_TIMES },
+    { brokerName: extra.brokerName, checksPriority: jobFieldsOf(message)?.includes('priority') === true }
+  )
+  return { msgId, offsetMsgId: await abortable('sending the message', sent, signal) }
+}
+
+/** Sends the body, tags, keys and user properties of a message as a new one. It keeps the first `msgId` in a property. */
+export function sendCopy(
+  requests: AdminRequests,
+  message: MessageExt,
+  topic: string,
+  systemProperties: string,
+  options: AdminCallOptions
+): Promise<SentIds> {
+  const { body, tags, keys, flag, orderingKey, liteTopic, priority, msgId } = message
+  const { [REPLAY_OF]: _earlier, ...own } = userProperties(message.properties)
+  const { storedTopic } = message
+  const replayOf = storedTopic.startsWith(DEAD_LETTER_PREFIX) && { [REPLAY_OF]: letterName(storedTopic, msgId) }
+  const properties = { [ORIGINAL_MSG_ID]: msgId, ...own, ...replayOf }
+  const copy = messageFromStored({ topic, body, tags, keys, flag, orderingKey, liteTopic, priority, properties })
+  // Keeps the compression type, and the flag of a body that could not be decompressed.
+  const sysFlag = message.sysFlag & COMPRESSION_FLAGS
+  // The broker takes the schedule of an ordinary user's copy from the stored message, so it has to be the one that has
+  // that.
+  const brokerName = message.schedule && message.brokerName
+  return sendMessage(requests, copy, options, { sysFlag, properties: systemProperties, brokerName })
+}
+
+/** Sends a copy of a dead letter to its original topic. */
+export async function republish(
+  requests: AdminRequests,
+  letter: MessageExt,
+  options: AdminCallOptions
+): Promise<SentIds> {
+  const origin = requireOrigin(letter)
+  checkSendTopic(origin)
+  return sendCopy(requests, letter, origin, '', options)
+}
+
+async function checkNotLite(
+  requests: AdminRequests,
+  brokers: readonly BrokerAt[],
+  group: string,
+  options: AdminCallOptions
+): Promise<void> {
+  // Brokers refuse this for other groups. Naming any lite topic saves them a scan of all lite topics.
+  const infos = await Promise.all(
+    brokers.map(({ address }) =>
+      unlessRefused(readLiteGroupInfo(requests, address, { group, liteTopic: '-' }, options))
+    )
+  )
+  const parent = infos.find(info => info !== undefined)?.text('parentTopic')
+  if (parent === undefined) return
+  throw new InvalidArgumentError(
+    `lite group ${group} reads no retry topic, so a replay cannot reach only this group: replay to all groups of topic ${parent}`
+  )
+}
+
+/**
+ * Redelivers dead letters to one group. A copy in its retry topic starts with fresh attempts. But while the group holds queue locks,
+ * brokers divert such a copy to the dead letters (`broker/processor/SendMessageProcessor.java#handleRetryAndDLQ`), so an orderly
+ * group gets a send-back of the stored dead letter instead.
+ */
+export class GroupRedelivery {
+  readonly #requests: AdminRequests
+  readonly #group: string
+  #holdsLocks: boolean
+
+  private constructor(requests: AdminRequests, group: string, holdsLocks: boolean) {
+    this.#requests = requests
+    this.#group = group
+    this.#holdsLocks = holdsLocks
+  }
+
+  /** @throws InvalidArgumentError when the connected members would never get the dead letters */
+  static async open(
+    requests: AdminRequests,
+    clients: ClientAdmin,
+    group: string,
+    options: AdminCallOptions
+  ): Promise<GroupRedelivery> {
+    try {
+      const brokers = await requests.brokersOfGroup(group, options)
+      await checkNotLite(requests, brokers, group, options)
+      const members = await readMembers(requests, brokers, group, options)
+      if (members === undefined) return new GroupRedelivery(requests, group, false)
+      if (!members.subscriptions.some(({ topic }) => topic === retryTopicOf(group))) {
+        throw new InvalidArgumentError(
+          `the members of group ${group} do not read its retry topic: replay to the original topics, without onlyGroup`
+        )
+      }
+      const { properties } = await clients.consumer(group, members.connections[0]!.clientId, options)
+      return new GroupRedelivery(requests, group, properties['PROP_CONSUMEORDERLY'] === 'true')
+    } catch (error) {
+      // The kind of group is unknown, and a send-back reaches both kinds.
+      if (error instanceof BrokerError || error instanceof NotSupportedError || error instanceof TimeoutError)
+        return new GroupRedelivery(requests, group, true)
+      throw error
+    }
+  }
+
+  /**
+   * Redelivers one dead letter. `diverted` is its copy if that became a dead letter after all, because an orderly member has just joined
+   * or was killed. The caller has to send that one; no later dead letter is diverted.
+   */
+  async send(letter: MessageExt, options: AdminCallOptions): Promise<{ msgId: string; diverted?: MessageExt }> {
+    const requests = this.#requests
+    const origin = requireOrigin(letter)
+    if (this.#holdsLocks) {
+      const address = await requests.masterAddress(queueOf(letter), options)
+      await requests.instance.brokerApi.consumerSendMessageBack(
+        address,
+        this.#group,
+        letter,
+        SEND_BACK,
+        requests.limits(options)
+      )
+      return { msgId: letter.msgId }
+    }
+    const retryTopic = retryTopicOf(this.#group)
+    const { msgId, offsetMsgId } = await sendCopy(
+      requests,
+      letter,
+      retryTopic,
+      encodeProperty(MessageConst.RETRY_TOPIC, origin),
+      options
+    )
+    const stored = await findMessage(requests.instance, retryTopic, offsetMsgId, options.signal).catch(
+      (error: unknown) => {
+        // The retry topic is new, or the lookup is not permitted. The copy is stored either way, and must not be sent again.
+        if (error instanceof RouteError || error instanceof BrokerError) return undefined
+        throw error
+      }
+    )
+    if (stored?.topic !== deadLetterTopicOf(this.#group)) return { msgId }
+    this.#holdsLocks = true
+    return { msgId, diverted: stored }
+  }
+}

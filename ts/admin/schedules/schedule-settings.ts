@@ -1,0 +1,159 @@
+import { checkMessageContent, checkSendTopic } from '../../client/validators.js'
+import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
+import type { MessageInit } from '../../message/message.js'
+import { Message } from '../../message/message.js'
+import { MessageConst, userProperties } from '../../message/properties.js'
+import { suggestion } from '../../options.js'
+
+import type { ResponseBody } from '../requests/response-body.js'
+
+/** What a schedule sends. Body and properties together have at most 16 KiB. */
+export interface ScheduleMessage extends Pick<MessageInit, 'topic' | 'body' | 'tags' | 'keys' | 'properties'> {
+  /** The priority from 0, for priority topics. */
+  readonly priority?: number | undefined
+}
+
+/** When a schedule is due, by the broker's clock. */
+export type ScheduleTiming =
+  | {
+      /** Five fields from the minute to the day of the week, six with the second first, or a name such as `@daily`. */
+      readonly cron: string
+      /** An IANA name, such as `Europe/Berlin`. @default 'UTC' */
+      readonly timeZone?: string | undefined
+      readonly everyMs?: undefined
+    }
+  | {
+      /** An interval of at least 1,000 ms. Its multiples since the epoch are due, so an hourly one fires on the hour. */
+      readonly everyMs: number
+      readonly cron?: undefined
+      readonly timeZone?: undefined
+    }
+
+/** What is sent when several times are due at once, as after downtime: a message for the latest, or for each of the last 1,000. */
+export type CatchUp = 'latest' | 'all'
+
+/** The definition of a schedule. */
+export type ScheduleSettings = ScheduleTiming & {
+  readonly message: ScheduleMessage
+  /** @default 'latest' */
+  readonly catchUp?: CatchUp | undefined
+  /**
+   * A consumer group. While it has not finished the last message, due times are skipped, so runs do not pile up. The next
+   * message counts them as `missed`. It cannot be combined with `catchUp: 'all'`. @default none
+   */
+  readonly waitFor?: string | undefined
+}
+
+/** The state of a schedule. Times are milliseconds since the epoch. */
+export interface ScheduleInfo {
+  readonly name: string
+  /** The broker that fires it. */
+  readonly brokerName: string
+  readonly topic: string
+  /** Undefined for an interval, as is `timeZone`. */
+  readonly cron: string | undefined
+  readonly timeZone: string | undefined
+  /** Undefined for a cron expression. */
+  readonly everyMs: number | undefined
+  readonly catchUp: CatchUp
+  /** Absent unless it waits for a group. */
+  readonly waitFor?: string
+  readonly paused: boolean
+  /** In the past while it cannot fire. Undefined if it is paused, or has no more times. */
+  readonly nextDueAt: number | undefined
+  /** The due time of its last message; undefined before the first. */
+  readonly lastDueAt: number | undefined
+  /** The sum of `missed` over its messages. */
+  readonly missed: number
+  /** Why it cannot fire, and what to do; undefined if it can. */
+  readonly problem: string | undefined
+  /** Set for a cron expression that an earlier release has accepted, but that probably has another meaning than intended. */
+  readonly ambiguity?: string
+}
+
+/** A schedule with its message. */
+export interface Schedule extends ScheduleInfo {
+  readonly message: ScheduleMessage & { readonly body: Buffer; readonly properties: Readonly<Record<string, string>> }
+}
+
+function checkFields(what: string, given: object, names: readonly string[]): void {
+  if (typeof given !== 'object' || given === null)
+    throw new InvalidArgumentError(`${what} must be an object, not ${quoted(given)}`)
+  const [unknown] = Object.entries(given).find(([name, value]) => value !== undefined && !names.includes(name)) ?? []
+  if (unknown === undefined) return
+  throw new InvalidArgumentError(
+    `${what} cannot have the field ${excerpt(unknown)}, only ${names.join(', ')}${suggestion(unknown, names)}`
+  )
+}
+
+function timingOf({ cron, timeZone, everyMs }: ScheduleTiming): ScheduleTiming {
+  if (everyMs === undefined && typeof cron === 'string' && ['string', 'undefined'].includes(typeof timeZone))
+    return { cron, timeZone: timeZone ?? 'UTC' }
+  if (everyMs !== undefined && Number.isSafeInteger(everyMs) && (cron ?? timeZone) === undefined) return { everyMs }
+  throw new InvalidArgumentError(
+    'a schedule needs either the string cron, with an optional timeZone, or everyMs in whole milliseconds'
+  )
+}
+
+/** The body of a request that sets a schedule. The broker checks expression, zone and limits. @throws InvalidArgumentError */
+export function encodeSettings(settings: ScheduleSettings): object {
+  checkFields('a schedule', settings, ['cron', 'timeZone', 'everyMs', 'catchUp', 'waitFor', 'message'])
+  checkFields("a schedule's message", settings.message, ['topic', 'body', 'tags', 'keys', 'properties', 'priority'])
+  const { catchUp = 'latest', waitFor } = settings
+  if (waitFor !== undefined && (typeof waitFor !== 'string' || waitFor === ''))
+    throw new InvalidArgumentError(`waitFor must be the name of a consumer group, not ${quoted(waitFor)}`)
+  if (catchUp !== 'latest' && catchUp !== 'all')
+    throw new InvalidArgumentError(`catchUp must be 'latest' or 'all', not ${quoted(catchUp)}`)
+  const { priority, ...init } = settings.message
+  const message = new Message(init)
+  if (priority !== undefined) message.priority = priority
+  checkSendTopic(message.topic)
+  checkMessageContent(message, Infinity)
+  const properties = Object.fromEntries([...message.properties].filter(([name]) => name !== MessageConst.WAIT))
+  return {
+    timing: timingOf(settings),
+    catchUp,
+    waitFor,
+    message: { body: message.body.toString('base64'), properties }
+  }
+}
+
+function optionalNumber(body: ResponseBody, name: string): number | undefined {
+  return body.text(name) === '' ? undefined : body.number(name)
+}
+
+/** @param brokerName the broker that responded */
+export function decodeInfo(body: ResponseBody, brokerName: string): ScheduleInfo {
+  const timing = body.object('timing')
+  const cron = timing.text('cron') || undefined
+  return {
+    name: body.text('name'),
+    brokerName: body.text('firesOn') || brokerName,
+    topic: body.text('topic'),
+    cron,
+    timeZone: cron && (timing.text('timeZone') || 'UTC'),
+    everyMs: optionalNumber(timing, 'everyMs'),
+    catchUp: body.text('catchUp') as CatchUp,
+    ...(body.text('waitFor') !== '' && { waitFor: body.text('waitFor') }),
+    ...(body.text('ambiguity') !== '' && { ambiguity: body.text('ambiguity') }),
+    paused: body.flag('paused'),
+    nextDueAt: optionalNumber(body, 'nextDueMs'),
+    lastDueAt: optionalNumber(body, 'lastDueMs'),
+    missed: body.number('missed'),
+    problem: body.text('problem') || undefined
+  }
+}
+
+export function decodeMessage(body: ResponseBody): Schedule['message'] {
+  const message = body.object('message')
+  const properties = message.textEntries('properties')
+  const priority = properties[MessageConst.PRIORITY]
+  return {
+    topic: body.text('topic'),
+    body: Buffer.from(message.text('body'), 'base64'),
+    tags: properties[MessageConst.TAGS],
+    keys: properties[MessageConst.KEYS],
+    priority: priority === undefined ? undefined : Number(priority),
+    properties: userProperties(Object.entries(properties))
+  }
+}

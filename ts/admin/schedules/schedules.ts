@@ -1,0 +1,210 @@
+import { InvalidArgumentError, NotSupportedError, RouteError, excerpt, quoted } from '../../errors.js'
+import { compareText } from '../../message/message-queue.js'
+import { RequestCode } from '../../remoting/request-code.js'
+import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts } from '../requests/requests.js'
+import { orIfUnsupported } from '../requests/requests.js'
+import { ResponseBody } from '../requests/response-body.js'
+import type { Schedule, ScheduleInfo, ScheduleSettings } from './schedule-settings.js'
+import { decodeInfo, decodeMessage, encodeSettings } from './schedule-settings.js'
+
+/** Options of a call about schedules. */
+export interface ScheduleCallOptions extends AdminCallOptions {
+  /** Each cluster has its own schedules. @default the only cluster */
+  readonly cluster?: string | undefined
+}
+
+/** What one broker knows of a schedule. Every broker has an entry, which names the one that fires it. */
+interface Entry {
+  readonly broker: BrokerAt
+  readonly info: ScheduleInfo
+  readonly body: ResponseBody
+}
+
+/** The masters that support schedules, and their entries, both sorted by broker name. */
+interface Survey {
+  readonly brokers: readonly BrokerAt[]
+  readonly entries: readonly Entry[]
+}
+
+/**
+ * Recurring messages, which the broker sends once for each due time; `admin.schedules`.
+ *
+ * ```ts
+ * const message = { topic: 'Jobs', tags: 'report', body: '{}' }
+ * await admin.schedules.set('daily-report', { cron: '0 6 * * *', timeZone: 'Europe/Berlin', message })
+ * ```
+ *
+ * Every call rejects with NotSupportedError on Apache's brokers, and with RouteError while a broker of the cluster has no master.
+ */
+export class ScheduleAdmin {
+  readonly #requests: AdminRequests
+
+  constructor(requests: AdminRequests) {
+    this.#requests = requests
+  }
+
+  /**
+   * Creates or changes a schedule. Any number of processes may call it at each start: while the timing is the same, no due time
+   * shifts, repeats or is skipped. A new timing counts from now. A paused schedule stays paused. A missing topic is created if a
+   * send would create it.
+   *
+   * @param name 1 to 127 letters, digits, `-`, `_`, `.` or `:`
+   * @throws InvalidArgumentError for an unknown field or an invalid message
+   * @throws BrokerError for an invalid name, expression or time zone, a missing topic, or above a limit
+   * @throws NotSupportedError if the topic exists, but not on the broker that fires it, or that broker lacks `waitFor`
+   * @throws RouteError while the broker that fires it is down
+   */
+  async set(name: string, settings: ScheduleSettings, options: ScheduleCallOptions = {}): Promise<Schedule> {
+    const definition = encodeSettings(settings)
+    const { topic } = settings.message
+    const put = async (broker: BrokerAt, firesOn: string, keepBroker = false): Promise<void> => {
+      const request = { fields: { name, topic, keepBroker }, body: { ...definition, firesOn } }
+      await this.#requests.invokeMaster(broker, RequestCode.SET_SCHEDULE, request, options)
+    }
+    const { brokers, entries } = await this.#find(name, options)
+    const route = await this.#requests.instance.nameServerApi.getTopicRoute(topic, this.#requests.limits(options))
+    // Every broker knows a static topic, also those without a queue of it.
+    const hosts = route?.logicalQueues?.flatMap(each => [...new Set(each.brokers.values())]) ?? []
+    const having = hosts.length > 0 ? hosts : route?.brokerDatas.map(({ brokerName }) => brokerName)
+    let firesOn = (entries.find(isFiring) ?? entries[0])?.info.brokerName
+    if (firesOn === undefined) {
+      // The first broker keeps the first proposal, so callers that race agree.
+      await put(brokers[0]!, this.#propose(topic, having, brokers), true)
+      firesOn = (await this.#read(name, brokers[0]!, options)).info.brokerName
+    }
+    const owner = brokers.find(({ brokerName }) => brokerName === firesOn)
+    if (owner === undefined) throw new RouteError(`schedule ${name} cannot be set: ${brokerIsDown(firesOn)}`)
+    // The broker would create the topic, and the added queues would move its ordering keys.
+    if (having !== undefined && !having.includes(firesOn)) {
+      throw new NotSupportedError(
+        `schedule ${name} fires on broker ${firesOn}, but topic ${topic} is only on ${having.join(', ')}; delete the schedule and set it again`
+      )
+    }
+    await put(owner, firesOn)
+    for (const other of brokers) if (other !== owner) await put(other, firesOn)
+    const { info, body } = await this.#read(name, owner, options)
+    if (settings.waitFor !== undefined && info.waitFor === undefined) {
+      throw new NotSupportedError(
+        `broker ${firesOn} is an earlier release, and has set schedule ${name} without waitFor; upgrade it, and set the schedule again`
+      )
+    }
+    return { ...info, message: decodeMessage(body) }
+  }
+
+  /** A schedule with its message; undefined if there is none of this name. */
+  async get(name: string, options: ScheduleCallOptions = {}): Promise<Schedule | undefined> {
+    const entry = decisive(await this.#find(name, options))
+    return entry && { ...entry.info, message: decodeMessage(entry.body) }
+  }
+
+  /** All schedules, sorted by name. */
+  async list(options: ScheduleCallOptions = {}): Promise<ScheduleInfo[]> {
+    const { brokers, entries } = await this.#survey(RequestCode.LIST_SCHEDULES, {}, options)
+    const byName = new Map<string, Entry[]>()
+    for (const entry of entries) byName.set(entry.info.name, [...(byName.get(entry.info.name) ?? []), entry])
+    const infos = [...byName.values()].flatMap(each => decisive({ brokers, entries: each })?.info ?? [])
+    return infos.sort((a, b) => compareText(a.name, b.name))
+  }
+
+  /** Stops a schedule until {@link resume}. @throws RouteError if it does not exist, or the broker that fires it is down */
+  pause(name: string, options: ScheduleCallOptions = {}): Promise<void> {
+    return this.#setPaused(name, true, options)
+  }
+
+  /** Continues with the next due time. The times during the pause do not count as missed. @throws as {@link pause} */
+  resume(name: string, options: ScheduleCallOptions = {}): Promise<void> {
+    return this.#setPaused(name, false, options)
+  }
+
+  /**
+   * Deletes a schedule. The messages that it has sent stay.
+   *
+   * @param options `force` forgets a schedule whose broker is gone for good; it would fire again if that broker returned
+   * @returns whether it existed
+   * @throws RouteError while the broker that fires it is down
+   */
+  async delete(
+    name: string,
+    options: ScheduleCallOptions & { readonly force?: boolean | undefined } = {}
+  ): Promise<boolean> {
+    const survey = await this.#find(name, options)
+    const entry = decisive(survey)
+    if (entry !== undefined && !isFiring(entry) && options.force !== true)
+      throw new RouteError(`schedule ${name} cannot be deleted: ${entry.info.problem}`)
+    // Also where it is absent: an earlier deletion may not be confirmed yet.
+    const request = { fields: { name, topic: entry?.info.topic } }
+    for (const broker of survey.brokers)
+      await this.#requests.invokeMaster(broker, RequestCode.DELETE_SCHEDULE, request, options)
+    return entry !== undefined
+  }
+
+  async #setPaused(name: string, paused: boolean, options: ScheduleCallOptions): Promise<void> {
+    const survey = await this.#find(name, options)
+    const entry = decisive(survey)
+    if (entry === undefined) throw new RouteError(`schedule ${excerpt(name)} does not exist`, { reason: 'notFound' })
+    if (!isFiring(entry)) throw new RouteError(`schedule ${name} cannot be changed: ${entry.info.problem}`)
+    for (const { broker } of survey.entries)
+      await this.#requests.invokeMaster(broker, RequestCode.PAUSE_SCHEDULE, { fields: { name, paused } }, options)
+  }
+
+  /** The broker for a new schedule: the first that has its topic. */
+  #propose(topic: string, having: readonly string[] | undefined, brokers: readonly BrokerAt[]): string {
+    const found = brokers.find(({ brokerName }) => having?.includes(brokerName) ?? true)
+    if (found !== undefined) return found.brokerName
+    throw new NotSupportedError(
+      `topic ${topic} is only on ${having?.join(', ')}; create it on a broker of this cluster that supports schedules, such as ${brokers[0]!.brokerName}`
+    )
+  }
+
+  async #find(name: string, options: ScheduleCallOptions): Promise<Survey> {
+    if (typeof name !== 'string' || name === '')
+      throw new InvalidArgumentError(`the name of a schedule must be a non-empty string, not ${quoted(name)}`)
+    return this.#survey(RequestCode.GET_SCHEDULE, { fields: { name } }, options)
+  }
+
+  async #read(name: string, broker: BrokerAt, options: AdminCallOptions): Promise<Entry> {
+    const [entry] = await this.#query(broker, RequestCode.GET_SCHEDULE, { fields: { name } }, options)
+    if (entry !== undefined) return entry
+    throw new RouteError(`schedule ${name} was deleted on broker ${broker.brokerName} while it was set; set it again`)
+  }
+
+  async #survey(code: number, request: RequestParts, { cluster, signal }: ScheduleCallOptions): Promise<Survey> {
+    const masters = await this.#requests.chosen({ cluster, signal })
+    masters.sort((a, b) => compareText(a.brokerName, b.brokerName))
+    const found = await Promise.all(
+      masters.map(broker =>
+        orIfUnsupported<Entry[] | undefined>(this.#query(broker, code, request, { signal }), async () => undefined)
+      )
+    )
+    const brokers = masters.filter((_broker, at) => found[at] !== undefined)
+    if (brokers.length > 0) return { brokers, entries: found.flatMap(entries => entries ?? []) }
+    throw new NotSupportedError(
+      `broker ${masters[0]?.brokerName} is Apache's or an earlier release, and has no schedules; send delayed messages instead`
+    )
+  }
+
+  async #query(broker: BrokerAt, code: number, request: RequestParts, options: AdminCallOptions): Promise<Entry[]> {
+    const response = await this.#requests.invokeMaster(broker, code, request, options)
+    const bodies = ResponseBody.parse('the schedules', response.body).objects('schedules')
+    return bodies.map(body => ({ broker, body, info: decodeInfo(body, broker.brokerName) }))
+  }
+}
+
+function isFiring({ broker, info }: Entry): boolean {
+  return info.brokerName === broker.brokerName
+}
+
+function brokerIsDown(brokerName: string): string {
+  return `broker ${brokerName}, which fires it, is down; start it, or delete the schedule with force if the broker is gone for good`
+}
+
+/** The entry that describes one schedule. Those that name a broker which does not have it are left from a failed call. */
+function decisive({ brokers, entries }: Survey): Entry | undefined {
+  const withProblem = (entry: Entry, problem: string): Entry => ({ ...entry, info: { ...entry.info, problem } })
+  const [firing, second] = entries.filter(isFiring)
+  if (firing !== undefined) {
+    return second ? withProblem(firing, `it also fires on broker ${second.broker.brokerName}; set it again`) : firing
+  }
+  const orphan = entries.find(({ info }) => !brokers.some(({ brokerName }) => brokerName === info.brokerName))
+  return orphan && withProblem(orphan, brokerIsDown(orphan.info.brokerName))
+}
