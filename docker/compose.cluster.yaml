@@ -1,4 +1,4 @@
-# Three nodes, of which any one may fail (docs/cluster.md):
+# Three nodes, of which any one may fail (docs/operate/cluster.md):
 #
 #   docker compose -f docker/compose.cluster.yaml up --build --wait
 #
@@ -6,10 +6,10 @@
 #
 #   docker compose -f docker/compose.cluster.yaml up --build --wait mq1
 #
-# With REPLICA_GROUPS=3 in the environment or in docker/.env, every node is a master (docs/replica-groups.md). Set it for each command.
-# Choose that for Apache's remoting clients, whose sends otherwise fail for up to 30 s after a crash of the master (docs/cluster.md).
+# With REPLICA_GROUPS=3 in the environment or in docker/.env, every node is a master (docs/operate/replica-groups.md). Set it for each command.
+# Choose that for Apache's remoting clients, whose sends otherwise fail for up to 30 s after a crash of the master (docs/operate/cluster.md).
 #
-# Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'. gRPC clients use port 8081 (docs/grpc.md).
+# Clients join this network and use namesrvAddr 'mq1:9876;mq2:9876;mq3:9876'. gRPC clients use port 8081 (docs/develop/grpc.md).
 
 # Compose would name the project, and so the volumes, after this folder.
 name: rocketmq-native

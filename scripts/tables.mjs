@@ -23,7 +23,9 @@ function tableOf(head, rows) {
  */
 export function checkTables(kind, make, failures = []) {
   let found = 0
-  const paths = ['docs/', 'internals/'].flatMap(folder => readdirSync(new URL(folder, root)).map(name => folder + name))
+  const paths = ['docs/', 'internals/'].flatMap(folder =>
+    readdirSync(new URL(folder, root), { recursive: true }).map(name => folder + name)
+  )
   for (const path of paths.filter(each => each.endsWith('.md'))) {
     const page = read(path)
     const tables = new RegExp(`(<!-- ${kind}(?: (\\S+))? -->\\n)(?:<!-- prettier-ignore -->\\n)?(?:\\|.*\\n)*`, 'g')

@@ -18,9 +18,9 @@ const COPIES = {
   'package-lock.json': /(?<="name": "rocketmq-native",\s+"version": ")[^"]+/g,
   'native.js': /(?<=bindingPackageVersion !== ')[^']+|(?<=version mismatch, expected )\S+/g,
   'examples/deployment/chart/Chart.yaml': /(?<=^(?:version|appVersion): )\S+/gm,
-  'docs/containers.md': TARBALLS,
-  'docs/install.md': TARBALLS,
-  'docs/kubernetes.md': /(?<=\/rocketmq-native:)\d\S*/g
+  'docs/operate/containers.md': TARBALLS,
+  'docs/operate/install.md': TARBALLS,
+  'docs/operate/kubernetes.md': /(?<=\/rocketmq-native:)\d\S*/g
 }
 
 const failures = []

@@ -1,4 +1,4 @@
-/** The steps of "Move without the files" in docs/migration.md, from stores that our broker cannot open. */
+/** The steps of "Move without the files" in docs/operate/migration.md, from stores that our broker cannot open. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
@@ -41,7 +41,7 @@ const STORES: Record<string, Store> = {
 
 /** What the manual's program prints for a group. */
 async function count(nameServer: string, group: string): Promise<string> {
-  const page = readFileSync(join(repositoryRoot, 'docs', 'migration.md'), 'utf8')
+  const page = readFileSync(join(repositoryRoot, 'docs/operate/migration.md'), 'utf8')
   const [, documented = ''] = /### When the old cluster is empty.*?```ts\n(.*?)```/s.exec(page) ?? []
   const program = documented.replace('127.0.0.1:9876', nameServer).replace("'billing'", `'${group}'`)
   const words = ['--input-type=module', '--eval', program]

@@ -263,7 +263,7 @@ describe('mqadmin prints the same of our servers', () => {
     const common = [...native!.keys()].filter(key => apache!.has(key) && !places.has(key))
     assert.ok(common.length > 80, `${common.length} settings`)
     assert.equal(native!.get('fileReservedTime'), '48')
-    // docs/settings.md names the defaults that differ on purpose.
+    // docs/reference/settings.md names the defaults that differ on purpose.
     assert.deepEqual(
       common
         .filter(key => native!.get(key) !== apache!.get(key))

@@ -1,4 +1,4 @@
-/** The steps of docs/migration.md: from Apache's master to three nodes, and back. */
+/** The steps of docs/operate/migration.md: from Apache's master to three nodes, and back. */
 import assert from 'node:assert/strict'
 import { cpSync, rmSync } from 'node:fs'
 import { it } from 'node:test'

@@ -17,7 +17,7 @@ import { SIMPLE_CONSUMER_OPTIONS } from '../../ts/consumer/pop/options.js'
 const root = repositoryRoot()
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 const pagesIn = (folder: string): string[] =>
-  readdirSync(join(root, folder))
+  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
     .filter(name => name.endsWith('.md'))
     .map(name => `${folder}/${name}`)
 const [docs, internals] = [pagesIn('docs'), pagesIn('internals')]

@@ -1,13 +1,13 @@
 /** The pages of the manual, and what their pieces of programs take for granted. */
 import { readFileSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { repositoryRoot } from '../../interop/helpers/repository.js'
 
 export function pagesOfManual(): { page: string; text: string }[] {
   const docs = join(repositoryRoot, 'docs')
-  return readdirSync(docs)
+  return readdirSync(docs, { recursive: true, encoding: 'utf8' })
     .filter(name => name.endsWith('.md'))
-    .map(name => ({ page: name.replace('.md', ''), text: readFileSync(join(docs, name), 'utf8') }))
+    .map(name => ({ page: basename(name, '.md'), text: readFileSync(join(docs, name), 'utf8') }))
 }
 
 /** A server with one paid order in `Orders` and one job in `Jobs`, a started `producer` and `admin`, and a `consumer` and a `worker` that are not started. */

@@ -1,4 +1,4 @@
-/** The release `mq` of the chart in a namespace of its own, with the Secrets that docs/kubernetes.md asks for. */
+/** The release `mq` of the chart in a namespace of its own, with the Secrets that docs/operate/kubernetes.md asks for. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ import type { PodRunner, Run } from './pod-runner.js'
 export const CHART = join(repositoryRoot, 'examples/deployment/chart')
 export const PASSWORDS = { admin: 'of the administrator', nodes: 'of the "nodes" $(POD_NAME)', shop: 'of the shop' }
 
-const manual = readFileSync(join(repositoryRoot, 'docs/kubernetes.md'), 'utf8')
+const manual = readFileSync(join(repositoryRoot, 'docs/operate/kubernetes.md'), 'utf8')
 const EXAMPLE = /^```yaml\n(# values\.yaml\n.*?)^```/ms.exec(manual)![1]!
 /** The manual's further values for backups on S3. */
 export const ON_S3: { backup: object } = parse(/^```yaml\n(# backup\.yaml\n.*?)^```/ms.exec(manual)![1]!)

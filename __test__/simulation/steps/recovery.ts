@@ -22,7 +22,7 @@ export async function startBroker({ cluster, model, mode }: World, machine: Mach
   if (mode === 'single') model.brokerStarted()
 }
 
-/** Restarts the broker only after the errors for which docs/failures.md says that it refuses all messages. */
+/** Restarts the broker only after the errors for which docs/operate/failures.md says that it refuses all messages. */
 export async function repairDiskOf(world: World, machine: Machine): Promise<void> {
   const needsRestart = machine.diskFaults.some(
     ({ operation, path }) => operation === 'sync' && 'commitlog'.includes(path)

@@ -83,10 +83,10 @@ describe('the tracing channel of sends', () => {
     assert.equal(messages[0]!.tags, 'x')
   })
 
-  it('says what docs/observability.md promises, and nothing else', async () => {
+  it('says what docs/develop/observability.md promises, and nothing else', async () => {
     await using at = await scene(stored)
     await at.producer.send(MESSAGE)
-    const docs = readFileSync(join(repositoryRoot(), 'docs', 'observability.md'), 'utf8')
+    const docs = readFileSync(join(repositoryRoot(), 'docs/develop/observability.md'), 'utf8')
     const fields = /A `SendEvent` has ([^.]*)\./.exec(docs)?.[1] ?? ''
     const promised = [...fields.matchAll(/`(\w+)`/g)].map(([, name]) => name)
     assert.deepEqual(Object.keys(said[0]![1]), promised)

@@ -1,4 +1,4 @@
-/** Three nodes as docs/cluster.md secures them. */
+/** Three nodes as docs/operate/cluster.md secures them. */
 import { join } from 'node:path'
 import { OwnedProcess, TemporaryDirectory } from '../../../__test__/interop/helpers/owned.js'
 import { freePorts } from '../../../__test__/interop/helpers/ports.js'

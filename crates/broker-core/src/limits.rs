@@ -1,4 +1,4 @@
-//! Limits that keep one request from stalling the broker. `docs/settings.md` lists them.
+//! Limits that keep one request from stalling the broker. `docs/reference/settings.md` lists them.
 
 use rocketmq_codec::{MAX_FRAME_BYTES, Refusal, response_code};
 

@@ -16,7 +16,7 @@ const DELAY_LEVEL_SECONDS: [u64; 18] =
     [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600, 7_200];
 
 /// Settings of a [`MessageStore`](crate::MessageStore). The docs begin with the names in a `broker.conf`, which are Apache's
-/// (`MessageStoreConfig`) unless said otherwise; `docs/settings.md` repeats them.
+/// (`MessageStoreConfig`) unless said otherwise; `docs/reference/settings.md` repeats them.
 #[derive(Debug, Clone)]
 pub struct StoreConfig {
     /// `storePathRootDir`: the directory of the store. Default: `store` in the home directory.

@@ -5,4 +5,4 @@ type: application
 version: 0.6.0
 appVersion: 0.6.0
 kubeVersion: '>=1.27.0-0'
-home: https://github.com/rocketmq-native/rocketmq-native/blob/main/docs/kubernetes.md
+home: https://github.com/rocketmq-native/rocketmq-native/blob/main/docs/operate/kubernetes.md

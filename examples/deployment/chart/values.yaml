@@ -1,4 +1,4 @@
-# docs/kubernetes.md has a complete example. values.schema.json refuses the names that this file does not have.
+# docs/operate/kubernetes.md has a complete example. values.schema.json refuses the names that this file does not have.
 
 image:
   # Required. Build docker/Dockerfile, and push it to your registry.
@@ -39,7 +39,7 @@ outside:
     # LoadBalancer, or ClusterIP where that is routed to the clients.
     type: LoadBalancer
 
-# The settings of broker.conf (docs/settings.md). The chart sets addresses, ports, the data directory and credentials itself.
+# The settings of broker.conf (docs/reference/settings.md). The chart sets addresses, ports, the data directory and credentials itself.
 config:
   # It identifies the queues to clients, so never change it after the first start.
   brokerName: broker-a
@@ -75,7 +75,7 @@ auth:
   nodesUser: nodes
   nodesPasswordKey: nodes-password
 
-# After each install and upgrade, a Job runs `rocketmq-native apply` (docs/apply.md), if something is declared.
+# After each install and upgrade, a Job runs `rocketmq-native apply` (docs/operate/apply.md), if something is declared.
 apply:
   # Topics, groups, users, quotas and schedules. In a subchart use `file`, because Helm 4 drops a parent chart's nulls.
   declaration: {}
@@ -91,7 +91,7 @@ apply:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 256Mi }
 
-# A CronJob runs `rocketmq-native backup` (docs/backup.md), if there is a schedule. `restore` reaches its backups with these values too.
+# A CronJob runs `rocketmq-native backup` (docs/operate/backup.md), if there is a schedule. `restore` reaches its backups with these values too.
 backup:
   # s3://bucket/prefix, or the name of a directory on existingClaim. Give each release its own.
   location: ''

@@ -112,6 +112,6 @@ async function lastEpochOf(requests: AdminRequests, address: string, options: Ad
 
 function missedElection(brokerName: string, id: number, epoch: number): InvalidArgumentError {
   return new InvalidArgumentError(
-    `the controller of this node does not know replica ${id} of ${brokerName} in epoch ${epoch}, so it could elect one that lacks messages: recover from another node, or found a new cluster from that replica's store (docs/membership.md#found-a-new-cluster-from-a-store)`
+    `the controller of this node does not know replica ${id} of ${brokerName} in epoch ${epoch}, so it could elect one that lacks messages: recover from another node, or found a new cluster from that replica's store (docs/operate/membership.md#found-a-new-cluster-from-a-store)`
   )
 }

@@ -22,7 +22,7 @@ pub use replication::{BrokerRole, OwnController, ReplicationConfig};
 use crate::event::EventSink;
 
 /// Settings of a broker. The docs begin with the names in a `broker.conf`; these and the defaults are Apache's unless said
-/// otherwise (`common/BrokerConfig.java`). `docs/settings.md` repeats them.
+/// otherwise (`common/BrokerConfig.java`). `docs/reference/settings.md` repeats them.
 #[derive(Debug, Clone)]
 pub struct BrokerConfig {
     /// `brokerClusterName`: the name of the cluster. Default: `DefaultCluster`.

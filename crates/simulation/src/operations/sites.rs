@@ -1,4 +1,4 @@
-//! The steps of `docs/second-site.md`. Two sites that can reach each other never both acknowledge.
+//! The steps of `docs/operate/second-site.md`. Two sites that can reach each other never both acknowledge.
 
 use std::net::SocketAddrV4;
 use std::time::Duration;
