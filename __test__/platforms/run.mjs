@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { closeSync, copyFileSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { pathWithoutRust, root } from '../install/project.mjs'
 import { install } from './installation.mjs'
@@ -26,11 +26,18 @@ const NEED_TOOLS = new Set([
   'other-realm',
   'package'
 ])
-const INTEGRATION = readdirSync(join(root, 'build/__test__/integration'))
+const INTEGRATION = readdirSync(join(root, 'build/__test__/integration'), { recursive: true })
   .flatMap(file => /^(.*)\.test\.js$/.exec(file)?.[1] ?? [])
-  .filter(name => !NEED_TOOLS.has(name))
+  .filter(name => !NEED_TOOLS.has(basename(name)))
 /** Emulation is ten times slower, so ARM gets one file for each native part: sockets, store, TLS, gRPC, elections. */
-const EMULATED = ['produce-consume', 'message-store', 'timers', 'secured-remoting', 'grpc', 'failover']
+const EMULATED = [
+  'producer/produce-consume',
+  'producer/timers',
+  'store/message-store',
+  'security/secured-remoting',
+  'grpc/grpc',
+  'cluster/failover'
+]
 
 const { values, positionals } = parseArgs({ options: { files: { type: 'string' } }, allowPositionals: true })
 

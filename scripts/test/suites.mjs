@@ -1,11 +1,11 @@
 /**
- * Which tests a name on the command line stands for. A file is named as in `integration/kill-9`.
+ * Which tests a name on the command line stands for. A file is named as in `integration/store/kill-9`.
  *
  * `quick` is `npm test`, and `slow` is `npm run test:slow`. Only the slow tests are listed, so every test is in exactly one of the two.
  */
 import { readdirSync } from 'node:fs'
 
-const integration = (...names) => names.map(name => `integration/${name}`)
+const integration = (folder, names) => names.map(name => `integration/${folder}/${name}`)
 
 const SLOW_FILES = [
   // The seeds beyond those of simulation/first-seeds.
@@ -13,14 +13,23 @@ const SLOW_FILES = [
   'simulation/single',
   'simulation/groups',
   // They start several node processes or several clusters.
-  ...integration('second-site', 'retention-replicas', 'cluster-identity', 'peers', 'lite-archive', 'retry-once'),
-  ...integration('further-set', 'added-groups', 'elections', 'temporary-directory', 'wrong-clock', 'clocks-in-doubt'),
-  ...integration('cluster-state', 'secured-take-over', 'restored-groups'),
+  ...integration('cluster', ['added-groups', 'cluster-identity', 'cluster-state', 'elections', 'further-set', 'peers']),
+  ...integration('cluster', ['clocks-in-doubt', 'retention-replicas', 'second-site', 'wrong-clock']),
+  ...integration('backup', ['restored-groups']),
+  ...integration('lite-topics', ['lite-archive']),
+  ...integration('producer', ['retry-once']),
+  ...integration('security', ['secured-take-over']),
+  ...integration('store', ['temporary-directory']),
   // They go through many kills, restarts or floods.
-  ...integration('grpc-limits', 'changing-group', 'restarts', 'kill-9', 'kill-9-waiting', 'backup-table'),
+  ...integration('backup', ['backup-table']),
+  ...integration('consumer', ['changing-group']),
+  ...integration('grpc', ['grpc-limits']),
+  ...integration('producer', ['restarts']),
+  ...integration('store', ['kill-9', 'kill-9-waiting']),
   // They start a process for each command or program of the manual, and use features that have tests of their own.
-  ...integration('documented-commands', 'documented-programs', 'examples', 'job-queue-example', 'package'),
-  ...integration('secured-commands')
+  ...integration('manual', ['documented-commands', 'documented-programs', 'examples', 'job-queue-example']),
+  ...integration('package', ['package']),
+  ...integration('security', ['secured-commands'])
 ]
 
 /** The fault matrices and further seeds among the Rust tests: for each test program, how their names begin. */
@@ -40,8 +49,11 @@ const LONGEST_FILES = [
   ...INTEROP_CORE,
   'interop/store-directory',
   'simulation/first-seeds',
-  ...integration('cli', 'admin-commands', 'schedules', 'retention', 'drain', 'damage', 'store-cli'),
-  ...integration('backup', 'backup-snapshots')
+  ...integration('cli', ['cli', 'admin-commands', 'store-cli']),
+  ...integration('jobs', ['schedules']),
+  ...integration('store', ['retention', 'damage']),
+  ...integration('cluster', ['drain']),
+  ...integration('backup', ['backup', 'backup-snapshots'])
 ]
 
 const allFiles = readdirSync('__test__', { recursive: true })
@@ -54,7 +66,7 @@ function filesIn(given) {
   const files = allFiles.filter(file => `${file}/`.startsWith(`${name}/`))
   if (files.length > 0) return files
   throw new Error(
-    `no tests match "${given}": name quick, slow, rust, interop-core, or a folder or file of __test__, such as integration/kill-9`
+    `no tests match "${given}": name quick, slow, rust, interop-core, or a folder or file of __test__, such as integration/store/kill-9`
   )
 }
 

@@ -1,0 +1,125 @@
+import assert from 'node:assert/strict'
+import { closeSync, cpSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, describe, it } from 'node:test'
+import { Admin, type ClusterNode, startCluster } from '../../../ts/index.js'
+import { until } from '../../interop/helpers/until.js'
+import { startProducer } from '../helpers/clients.js'
+
+const topic = 'Orders'
+const FILE_BYTES = 1 << 20
+const WAIT = { timeoutMs: 20_000 }
+const onError = (): void => undefined
+
+async function setUp(t: TestContext, onEvent: (line: string) => void = onError) {
+  const config = { mappedFileSizeCommitLog: FILE_BYTES, mappedFileSizeConsumeQueue: 20_000 }
+  const cluster = await startCluster({ config, onEvent })
+  const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  const producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
+  t.after(async () => {
+    await Promise.all([admin.shutdown(), producer.shutdown()])
+    await cluster.shutdown()
+  })
+  await admin.start()
+  await admin.topics.create(topic, { readQueueNums: 1, writeQueueNums: 1 })
+  /** Returns the message's offset, which is the number of messages before it. */
+  const send = async (body = 'x'): Promise<number> => Number((await producer.send({ topic, body })).queueOffset)
+
+  /** Returns a function that makes the stopped node's disk look as if nothing had been flushed since now. */
+  const markFlushed = async (node: ClusterNode): Promise<() => void> => {
+    const file = (name: string): string => join(node.dataDir, name)
+    const checkpoint = readFileSync(file('checkpoint'))
+    const end = Number((await admin.brokers.runtime(node.brokerAddress))['commitLogMaxOffset'])
+    return () => {
+      const log = openSync(file(join('commitlog', '0'.repeat(20))), 'r+')
+      writeSync(log, Buffer.alloc(FILE_BYTES - end), 0, FILE_BYTES - end, end)
+      closeSync(log)
+      writeFileSync(file('checkpoint'), checkpoint)
+      writeFileSync(file('abort'), '')
+    }
+  }
+  return { cluster, admin, send, markFlushed }
+}
+
+function copy(from: string, to: string): void {
+  for (const name of ['commitlog', 'consumequeue', 'checkpoint', 'intactRuns.json']) {
+    rmSync(join(to, name), { recursive: true, force: true })
+    cpSync(join(from, name), join(to, name), { recursive: true })
+  }
+}
+
+describe('elections', { concurrency: true }, () => {
+  it('a replica that loses power as it is elected is replaced, and takes no message with it', async t => {
+    let victim: ClusterNode | undefined
+    const { cluster, admin, send, markFlushed } = await setUp(t, line => {
+      if (victim !== undefined && line.includes(`at ${victim.brokerAddress} as master`)) victim.isolate()
+    })
+    const [master, leader] = [await cluster.master(), await admin.replicas.leader()]
+    const next = cluster.nodes.find(node => node !== master && node.nameServerAddress !== leader)!
+    await send()
+    const loseTail = await markFlushed(next)
+    await send()
+
+    victim = next
+    admin.replicas.handOver('broker-a', { to: next.brokerAddress }).catch(onError)
+    await until('it is elected', () => next.isIsolated, WAIT)
+    victim = undefined
+    await next.stop()
+    assert.notEqual(await cluster.master(), next)
+    loseTail()
+    next.reconnect()
+    await next.restart()
+    await cluster.ready()
+    assert.equal(await send(), 2)
+  })
+
+  it('a shortened log and a backup wait for the longest log, which then wins', async t => {
+    const { cluster, admin, send, markFlushed } = await setUp(t)
+    const longest = await cluster.master()
+    const [shortened, restored] = cluster.nodes.filter(node => node !== longest) as [ClusterNode, ClusterNode]
+    await send()
+    await restored.stop()
+    copy(restored.dataDir, `${restored.dataDir}-backup`)
+    await restored.restart()
+    await cluster.ready()
+    const loseTail = await markFlushed(shortened)
+    await send()
+
+    // Isolated first, so that all stay in the in-sync set.
+    for (const node of cluster.nodes) node.isolate()
+    await Promise.all(cluster.nodes.map(node => node.stop()))
+    for (const node of cluster.nodes) node.reconnect()
+    loseTail()
+    copy(`${restored.dataDir}-backup`, restored.dataDir)
+    writeFileSync(join(longest.dataDir, 'abort'), '')
+    await Promise.all([shortened.restart(), restored.restart()])
+    const areDistrusted = async (): Promise<boolean> =>
+      (await admin.replicas.get('broker-a')).replicas.filter(({ alive, inSync }) => alive && !inSync).length === 2
+    await until('both are back, and out of the set', areDistrusted, WAIT)
+    await longest.restart()
+    assert.equal(await cluster.master(), longest)
+    assert.equal(await send(), 2)
+  })
+
+  it('a master that cannot create its next file hands over', async t => {
+    const events: string[] = []
+    const { cluster, send } = await setUp(t, line => events.push(line))
+    const { dataDir } = await cluster.master()
+    mkdirSync(join(dataDir, 'commitlog', String(2 * FILE_BYTES).padStart(20, '0')))
+    // Too short to be compressed.
+    const body = 'x'.repeat(4_000)
+    const sendMany = (): Promise<number[]> => Promise.all(Array.from({ length: 50 }, () => send(body)))
+    await until('the third file is in use', async () => Math.max(...(await sendMany())) > 600, WAIT)
+    assert.ok(events.some(line => /elected replica .* cannot write its log/.test(line)))
+  })
+
+  it('a master that cannot create a queue hands over', async t => {
+    const events: string[] = []
+    const { cluster, send } = await setUp(t, line => events.push(line))
+    const queues = join((await cluster.master()).dataDir, 'consumequeue')
+    mkdirSync(queues, { recursive: true })
+    writeFileSync(join(queues, topic), '')
+    await until('a send succeeds', async () => (await send()) >= 0, WAIT)
+    assert.ok(events.some(line => /this replica cannot create a queue .* leaves the master role/.test(line)))
+  })
+})

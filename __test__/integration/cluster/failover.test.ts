@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Admin, startCluster, startServer } from '../../../ts/index.js'
+import { until } from '../../interop/helpers/until.js'
+import { cli } from '../helpers/cli.js'
+import { TestConsumer, startProducer } from '../helpers/clients.js'
+
+const topic = 'Orders'
+const onError = (): void => undefined
+
+test('no send fails and no message is lost when the master hands over, stops or is isolated', async () => {
+  const events: string[] = []
+  await using cluster = await startCluster({ replicas: 3, onEvent: line => events.push(line) })
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await admin.start()
+  await admin.topics.create(topic)
+  // Shorter than the 30 s after which routes are refreshed anyway.
+  await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
+  await using consumer = await TestConsumer.start(cluster, { topic, onError })
+  const sent: string[] = []
+  const sendDuring = async (change: Promise<unknown>): Promise<void> => {
+    let isOver = false
+    const changed = change.finally(() => (isOver = true))
+    for (let afterwards = 5; afterwards > 0; afterwards -= Number(isOver)) {
+      const body = String(sent.length)
+      assert.equal((await producer.send({ topic, body, orderingKey: body })).sendStatus, 'SEND_OK')
+      sent.push(body)
+    }
+    await changed
+    await until('all are received', () => new Set(consumer.bodies).size === sent.length, { timeoutMs: 15_000 })
+  }
+  const run = async (...command: string[]): Promise<string> => {
+    await using child = cli(...command, '-n', cluster.nameServerAddress)
+    assert.equal(await child.exited(), 0, child.stdout + child.stderr)
+    return child.stdout
+  }
+
+  const first = await cluster.master()
+  const chosen = cluster.nodes.find(node => node !== first)!
+  events.length = 0
+  await sendDuring(run('replicas', 'hand-over', 'broker-a', '--to', chosen.brokerAddress))
+  assert.match(events.join('\n'), new RegExp(`at ${chosen.brokerAddress} as master`))
+
+  // On a loaded machine that one may have missed its heartbeats since.
+  const second = await cluster.master()
+  await sendDuring(second.stop())
+  await assert.rejects(admin.replicas.handOver('broker-a', { to: second.brokerAddress }), /alive and in sync/)
+  assert.match(await run('replicas'), new RegExp(`${second.brokerAddress} +slave +no +no`))
+  await second.restart()
+
+  const third = await cluster.master()
+  third.isolate()
+  await sendDuring(cluster.ready())
+  third.reconnect()
+  assert.notEqual(await cluster.master(), third)
+  const healthy = /0 B behind its master.*all 3 replicas of broker broker-a are in sync/s
+  await until('doctor finds all in sync', async () => healthy.test(await run('doctor')))
+})
+
+test('Admin leaves a name server that is cut off from the cluster', async () => {
+  await using cluster = await startCluster()
+  let nameServer: string | undefined
+  const rpcHook = { doBeforeRequest: (address: string) => void (nameServer ??= address), doAfterResponse() {} }
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, rpcHook, onError })
+  await admin.start()
+  await admin.topics.create(topic)
+  await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
+  await producer.send({ topic, body: 'before' })
+  cluster.nodes.find(node => node.nameServerAddress === nameServer)!.isolate()
+  await producer.send({ topic, body: 'after' })
+  await cluster.ready()
+  await until('that name server names no master', async () => {
+    const view = (await admin.nameServers.brokers()).get(nameServer!)!
+    return 'length' in view && !view[0]!.brokerAddrs.has(0)
+  })
+  await admin.topics.update(topic, { writeQueueNums: 2 })
+  assert.equal((await admin.topics.config(topic, 'broker-a')).writeQueueNums, 2)
+})
+
+test('dead letters are not counted as none while no replica has a role', async () => {
+  await using cluster = await startCluster()
+  await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  await admin.start()
+  assert.equal(await admin.messages.countDeadLetters('workers'), 0)
+  await Promise.all(cluster.nodes.map(node => node.stop()))
+  await cluster.nodes[0]!.restart()
+  const failure = (): Promise<string> => admin.messages.countDeadLetters('workers').then(String, String)
+  await until('it says why', async () => (await failure()).includes('no master is registered'))
+})
+
+test('a list of peers that cannot form a cluster is refused', async () => {
+  const peers = ['127.0.0.1:1', '127.0.0.1:2', '127.0.0.1:3']
+  await assert.rejects(startServer({ peers: peers.slice(1) }), /at least 3/)
+  await assert.rejects(startServer({ peers: [...peers, peers[0]!] }), /names a node twice/)
+  await assert.rejects(startServer({ peers }), /several of the peers/)
+  await assert.rejects(startServer({ peers, clock: 'virtual' }), /cannot be combined/)
+})

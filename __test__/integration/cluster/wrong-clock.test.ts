@@ -1,0 +1,124 @@
+/** One machine's clock is wrong: on a slave, on the master of a cluster, and on a single broker. */
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { Admin, Broker, VirtualClock, startServer } from '../../../ts/index.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { freePort } from '../../interop/helpers/ports.js'
+import { rawCommand } from '../../interop/helpers/raw-command.js'
+import { until } from '../../interop/helpers/until.js'
+import { cli } from '../helpers/cli.js'
+import { startProducer } from '../helpers/clients.js'
+import { GROUPS, brokersWith, deleteTopic, send } from '../helpers/replica-groups.js'
+import { DAY_MS, HOUR_MS, bodiesOf, createTopic, sendNamed } from '../helpers/retention.js'
+import { Site } from '../helpers/site.js'
+import { giveClocks, setAhead, skip } from '../helpers/wall-clocks.js'
+
+const onError = (): void => undefined
+
+async function startAdmin(namesrvAddr: string): Promise<Admin> {
+  const admin = new Admin({ namesrvAddr, onError })
+  await admin.start()
+  return admin
+}
+
+describe('a wrong clock', () => {
+  it('of a slave lets nothing expire, and the slave follows what expires on its master', async () => {
+    using directory = new TemporaryDirectory()
+    const [clock, port] = [new VirtualClock(), await freePort()]
+    await using master = await startServer({
+      clock,
+      config: { brokerRole: 'ASYNC_MASTER', haListenPort: await freePort() }
+    })
+    await using admin = await startAdmin(master.nameServerAddress)
+    await using producer = await startProducer(master, { onError })
+    await createTopic(admin, 'Hour', HOUR_MS)
+    await createTopic(admin, 'Day', DAY_MS)
+    for (const topic of ['Hour', 'Day']) await sendNamed(producer, topic, ['a'])
+    const ahead = new VirtualClock(Date.now() + 2 * DAY_MS)
+    await using _ = await Broker.start({
+      clock: ahead,
+      config: {
+        brokerRole: 'SLAVE',
+        brokerId: 1,
+        bindAddress: '127.0.0.1',
+        listenPort: port,
+        namesrvAddr: master.nameServerAddress,
+        storePathRootDir: directory.path
+      }
+    })
+    const onSlave = async (code: number, topic: string): Promise<string | undefined> => {
+      ahead.advance(1_000)
+      return (await rawCommand(port, code, { topic, queueId: '0' })).extFields?.['offset']
+    }
+    await until('it has copied', async () => (await onSlave(RequestCode.GET_MAX_OFFSET, 'Day')) === '1')
+    clock.advance(2 * HOUR_MS)
+    await until('it follows', async () => (await onSlave(RequestCode.GET_MIN_OFFSET, 'Hour')) === '1')
+    assert.equal(await onSlave(RequestCode.GET_MIN_OFFSET, 'Day'), '0')
+  })
+
+  it('that was a month ahead at one start stops neither a schedule nor a purge up to now', async () => {
+    using directory = new TemporaryDirectory()
+    const tick = { everyMs: HOUR_MS, message: { topic: 'Jobs', body: 'tick' } }
+    const startMs = Date.UTC(2030, 0, 1)
+    for (const days of [30, 0]) {
+      const clock = new VirtualClock(startMs + days * DAY_MS)
+      await using server = await startServer({ clock, dataDir: directory.path })
+      await using admin = await startAdmin(server.nameServerAddress)
+      await using producer = await startProducer(server, { onError })
+      if (days > 0) for (const topic of ['Jobs', 'Orders']) await createTopic(admin, topic)
+      await admin.schedules.set('tick', tick)
+      await sendNamed(producer, 'Orders', ['old'])
+      const dueAt = startMs + days * DAY_MS + HOUR_MS
+      await until('it is due next', async () => (await admin.schedules.get('tick'))?.nextDueAt === dueAt)
+      clock.advance(HOUR_MS)
+      await until('it has fired', async () => (await admin.schedules.get('tick'))?.lastDueAt === dueAt)
+      if (days > 0) continue
+      await sendNamed(producer, 'Orders', ['new'])
+      assert.equal((await admin.topics.purge('Orders', { before: startMs - DAY_MS })).messages, 0)
+      assert.equal((await admin.topics.purge('Orders', { before: dueAt })).messages, 2)
+      assert.deepEqual([await bodiesOf(admin, 'Orders'), await bodiesOf(admin, 'Jobs')], [['new'], ['tick', 'tick']])
+    }
+  })
+
+  it('of one replica group does not bring back a topic that another one has deleted', { skip }, async () => {
+    await using site = await Site.plan({ groups: 3 })
+    giveClocks(site, [0, 5, 0])
+    const { admin } = await site.start()
+    const masters = async (): Promise<string[]> =>
+      Promise.all(GROUPS.map(async name => (await admin.replicas.get(name)).master!.address))
+    await admin.apply({ topics: { Brief: { queues: 1 } } })
+    await until('each node has a master', () => admin.replicas.balance())
+    for (const address of await masters()) await until('a send works', () => send(address, 'Brief').then(() => true))
+    await until('it is deleted', () => deleteTopic(site.nodes[0]!.address, 'Brief').then(() => true))
+    await until('it is gone everywhere', async () => (await brokersWith(admin, 'Brief')).length === 0)
+  })
+
+  it('of a master costs it the role and no message, and is reported', { skip }, async () => {
+    await using site = await Site.plan()
+    giveClocks(site, [0, 0, 0])
+    const { admin, nameServerAddress } = await site.start()
+    await using producer = await startProducer({ nameServerAddress }, { onError, sendMsgTimeout: 20_000 })
+    await createTopic(admin, 'Audit', HOUR_MS)
+    await sendNamed(producer, 'Audit', ['a'])
+
+    const master = async (): Promise<string | undefined> => (await admin.replicas.get('broker-a')).master?.address
+    const address = await until('there is a master', master)
+    const node = site.nodes.find(each => each.address === address)!
+    const untilLogged = (text: string): Promise<unknown> =>
+      until(`"${text}" is logged`, () => (node.process!.stdout + node.process!.stderr).includes(text))
+    setAhead(node, 7_200)
+    await sendNamed(producer, 'Audit', ['b'])
+    await untilLogged('s ahead of the time of the replicas of broker broker-a')
+    await until('another replica has the role', async () => ![address, undefined].includes(await master()))
+    await until('doctor reports it', async () => {
+      await using doctor = cli('doctor', '-n', nameServerAddress)
+      await doctor.exited()
+      return /the clock of broker broker-a .* ahead of the time of its replicas/.test(doctor.stdout)
+    })
+    assert.deepEqual(await until('the topic is read', () => bodiesOf(admin, 'Audit')), ['a', 'b'])
+    for await (const { storeTimestamp } of admin.messages.read('Audit')) assert.ok(storeTimestamp <= Date.now())
+    setAhead(node, 0)
+    await untilLogged('agrees with the other replicas again')
+  })
+})

@@ -1,0 +1,60 @@
+/** The commands in docs/ run, page by page and in order. Of those that need other machines or never end, the flags are checked. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, it } from 'node:test'
+import { promisify } from 'node:util'
+import { Admin, Producer, startServer } from '../../../ts/index.js'
+import { TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { main } from '../helpers/cli.js'
+import { pagesOfManual } from '../helpers/documented-scene.js'
+
+const run = promisify(execFile)
+const NOT_RUN =
+  /^(broker|namesrv|console|consume|ready|drain|site|check-migration|peers|replicas|lite tail)\b|--watch|s3:/
+const credentials = { accessKey: 'admin', secretKey: 'a long password' }
+
+/** The arguments of each command in the shell blocks of a page. */
+function commandsOf(text: string): string[][] {
+  const blocks = [...text.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block]) => block!.replaceAll('\\\n', ''))
+  const lines = blocks.flatMap(block => [...block.matchAll(/^(?:npx )?rocketmq-native (.*?)(?: +#.*)?$/gm)])
+  return lines.map(([, line]) => [...line!.matchAll(/'(.*?)'|\S+/g)].map(([word, quoted]) => quoted ?? word))
+}
+
+describe('the commands in the documentation', { concurrency: 2 }, () => {
+  for (const { page, text } of pagesOfManual()) {
+    const commands = commandsOf(text)
+    if (commands.length === 0) continue
+    it(`work: ${page}`, async () => {
+      using directory = new TemporaryDirectory()
+      await using server = await startServer({ auth: { admin: credentials }, allowTunnels: true })
+      const namesrvAddr = server.nameServerAddress
+      await using admin = new Admin({ namesrvAddr, credentials })
+      await using producer = new Producer({ namesrvAddr, credentials, producerGroup: 'shop' })
+      await Promise.all([admin.start(), producer.start()])
+      await Promise.all([admin.groups.create('billing'), admin.groups.create('workers')])
+      await producer.send({ topic: 'Orders', keys: 'order-1', body: 'order 1' })
+      await producer.send({ topic: 'Jobs', keys: 'job-1', body: 'job 1' })
+      const env = {
+        ...process.env,
+        NAMESRV_ADDR: namesrvAddr,
+        SHOP_PASSWORD: 'a password of the shop',
+        ROCKETMQ_ACCESS_KEY: credentials.accessKey,
+        ROCKETMQ_SECRET_KEY: credentials.secretKey
+      }
+      for (const [, content, name] of text.matchAll(/^```yaml\n(# (\S+)\n.*?)^```/gms))
+        writeFileSync(join(directory.path, name!), content!)
+      const command = (words: string[]) => run(process.execPath, [main, ...words], { cwd: directory.path, env })
+
+      for (const words of commands) {
+        const { stdout: help } = await command([...words, '--help'])
+        const unknown = words.filter(word => /^--?[a-z]/.test(word) && !new RegExp(` ${word}[, ]`).test(help))
+        assert.deepEqual(unknown, [], words.join(' '))
+        if (NOT_RUN.test(words.join(' '))) continue
+        const here = words.map((word, at) => (words[at - 1] === '-n' ? namesrvAddr : word))
+        await command(help.includes(' --yes ') ? [...here, '--yes'] : here)
+      }
+    })
+  }
+})

@@ -1,0 +1,61 @@
+/** An application that is bundled with this package. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe, it } from 'node:test'
+import { promisify } from 'node:util'
+import { type BuildOptions, build } from 'esbuild'
+import { TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { USER_ENV, copyPackage } from '../helpers/package-copy.js'
+
+const APPLICATION = `
+import { Producer, startServer } from 'rocketmq-native'
+startServer().then(async server => {
+  const producer = new Producer({ namesrvAddr: server.nameServerAddress, producerGroup: 'g', sendMsgTimeout: 30_000 })
+  await producer.start()
+  console.log((await producer.send({ topic: 'Bundled', body: 'x' })).sendStatus)
+  await producer.shutdown()
+  await server.shutdown()
+})`
+
+describe('an application bundled by esbuild', () => {
+  const directory = new TemporaryDirectory()
+
+  before(() => {
+    const copy = join(directory.path, 'node_modules', 'rocketmq-native')
+    copyPackage(copy)
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(copy, 'node_modules'), 'junction')
+    writeFileSync(join(directory.path, 'app.mjs'), APPLICATION)
+  })
+  after(() => directory[Symbol.dispose]())
+
+  async function bundleAndRun(options: BuildOptions) {
+    const outfile = join(directory.path, 'out', options.format === 'esm' ? 'app.mjs' : 'app.cjs')
+    const entryPoints = [join(directory.path, 'app.mjs')]
+    await build({ entryPoints, outfile, bundle: true, platform: 'node', logLevel: 'silent', ...options })
+    return (await promisify(execFile)(process.execPath, [outfile], { env: USER_ENV })).stdout
+  }
+
+  it('names the bundler setting when the addon is left out, or emitted as an asset', async () => {
+    for (const options of [{ external: ['*.node'] }, { loader: { '.node': 'file' } }] satisfies BuildOptions[]) {
+      await assert.rejects(bundleAndRun(options), ({ stderr }: { stderr: string }) => {
+        const message = /^Error: .*/m.exec(stderr)![0]
+        assert.match(message, /was bundled .*--external:rocketmq-native.*externals.*serverExternalPackages/)
+        assert.doesNotMatch(message, /Rust/)
+        return true
+      })
+    }
+  })
+
+  it('runs with that setting, as CommonJS and as an ES module', async () => {
+    for (const format of ['cjs', 'esm'] as const) {
+      assert.equal(await bundleAndRun({ format, external: ['rocketmq-native'] }), 'SEND_OK\n')
+    }
+  })
+
+  it('runs when the addon is copied beside the bundle', async () => {
+    assert.equal(await bundleAndRun({ loader: { '.node': 'copy' } }), 'SEND_OK\n')
+  })
+})

@@ -1,0 +1,44 @@
+/** Requests of a producer, and the replies to them. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { type Server, createReplyMessage, startServer } from '../../../ts/index.js'
+import { TestConsumer, startProducer } from '../helpers/clients.js'
+
+describe('a request through our broker', () => {
+  let server: Server
+
+  before(async () => void (server = await startServer()))
+  after(() => server.shutdown())
+
+  it('gets its own reply, whoever else asks at the same time', async () => {
+    await using replier = await startProducer(server, { producerGroup: 'repliers', instanceName: 'replier' })
+    await using consumer = await TestConsumer.start(server, {
+      topic: 'Questions',
+      instanceName: 'replier',
+      listener: async messages => {
+        for (const message of messages) await replier.send(createReplyMessage(message, `${message.body.toString()}!`))
+      }
+    })
+    await using producer = await startProducer(server, { instanceName: 'asker' })
+    const bodies = ['one', 'two', 'three']
+    const ask = (body: string): Promise<{ body: Buffer }> =>
+      producer.request({ topic: 'Questions', body }, { timeoutMs: 20_000 })
+    const replies = await Promise.all(bodies.map(ask))
+    assert.deepEqual(
+      replies.map(reply => reply.body.toString()),
+      ['one!', 'two!', 'three!']
+    )
+    await consumer.untilReceived(3)
+  })
+
+  it('that nobody waits for any more is refused to the replier with the reason', async () => {
+    await using replier = await startProducer(server)
+    const asker = await startProducer(server, { instanceName: 'gone' })
+    const asked = assert.rejects(asker.request({ topic: 'Unheard', body: 'x' }, { timeoutMs: 20_000 }))
+    await using consumer = await TestConsumer.start(server, { topic: 'Unheard', consumerGroup: 'late' })
+    const [request] = await consumer.untilReceived(1)
+    await asker.shutdown()
+    await asked
+    await assert.rejects(replier.send(createReplyMessage(request!, 'y')), /channel of <.*> not found/)
+  })
+})
