@@ -14,17 +14,17 @@ use crate::clients::Clients;
 use crate::config::BrokerConfig;
 use crate::group::Groups;
 use crate::lanes::Lanes;
+use crate::message::parsed_properties::BrokerProperties;
 use crate::meta::Meta;
 use crate::meta::advertised::Advertised;
-use crate::pipeline::cluster_clock::ClusterClock;
-use crate::pipeline::parsed_properties::BrokerProperties;
-use crate::pipeline::throttle::Throttle;
-use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
 use crate::services::ledger::Ledger;
 use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
+use crate::time::cluster_clock::ClusterClock;
+use crate::waiters::QueueWaiters;
+use crate::waiters::throttle::Throttle;
 
 /// What a front end passes to the functions of [`ops`](crate::ops). A front end can read only the time, the settings,
 /// the address and the role from it.

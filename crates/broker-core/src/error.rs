@@ -1,10 +1,12 @@
-//! Errors of a broker's startup and shutdown.
+//! Errors of a broker's startup and shutdown, and what a client is told of the store's.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use rocketmq_auth::SecurityError;
+use rocketmq_codec::Refusal;
+use rocketmq_codec::response_code::{SERVICE_NOT_AVAILABLE, SYSTEM_ERROR};
 use rocketmq_store::StoreError;
 
 /// The result of work that is retried if it fails.
@@ -71,4 +73,11 @@ pub enum BrokerError {
     /// The store cannot be opened, read or closed.
     #[error(transparent)]
     Store(#[from] StoreError),
+}
+
+/// A failure of the store as a refusal, with its causes.
+pub(crate) fn store_error(error: StoreError) -> Refusal {
+    // Clients wait for a broker that is not available.
+    let code = if matches!(error, StoreError::Repairing { .. }) { SERVICE_NOT_AVAILABLE } else { SYSTEM_ERROR };
+    Refusal::new(code, rocketmq_log::with_causes(&error))
 }

@@ -6,8 +6,8 @@ use rocketmq_codec::message::{RecordParts, properties};
 use rocketmq_store::{MessageFilter, MessageStore};
 
 use super::retries;
+use crate::message::origin::Origin;
 use crate::names;
-use crate::pipeline::origin::Origin;
 use crate::subscription::Subscription;
 
 /// The filter of a request. On a retry topic of the group it also skips the messages of other groups, and those that were purged.

@@ -13,11 +13,11 @@ use rocketmq_codec::message::properties::{self, name};
 use rocketmq_codec::message::{RecordParts, RetryKind};
 
 use crate::config::BrokerConfig;
+use crate::message::origin::Origin;
 use crate::meta::Meta;
 use crate::meta::attributes::POP_GROUPS;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
-use crate::pipeline::origin::Origin;
 use crate::services::runner::Attempt;
 
 const TOPIC_WRITE_TIMEOUT: Duration = Duration::from_secs(5);

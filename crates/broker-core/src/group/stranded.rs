@@ -11,12 +11,12 @@ use rocketmq_codec::message::properties::{self, name};
 use super::gaps::Gap;
 use super::{Groups, retries};
 use crate::clients::consumers::Reading;
+use crate::message::batch::InnerMessage;
+use crate::message::origin::Origin;
 use crate::meta::journal::Key;
 use crate::meta::topic::Topic;
 use crate::names;
-use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery};
-use crate::pipeline::origin::Origin;
 use crate::services::runner::Attempt;
 
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -3,6 +3,7 @@
 //! Each [`Lane`] has its own threads and its own queue, so work of one kind never waits for that of another. Within a
 //! lane, parties take turns, and so do the connections of each.
 
+pub(crate) mod blocking;
 mod pool;
 mod schedule;
 

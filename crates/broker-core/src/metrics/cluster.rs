@@ -9,7 +9,7 @@ use super::in_sync::{check_slave, check_standby, is_standby};
 use super::sends::{NOT_MASTER, TOO_FEW_REPLICAS, send_obstacle};
 use crate::context::Core;
 use crate::ops::admin::cluster::check_not_awaited;
-use crate::pipeline::replicas::membership::NOT_A_MEMBER;
+use crate::replicas::membership::NOT_A_MEMBER;
 use crate::stats::page::{Kind, Page};
 
 /// What a controller reports about itself.

@@ -7,8 +7,8 @@ use rocketmq_log::with_causes;
 use crate::config::OwnController;
 use crate::context::Core;
 use crate::ops::admin::cluster::check_not_awaited;
-use crate::pipeline::replicas::Assignment;
-use crate::pipeline::replicas::membership::Condition;
+use crate::replicas::Assignment;
+use crate::replicas::membership::Condition;
 
 /// With fixed roles there is no in-sync set. A slave that keeps up under load is still behind by what is in flight.
 const MAX_SLAVE_LAG_BYTES: i64 = 16 * 1024 * 1024;

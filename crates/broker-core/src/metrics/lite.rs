@@ -15,11 +15,11 @@ use smol_str::SmolStr;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::limits;
+use crate::lite::group::Group;
+use crate::lite::state::Parent;
+use crate::lite::topic::{LiteTopic, Span};
 use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
 use crate::meta::topic::Topic;
-use crate::pipeline::lite::group::Group;
-use crate::pipeline::lite::state::Parent;
-use crate::pipeline::lite::topic::{LiteTopic, Span};
 
 /// Names in one response.
 pub const MAX_LISTED: usize = 10_000;

@@ -8,7 +8,7 @@ use rocketmq_codec::{Refusal, json};
 use serde::Serialize;
 
 use crate::context::Core;
-use crate::pipeline::replicas::Link;
+use crate::replicas::Link;
 
 /// `TimerCheckpoint#encode`.
 const TIMER_CHECKPOINT_BYTES: usize = 56;

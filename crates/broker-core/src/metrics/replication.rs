@@ -2,8 +2,8 @@
 
 use crate::config::BrokerRole;
 use crate::context::Core;
-use crate::pipeline::cluster_clock::Trust;
 use crate::stats::page::Page;
+use crate::time::cluster_clock::Trust;
 
 /// Runtime key, metric name, help and value.
 fn gauges(core: &Core) -> [(&'static str, &'static str, &'static str, i64); 7] {

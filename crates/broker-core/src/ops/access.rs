@@ -9,14 +9,14 @@ use rocketmq_codec::{Cause, Refusal};
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::retries;
 pub use crate::group::retries::Visit;
+use crate::lanes::blocking::check_may_read_queue;
+use crate::message::destination::destination;
+use crate::message::sender_properties::claimed_origins;
 use crate::names;
-use crate::pipeline::blocking::check_may_read_queue;
 use crate::pipeline::delivery::read_record;
-use crate::pipeline::destination::destination;
-use crate::pipeline::sender_properties::claimed_origins;
-use crate::pipeline::store_error;
 
 /// The messages of all topics wait in these, or are ended there.
 const INTERNAL_TOPICS: [&str; 6] = [

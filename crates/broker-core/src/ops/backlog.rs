@@ -3,7 +3,7 @@
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
-pub use crate::pipeline::blocking::{check_may_block, would_block};
+pub use crate::lanes::blocking::{check_may_block, would_block};
 
 /// The end of the log that counts as cached. Older messages may be cached too, but asking the kernel costs more than a thread switch, and
 /// their large responses would hold up the event loop as well.

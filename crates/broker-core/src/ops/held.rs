@@ -14,8 +14,8 @@ use super::backlog::{overload, would_block};
 use super::offload::{self, Lane};
 use super::quotas::reads::{self, Reader};
 use crate::context::Core;
-use crate::pipeline::throttle::MAX_WAIT;
-use crate::pipeline::waiters::{Interest, Waiter};
+use crate::waiters::throttle::MAX_WAIT;
+use crate::waiters::{Interest, Waiter};
 
 /// How long after its arrival a pull may keep its group's offset behind what it has read. The next pull commits that
 /// offset.

@@ -6,11 +6,11 @@ use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_store::{GetResult, GetStatus, IndexKey, StoreError};
 
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::checkpoints::SourceName;
+use crate::lanes::blocking::check_may_block;
+use crate::message::origin::Origin;
 use crate::names;
-use crate::pipeline::blocking::check_may_block;
-use crate::pipeline::origin::Origin;
-use crate::pipeline::store_error;
 use crate::services::{delay_levels, timer};
 
 /// When a delayed record is due, in milliseconds since the epoch; `None` for one that was delivered, and for any other record.

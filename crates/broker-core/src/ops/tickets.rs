@@ -1,7 +1,7 @@
 //! Waiting for the ticket that an operation has returned.
 
+pub use crate::acks::OnAck;
 use crate::context::Core;
-pub use crate::pipeline::acks::OnAck;
 pub use crate::pipeline::writer::Ticket;
 
 /// Calls `then` when a write may be acknowledged, or with the reason why it cannot be. `bytes` is the memory that `then` holds.

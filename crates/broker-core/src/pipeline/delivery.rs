@@ -10,14 +10,13 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_store::{MessageStore, QueueEntry, StoreError};
 
-use super::batch::{Batch, InnerMessage};
-use super::destination::destination;
-use super::origin::Origin;
-use super::parsed_properties::ParsedProperties;
 use super::routing::waiting_queue;
-use super::store_error;
 use super::writer::{Ticket, Writer};
-use crate::error::Attempt;
+use crate::error::{Attempt, store_error};
+use crate::message::batch::{Batch, InnerMessage};
+use crate::message::destination::destination;
+use crate::message::origin::Origin;
+use crate::message::parsed_properties::ParsedProperties;
 use crate::meta::topic::Topic;
 use crate::names;
 
@@ -173,7 +172,7 @@ pub(crate) fn read_record<'r>(
     buffer: &'r mut Vec<u8>,
 ) -> Result<Option<MessageRecord<'r>>, Refusal> {
     buffer.clear();
-    super::blocking::check_may_read(store, physical_offset)?;
+    crate::lanes::blocking::check_may_read(store, physical_offset)?;
     store.record_at(physical_offset, buffer).map_err(store_error)?;
     Ok(decode_record(buffer, false).ok().map(|(record, _)| record))
 }

@@ -2,9 +2,9 @@
 
 use rocketmq_codec::Refusal;
 
-use super::lite::entry::encode;
-use super::lite::state::State;
 use super::writer::{Ticket, Writer};
+use crate::lite::entry::encode;
+use crate::lite::state::State;
 
 /// Entries in one append.
 const LOGGED_ENTRIES: usize = 1_024;

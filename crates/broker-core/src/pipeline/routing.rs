@@ -6,10 +6,10 @@ use rocketmq_codec::message::properties;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::{Refusal, response_code};
 
-use super::destination::set_destination;
-use super::parsed_properties::ParsedProperties;
 use super::writer::Writer;
 use crate::config::BrokerConfig;
+use crate::message::destination::set_destination;
+use crate::message::parsed_properties::ParsedProperties;
 use crate::names;
 
 /// The queue in which a message for `topic` waits, with its properties changed for that; `None` if it is delivered at once.

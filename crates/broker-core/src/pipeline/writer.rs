@@ -12,20 +12,20 @@ use rocketmq_env::{Clock, Clocks};
 use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
-use super::acks::{OnAck, PendingAcks};
-use super::batch::Batch;
-use super::cluster_clock::{ClusterClock, Trust};
-use super::deduplication::Deduplication;
-use super::doubts::Doubts;
-use super::half_message::LatestEnds;
-use super::lite::Lite;
-use super::replicas::Replicas;
-use super::store_times::StoreTimes;
-use super::waiters::QueueWaiters;
+use crate::acks::{OnAck, PendingAcks};
+use crate::deduplication::Deduplication;
 use crate::event::BrokerEvent;
+use crate::lite::Lite;
+use crate::message::batch::Batch;
+use crate::message::half_message::LatestEnds;
 use crate::meta::Meta;
 use crate::meta::topic::TopicWait;
+use crate::replicas::Replicas;
 use crate::stats::BrokerStats;
+use crate::time::cluster_clock::{ClusterClock, Trust};
+use crate::time::doubts::Doubts;
+use crate::time::store_times::StoreTimes;
+use crate::waiters::QueueWaiters;
 
 /// Proof of a write, with what its acknowledgement still has to wait for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -318,7 +318,7 @@ impl Writer {
     /// The refusal for a send whose queue cannot be created.
     pub(crate) fn queue_refused(&self, error: StoreError) -> Refusal {
         self.replicas.fitness.queue_failed(&error);
-        super::store_error(error)
+        crate::error::store_error(error)
     }
 
     /// MESSAGE_ILLEGAL with Apache's remark.

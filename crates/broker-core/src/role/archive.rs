@@ -5,10 +5,9 @@ use rocketmq_store::{ObjectName, StoreError};
 use serde::{Deserialize, Serialize};
 
 use crate::context::Core;
-use crate::error::{Attempt, BrokerError};
+use crate::derived::{DerivedState, Occasion};
+use crate::error::{Attempt, BrokerError, store_error};
 use crate::event::BrokerEvent;
-use crate::pipeline::derived::{DerivedState, Occasion};
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
 use crate::services::retention;
 

@@ -9,9 +9,9 @@ use rocketmq_store::copies_of;
 use super::restore::{Parsed, parse};
 use super::states::LITE_PART;
 use crate::error::Attempt;
+use crate::lite::starts::Starts;
 use crate::meta::attributes::MESSAGE_TYPE;
 use crate::meta::lite;
-use crate::pipeline::lite::starts::Starts;
 
 /// A topic of one broker's backup.
 #[derive(Debug)]

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use super::snapshot::{Tables, progress};
 use super::states::{owner_of, states};
 use crate::context::Core;
+use crate::error::store_error;
 use crate::meta::cluster::ClusterRecord;
 use crate::meta::live_config::Update;
 use crate::meta::progress::{Digests, Progress};
 use crate::persist::Table;
-use crate::pipeline::store_error;
 
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 /// Each further attempt needs the deletion of a topic within a few milliseconds.

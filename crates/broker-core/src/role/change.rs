@@ -10,9 +10,9 @@ use super::fresh_copy::check_complete;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, BrokerRole};
 use crate::context::Core;
+use crate::derived::Occasion;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
-use crate::pipeline::derived::Occasion;
 use crate::services::retention;
 
 impl Runtime {

@@ -12,13 +12,13 @@ use super::expiry;
 use super::inventory::Inventory;
 use super::states::states;
 use crate::context::Core;
+use crate::derived::{Occasion, Presence};
 use crate::error::{Attempt, BrokerError};
 use crate::event::BrokerEvent;
 use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
 use crate::persist::checkpoint::CheckpointFile;
 use crate::persist::follower::{Follower, Install};
-use crate::pipeline::derived::{Occasion, Presence};
 use crate::services::housekeeping::persist_tables;
 use crate::services::runner::start_service;
 

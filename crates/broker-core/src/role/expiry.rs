@@ -6,7 +6,7 @@ use rocketmq_store::{Expiry, ExpiryLimits};
 
 use crate::context::Core;
 use crate::meta::progress::Progress;
-use crate::pipeline::cluster_clock::Trust;
+use crate::time::cluster_clock::Trust;
 
 pub(super) const NOTHING: Expiry = Expiry::Limited(ExpiryLimits { now_ms: None, log_end: 0, log_start: 0 });
 

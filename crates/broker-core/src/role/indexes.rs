@@ -3,11 +3,11 @@
 use rocketmq_store::StoreError;
 
 use super::Runtime;
+use crate::deduplication::Deduplication;
+use crate::derived::{DerivedState, Presence};
 use crate::error::Attempt;
+use crate::lite::Lite;
 use crate::persist::follower::Follower;
-use crate::pipeline::deduplication::Deduplication;
-use crate::pipeline::derived::{DerivedState, Presence};
-use crate::pipeline::lite::Lite;
 use crate::pipeline::writer::Writer;
 
 impl Runtime {

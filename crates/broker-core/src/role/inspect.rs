@@ -11,8 +11,8 @@ use super::states::STATES;
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
 use crate::event::{BrokerEvent, EventSink};
+use crate::index;
 use crate::meta::routes::RouteUpdates;
-use crate::pipeline::index;
 
 /// As [`rocketmq_store::verify`]. It also reads every index, and starts a broker whose writes stay in memory.
 pub fn verify(

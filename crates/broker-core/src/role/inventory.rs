@@ -11,7 +11,7 @@ use rocketmq_env::Fs;
 use rocketmq_store::config_file::ConfigFile;
 
 use super::states::STATES;
-use crate::pipeline::derived::Presence;
+use crate::derived::Presence;
 
 pub(super) struct Inventory {
     fs: Arc<dyn Fs>,

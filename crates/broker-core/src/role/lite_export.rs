@@ -9,8 +9,8 @@ use rocketmq_store::{MessageStore, StoreConfig};
 
 use super::foreign::{ADOPTED_OFFSETS, LIGHT_OFFSETS, OFFSETS, Offsets};
 use crate::event::EventSink;
+use crate::lite::export::write_queues;
 use crate::persist::config_file::ConfigFile;
-use crate::pipeline::lite::export::write_queues;
 
 /// Writes the light queues and `config/lmqConsumerOffset.json`, and returns how many queues those are. `progress` receives the processed
 /// and total bytes of the log.

@@ -15,28 +15,28 @@ use super::driver::Driver;
 use super::{expiry, foreign, left_over, replay, single_run, tables};
 use crate::config::BrokerConfig;
 use crate::context::Core;
+use crate::deduplication::Deduplication;
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
 use crate::group::Groups;
+use crate::lite::Lite;
+use crate::message::parsed_properties::BrokerProperties;
 use crate::meta::live_config::LiveConfig;
 use crate::meta::routes::RouteUpdates;
 use crate::meta::{Meta, WritePolicy};
 use crate::names;
 use crate::persist::config_file::ConfigFile;
 use crate::persist::table_file::TableFile;
-use crate::pipeline::cluster_clock::ClusterClock;
-use crate::pipeline::deduplication::Deduplication;
-use crate::pipeline::firing_log::Firings;
-use crate::pipeline::lite::Lite;
-use crate::pipeline::parsed_properties::BrokerProperties;
-use crate::pipeline::throttle::Throttle;
-use crate::pipeline::waiters::QueueWaiters;
 use crate::pipeline::writer::Writer;
+use crate::services::firing_log::Firings;
 use crate::services::housekeeping::persist_tables;
 use crate::services::ledger::Ledger;
 use crate::services::scheduler::Scheduler;
 use crate::services::timer::Timers;
 use crate::stats::BrokerStats;
+use crate::time::cluster_clock::ClusterClock;
+use crate::waiters::QueueWaiters;
+use crate::waiters::throttle::Throttle;
 
 /// Blocks while the store recovers. `table_writer` is woken when a table has changed.
 pub(super) fn open_core(

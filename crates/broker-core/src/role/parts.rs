@@ -7,9 +7,9 @@ use rocketmq_store::{EpochFile, MessageStore, RunFile};
 
 use crate::context::Core;
 use crate::meta::Meta;
-use crate::pipeline::cluster_clock::ClusterClock;
 use crate::pipeline::writer::Writer;
 use crate::stats::BrokerStats;
+use crate::time::cluster_clock::ClusterClock;
 
 /// Access below [`ops`](crate::ops). Only the owner of the [`Runtime`](super::Runtime) can get it, so no front end can.
 pub struct CoreParts {

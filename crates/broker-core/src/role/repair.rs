@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::archive::ArchiveRequest;
 use crate::context::Core;
-use crate::pipeline::store_error;
+use crate::error::store_error;
 
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 

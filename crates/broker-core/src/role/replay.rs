@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use rocketmq_codec::Refusal;
 
+use crate::error::store_error;
 use crate::event::BrokerEvent;
 use crate::group::checkpoints::replay_pops_before;
 use crate::meta::creators::Kind;
 use crate::pipeline::change_log::{Change, ChangeSet, read_from};
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
 
 /// The changes of the cluster's state that records of the change log name. A slave fetches them before it acknowledges

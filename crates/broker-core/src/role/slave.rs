@@ -11,10 +11,10 @@ pub use super::replay::Named;
 use super::snapshot::Tables;
 use super::{Runtime, expiry, replay};
 use crate::context::Core;
+use crate::message::destination::destination;
 use crate::meta::WritePolicy;
 use crate::meta::progress::Progress;
 use crate::names;
-use crate::pipeline::destination::destination;
 
 /// What was among the records that a slave has appended.
 #[derive(Debug, Default)]

@@ -3,12 +3,13 @@
 use super::archive::Archive;
 use super::tables::{self, ChangeLog};
 use crate::context::Core;
+use crate::derived::DerivedState;
 use crate::persist::follower::Follower;
-use crate::pipeline::derived::DerivedState;
-use crate::pipeline::{deduplication, firing_log, lite};
 use crate::services::delay_levels::{self, DelayLevels};
+use crate::services::firing_log;
 use crate::services::timer;
 use crate::services::transaction_check::Transactions;
+use crate::{deduplication, lite};
 
 /// The part with the snapshot of the lite topics.
 pub(super) const LITE_PART: &str = "liteTopics";

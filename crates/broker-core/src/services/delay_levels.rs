@@ -12,14 +12,14 @@ use rocketmq_store::{MessageStore, QueueEntry, StoreError};
 
 use super::runner::Attempt;
 use crate::config::BrokerConfig;
+use crate::derived::{DerivedState, Occasion, Presence};
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
+use crate::message::batch::InnerMessage;
 use crate::meta::progress::Progress;
 use crate::names;
 use crate::names::RMQ_SYS_SCHEDULE_TOPIC as TOPIC;
-use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before};
-use crate::pipeline::derived::{DerivedState, Occasion, Presence};
 use crate::pipeline::routing::slot_start_ms;
 use crate::pipeline::writer::Writer;
 

@@ -10,8 +10,8 @@ use crate::event::BrokerEvent;
 use crate::meta::Meta;
 use crate::meta::retention::ignored_attribute;
 use crate::names;
-use crate::pipeline::store_times;
 use crate::pipeline::writer::Writer;
+use crate::time::store_times;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

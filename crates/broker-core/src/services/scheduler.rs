@@ -9,12 +9,12 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::body::perm;
 use rocketmq_env::Unparker;
 
+use super::firing_log::Firings;
 use crate::limits::NOTABLE_STEP_MS;
 use crate::meta::Meta;
 use crate::meta::schedules::Schedule;
 use crate::meta::schedules::progress::{BEGINNING_MS, Fired, Gap};
 use crate::meta::schedules::timing::DueTimes;
-use crate::pipeline::firing_log::Firings;
 use crate::pipeline::writer::Writer;
 
 /// A schedule with its progress.

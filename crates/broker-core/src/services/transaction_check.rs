@@ -15,18 +15,18 @@ use rocketmq_codec::message::{MessageRecord, RecordFields, decode_record, encode
 use rocketmq_store::{GetStatus, PutOutcome, QueueEntry, StoreError};
 
 use super::runner::Attempt;
+use super::transaction_age::prepared_ms;
 use crate::clients::Clients;
 use crate::clients::channel::{ClientChannel, Notification};
 use crate::config::BrokerConfig;
+use crate::derived::{DerivedState, Occasion};
 use crate::error::BrokerError;
+use crate::message::batch::InnerMessage;
+use crate::message::destination::destination;
+use crate::message::half_message::{checks, ended_by, immunity_ms, origin};
 use crate::names;
 use crate::names::{TRANS_CHECK_GROUP as GROUP, TRANS_HALF_TOPIC as HALVES, TRANS_OP_TOPIC as OPS};
-use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before, read_record};
-use crate::pipeline::derived::{DerivedState, Occasion};
-use crate::pipeline::destination::destination;
-use crate::pipeline::half_message::{checks, ended_by, immunity_ms, origin};
-use crate::pipeline::transaction_age::prepared_ms;
 use crate::pipeline::writer::Writer;
 
 /// Half messages with no producer to check stay in place until each round has to scan this many entries after them.

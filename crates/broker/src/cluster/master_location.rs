@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use rocketmq_broker_core::pipeline::cluster_clock::Trust;
 use rocketmq_broker_core::role::CoreParts;
+use rocketmq_broker_core::time::cluster_clock::Trust;
 use rocketmq_env::{Clock, Sleep, sleep};
 use tokio::sync::watch;
 

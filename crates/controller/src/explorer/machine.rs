@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use rocketmq_broker_core::pipeline::replicas::{Assignment, Leadership, Moment, RoleChange, Standing};
+use rocketmq_broker_core::replicas::{Assignment, Leadership, Moment, RoleChange, Standing};
 use rocketmq_codec::header::BrokerHeartbeatRequestHeader;
 use rocketmq_codec::response_code::{CONTROLLER_BROKER_NOT_ALIVE, CONTROLLER_INVALID_REPLICAS};
 use rocketmq_store::{Epoch, Runs, begin_epoch};

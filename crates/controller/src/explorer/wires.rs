@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use rocketmq_broker_core::pipeline::replicas::{Leadership, Link};
+use rocketmq_broker_core::replicas::{Leadership, Link};
 use rocketmq_store::{Epoch, common_end};
 
 use super::machine::Machine;

@@ -8,9 +8,9 @@ use super::in_flight::{InFlight, Place, PopCheckpoint, SourceName};
 use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
 use super::revive_log::{ReviveLog, ReviveQueue};
 use super::uptime_ms;
+use crate::error::store_error;
 use crate::names;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 

@@ -18,11 +18,11 @@ use super::replay::{Scope, has_timers, read_log};
 use super::{Checkpoints, State, uptime_ms};
 use crate::group::gaps::Gap;
 use crate::group::{attempts, limits, retries};
+use crate::message::batch::InnerMessage;
+use crate::message::failure;
+use crate::message::origin::Origin;
 use crate::names;
-use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, first_offset_from};
-use crate::pipeline::failure;
-use crate::pipeline::origin::Origin;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 

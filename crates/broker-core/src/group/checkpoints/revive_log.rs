@@ -9,8 +9,8 @@ use rocketmq_store::{MessageStore, StoreError};
 
 use super::in_flight::{InFlight, Place, PopCheckpoint, SourceName};
 use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
+use crate::message::batch::InnerMessage;
 use crate::names;
-use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{Delivery, is_before};
 use crate::pipeline::writer::{Ticket, Writer};
 

@@ -8,8 +8,8 @@ use rocketmq_codec::message::{ReceiptHandle, decode_record};
 use super::{ack, dead_letter};
 use crate::context::Core;
 use crate::group::{Fate, Returned};
+use crate::lanes::blocking::would_block;
 use crate::ops::pop::PoppedMessage;
-use crate::pipeline::blocking::would_block;
 use crate::pipeline::writer::Ticket;
 use crate::subscription::Subscription;
 

@@ -18,14 +18,14 @@ use super::send::back::to_dead_letters;
 use super::send::check::no_such_group;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::checkpoints::{Redelivery, SourceName};
 use crate::group::limits::wake_limited;
 use crate::group::{Fate, Returned, retries};
+use crate::lanes::blocking::check_may_read_queue;
+use crate::message::failure;
 use crate::names;
-use crate::pipeline::blocking::check_may_read_queue;
 use crate::pipeline::delivery::read_record;
-use crate::pipeline::failure;
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 use crate::services::runner::Attempt;
 

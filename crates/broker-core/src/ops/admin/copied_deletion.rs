@@ -90,10 +90,10 @@ mod tests {
 
     use super::*;
     use crate::config::BrokerConfig;
+    use crate::message::batch::{Batch, InnerMessage};
     use crate::meta::routes::RouteUpdates;
     use crate::ops::admin::{delete, removal, topics};
     use crate::persist::Written;
-    use crate::pipeline::batch::{Batch, InnerMessage};
     use crate::role::Runtime;
 
     const TOPIC: &str = "T";

@@ -9,12 +9,12 @@ use rocketmq_store::Boundary;
 
 use super::waiting_copies;
 use crate::context::Core;
+use crate::deduplication::marks::key_if_holding_id;
+use crate::deduplication::release;
 use crate::error::Attempt;
-use crate::pipeline::batch::Batch;
-use crate::pipeline::deduplication::marks::key_if_holding_id;
-use crate::pipeline::deduplication::release;
+use crate::message::batch::Batch;
+use crate::message::origin::Origin;
 use crate::pipeline::delivery::visit_entries;
-use crate::pipeline::origin::Origin;
 
 /// By queue, the offset before which a group has received or skipped the messages.
 pub(super) type Received = BTreeMap<i32, i64>;

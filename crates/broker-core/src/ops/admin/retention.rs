@@ -12,13 +12,12 @@ use super::purged_ids::{Holders, received};
 use super::refusal::invalid;
 use super::waiting_copies::{self, WaitingCopies};
 use crate::context::Core;
-use crate::error::Attempt;
+use crate::error::{Attempt, store_error};
 use crate::meta::journal::Key;
 use crate::names;
 use crate::ops::offload::follow_up;
 use crate::ops::quotas::sizes;
 use crate::persist::Written;
-use crate::pipeline::store_error;
 
 /// Some messages of a topic on this broker.
 #[derive(Debug, Default, Serialize)]

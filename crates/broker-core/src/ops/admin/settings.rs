@@ -11,10 +11,10 @@ use crate::config::BrokerConfig;
 use crate::config::settings::SETTINGS;
 use crate::context::Core;
 use crate::event::BrokerEvent;
+use crate::message::parsed_properties::BrokerProperties;
 use crate::meta::cluster::{ClusterRecord, ClusterSetting};
 use crate::meta::live_config::UpdateError;
 use crate::persist::Written;
-use crate::pipeline::parsed_properties::BrokerProperties;
 
 /// A lower value of these deletes messages. Without a value there is no limit.
 const RETENTION: [&str; 2] = ["fileReservedTime", "commitLogMaxBytes"];

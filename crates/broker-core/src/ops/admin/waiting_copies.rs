@@ -12,10 +12,10 @@ use crate::context::Core;
 use crate::error::Attempt;
 use crate::group::checkpoints::SourceName;
 use crate::group::retries;
+use crate::message::origin::Origin;
 use crate::names;
 use crate::ops::spent;
 use crate::pipeline::delivery::{read_record, visit_entries};
-use crate::pipeline::origin::Origin;
 use crate::services::delay_levels;
 use crate::services::timer::Timers;
 

@@ -8,11 +8,11 @@ use rocketmq_codec::{Refusal, excerpt, response_code};
 use rocketmq_store::QueueEntry;
 
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::QueueOf;
 use crate::meta::journal::Key;
 use crate::meta::topic::Topic;
 use crate::persist::Written;
-use crate::pipeline::store_error;
 
 /// The newest messages count as being in memory up to 40 % of it (`accessMessageInMemoryMaxRatio`); all of them if its size is unknown.
 static MEMORY_FOR_MESSAGES: LazyLock<Option<i64>> =

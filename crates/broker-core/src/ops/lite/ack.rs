@@ -6,11 +6,11 @@ use rocketmq_store::LitePlace;
 use smol_str::SmolStr;
 
 use crate::context::Core;
+use crate::lite::group::Group;
+use crate::lite::state::State;
 use crate::meta::lite::LiteGroup;
 use crate::ops::pop::check_invisible_time;
 use crate::pipeline::delivery::read_record;
-use crate::pipeline::lite::group::Group;
-use crate::pipeline::lite::state::State;
 
 /// A lite topic as one group consumes it.
 #[derive(Debug, Clone, Copy)]

@@ -15,10 +15,10 @@ use crate::clients::channel::{ClientChannel, Notification};
 use crate::clients::renewer::Renewer;
 use crate::context::Core;
 use crate::group::ReadAccess;
+use crate::lanes::blocking::check_may_block;
+use crate::lite::group::{Group, Member};
+use crate::lite::state::State;
 use crate::meta::lite::{LiteGroup, MemberId, new_group};
-use crate::pipeline::blocking::check_may_block;
-use crate::pipeline::lite::group::{Group, Member};
-use crate::pipeline::lite::state::State;
 use crate::pipeline::writer::Ticket;
 use crate::{limits, names};
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::held::{Held, Request};
 use crate::context::Core;
-use crate::pipeline::lite::state::State;
+use crate::lite::state::State;
 
 /// Lets a request wait under the number that `note` has entered in the state. Both happen under its lock, so that no call is missed.
 fn wait_for_call<R: Request>(core: &Arc<Core>, held: Box<Held<R>>, note: impl FnOnce(&R, &mut State) -> u64) {

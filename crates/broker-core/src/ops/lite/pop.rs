@@ -14,6 +14,10 @@ use crate::context::Core;
 use crate::event::BrokerEvent;
 use crate::group::gaps::Gap;
 use crate::group::{ReadAccess, attempts};
+use crate::lite::group::{Batch, Wildcard};
+use crate::lite::reading::{Limits, Read, Stop};
+use crate::lite::state::{Parent, State};
+use crate::lite::topic::Span;
 use crate::meta::lite::LiteGroup;
 use crate::meta::order_info::OrderInfo;
 pub use crate::meta::order_info::Pace;
@@ -22,10 +26,6 @@ use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::pop::hold::OnPopped;
 use crate::ops::pop::{PopRequest, Popped, PoppedMessage, check_amounts, vouch_for};
 use crate::ops::quotas::reads::{self, Reader};
-use crate::pipeline::lite::group::{Batch, Wildcard};
-use crate::pipeline::lite::reading::{Limits, Read, Stop};
-use crate::pipeline::lite::state::{Parent, State};
-use crate::pipeline::lite::topic::Span;
 
 /// Names that a pass of a wildcard group offers at a time.
 const PASS_NAMES: usize = 64;

@@ -11,6 +11,8 @@ use smol_str::SmolStr;
 
 use super::wait_for_call;
 use crate::context::Core;
+use crate::lite::reading::{Limits, Stop};
+use crate::lite::topic::Span;
 use crate::names;
 use crate::ops::backlog::{overload, recent_from};
 use crate::ops::held::{Held, Outcome, Request, Turn};
@@ -18,8 +20,6 @@ use crate::ops::pull::check::{Permitted, check_pull};
 use crate::ops::pull::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_confirm};
 use crate::ops::pull::{OnPulled, PullRequest, Pulled, outcome};
 use crate::ops::quotas::reads::{self, Reader};
-use crate::pipeline::lite::reading::{Limits, Stop};
-use crate::pipeline::lite::topic::Span;
 
 /// Whether a pull is for this module.
 pub fn is_of_lite_topic(PullRequest { header, .. }: &PullRequest<'_>) -> bool {

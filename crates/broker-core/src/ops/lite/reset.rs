@@ -9,9 +9,9 @@ use smol_str::SmolStr;
 
 use super::members::check_binding;
 use crate::context::Core;
+use crate::error::store_error;
 use crate::meta::lite::LiteGroup;
 use crate::ops::send::check::no_such_group;
-use crate::pipeline::store_error;
 
 /// Returns the sum of the new offsets as that of queue 0, as the group's progress has it. Blocks.
 pub(crate) fn reset(

@@ -10,11 +10,11 @@ use rocketmq_codec::message::lite;
 use smol_str::SmolStr;
 
 use crate::context::Core;
+use crate::error::store_error;
 use crate::event::BrokerEvent;
 use crate::group::gaps::Gap;
+use crate::lite::state::{Parent, State};
 use crate::meta::lite::{LiteGroup, MemberId, expiration_minutes};
-use crate::pipeline::lite::state::{Parent, State};
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 use crate::services::runner::Attempt;
 

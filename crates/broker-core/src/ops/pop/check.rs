@@ -17,8 +17,8 @@ use crate::meta::group_limits::GroupLimits;
 use crate::meta::lite::LiteGroup;
 use crate::meta::topic::Topic;
 use crate::ops::quotas::reads::{self, Reader};
-use crate::pipeline::waiters::Interest;
 use crate::subscription::Subscription;
+use crate::waiters::Interest;
 use crate::{limits, names};
 
 /// Bytes of one pop, unless its first message is larger.

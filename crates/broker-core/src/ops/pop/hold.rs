@@ -11,14 +11,14 @@ use rocketmq_codec::{Refusal, response_code};
 use super::check::check_pop;
 use super::{PopRequest, Popped, blocked_for, look, pop_once, vouch_for};
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::{Fate, Returned, retries};
 use crate::ops::backlog::{check_may_block, is_old, is_topic_archived, recent_from};
 use crate::ops::held::{Held, Outcome, Request, Turn};
 use crate::ops::quotas::reads::{self, Reader};
 use crate::ops::verdict::check_empty;
-use crate::pipeline::store_error;
-use crate::pipeline::waiters::{LineKey, Recheck};
 use crate::pipeline::writer::Ticket;
+use crate::waiters::{LineKey, Recheck};
 
 /// Receives the result of a pop, and its records. It runs on any thread and must not block.
 pub type OnPopped = Box<dyn FnOnce(Result<Popped, Refusal>, &[u8]) + Send>;

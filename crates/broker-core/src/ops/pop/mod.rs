@@ -21,13 +21,13 @@ use super::forbidden_retries::screen;
 use super::pull::check::refuse_unless_filtered_by;
 use super::{spent, verdict};
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::checkpoints::{SourceName, Taken};
 pub use crate::group::gaps::Gap;
 use crate::group::{ReadFilter, attempts};
+use crate::message::origin::Origin;
 use crate::meta::order_info::OrderInfo;
 use crate::names;
-use crate::pipeline::origin::Origin;
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 use crate::subscription::Subscription;
 

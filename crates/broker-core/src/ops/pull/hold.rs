@@ -10,12 +10,12 @@ use super::check::Permitted;
 use super::end::{CONFIRMATION_WAIT_MS, after_waiting, is_withheld, respond_or_confirm};
 use super::{OnPulled, PullRequest, Pulled, accept, read_again, read_queue};
 use crate::context::Core;
+use crate::error::store_error;
 use crate::ops::backlog::{is_old, overload};
 use crate::ops::held::{COMMIT_TIME, Held, Outcome, Request, Turn};
 use crate::ops::offload::{self, Lane};
 use crate::ops::quotas::reads::{self, Reader};
-use crate::pipeline::store_error;
-use crate::pipeline::waiters::{NotWaiting, Waiter};
+use crate::waiters::{NotWaiting, Waiter};
 
 /// Pulls at most about `max_bytes` into `records`. Returns `None` if the pull is held or read by another thread; the callback that `later` creates gets the result then.
 pub fn pull_or_hold(

@@ -20,12 +20,12 @@ use super::quotas::reads::{self, Reader};
 use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::gaps::Gap;
 use crate::group::{Moved, QueueOf, ReadFilter};
 use crate::names;
-use crate::pipeline::store_error;
-use crate::pipeline::waiters::Interest;
 use crate::subscription::Subscription;
+use crate::waiters::Interest;
 
 /// A pull.
 #[derive(Debug)]

@@ -8,11 +8,11 @@ use rocketmq_store::{IndexKey, StoreError};
 
 use super::{MAX_RESPONSE_BYTES, by_offset};
 use crate::context::Core;
+use crate::error::store_error;
 use crate::group::retries;
+use crate::message::origin::Origin;
 use crate::names;
 use crate::ops::spent;
-use crate::pipeline::origin::Origin;
-use crate::pipeline::store_error;
 
 /// One record.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use super::access::authorize_retries;
 use super::spent;
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
-use crate::pipeline::blocking::check_may_read;
+use crate::lanes::blocking::check_may_read;
 
 /// A response gets no more messages once it has this many bytes: Apache's clients accept frames of 16 MiB.
 pub(super) const MAX_RESPONSE_BYTES: usize = 15 * 1024 * 1024;

@@ -9,8 +9,8 @@ use rocketmq_codec::Refusal;
 
 use crate::clients::channel::ClientChannel;
 use crate::context::Core;
-use crate::pipeline::throttle::{MAX_WAIT, round_up};
 use crate::quota::{Account, Debtor, Effect, Limit, Meter, Payer, Purpose};
+use crate::waiters::throttle::{MAX_WAIT, round_up};
 
 /// The waiting reads of a user are woken together at multiples of this, and so take turns.
 const STEP: Duration = Duration::from_millis(10);

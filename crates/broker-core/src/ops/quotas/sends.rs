@@ -13,9 +13,9 @@ use rocketmq_codec::Refusal;
 use super::{is_of_group, refuse, refuse_for};
 use crate::context::Core;
 use crate::names;
-pub use crate::pipeline::throttle::Delay;
-use crate::pipeline::throttle::{MAX_WAIT, round_up};
 use crate::quota::{Account, Debtor, Effect, Limit, Payer, Purpose};
+pub use crate::waiters::throttle::Delay;
+use crate::waiters::throttle::{MAX_WAIT, round_up};
 
 const RATES: [Limit; 2] = [Limit::SendMessagesPerSecond, Limit::SendBytesPerSecond];
 /// Responses are sent at multiples of this.

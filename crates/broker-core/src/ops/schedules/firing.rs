@@ -14,7 +14,7 @@ use crate::meta::schedules::progress::Fired;
 use crate::meta::schedules::{CatchUp, Schedule};
 use crate::ops::query::copies::is_outstanding;
 use crate::ops::send::{SendBatch, SendOptions};
-use crate::pipeline::firing_log::Firing;
+use crate::services::firing_log::Firing;
 use crate::services::runner::Attempt;
 use crate::services::scheduler::Plan;
 

@@ -8,12 +8,12 @@ use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_S
 use rocketmq_codec::{Refusal, excerpt, response_code};
 
 use crate::context::Core;
+use crate::deduplication::marks::may_be_marked;
+use crate::message::parsed_properties::{PRIORITY, ParsedProperties};
+use crate::message::sender_properties::Setter;
 use crate::meta::schedules::{Schedule, Template};
 use crate::names;
 use crate::ops::send::{SendBatch, SendOptions, SendRequest};
-use crate::pipeline::deduplication::marks::may_be_marked;
-use crate::pipeline::parsed_properties::{PRIORITY, ParsedProperties};
-use crate::pipeline::sender_properties::Setter;
 
 /// The queues of a topic that a schedule creates, as for a producer (`DefaultMQProducer#defaultTopicQueueNums`).
 const CREATED_QUEUES: i32 = 4;

@@ -14,10 +14,10 @@ use self::firing::fire_due;
 use self::message::{check_properties, check_sendable};
 use super::admin::refusal::invalid;
 use crate::context::Core;
+use crate::lanes::blocking::check_may_block;
 use crate::meta::creators::Kind;
 use crate::meta::schedules::{CatchUp, Definition, Schedule};
 use crate::persist::Written;
-use crate::pipeline::blocking::check_may_block;
 use crate::services::scheduler::{Plan, Plans};
 use crate::{limits, names};
 

@@ -10,16 +10,16 @@ use rocketmq_codec::{Refusal, response_code};
 
 use super::check::no_such_group;
 use crate::context::Core;
+use crate::deduplication::marks::mark_failed;
 use crate::group::{attempts, retries};
+use crate::message::batch::InnerMessage;
+use crate::message::duplicates::Checks;
+use crate::message::failure;
+use crate::message::origin::Origin;
 use crate::meta::lite::LiteGroup;
 use crate::meta::topic::topic_sys_flag;
 use crate::names;
-use crate::pipeline::batch::InnerMessage;
-use crate::pipeline::deduplication::marks::mark_failed;
 use crate::pipeline::delivery::{Delivery, NotAdded, read_record};
-use crate::pipeline::duplicates::Checks;
-use crate::pipeline::failure;
-use crate::pipeline::origin::Origin;
 use crate::pipeline::writer::Ticket;
 
 /// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).

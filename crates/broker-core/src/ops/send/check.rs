@@ -9,12 +9,12 @@ use rocketmq_codec::{Refusal, response_code};
 use super::request::SendRequest;
 use crate::context::Core;
 use crate::group::attempts;
+use crate::message::batch::remove_place;
+use crate::message::destination::set_destination;
+use crate::message::parsed_properties::ParsedProperties;
 use crate::meta::topic::{Topic, topic_sys_flag};
 use crate::names;
 use crate::ops::quotas::creations::{Kind, creating, using_groups};
-use crate::pipeline::batch::remove_place;
-use crate::pipeline::destination::set_destination;
-use crate::pipeline::parsed_properties::ParsedProperties;
 use crate::pipeline::routing::waiting_queue;
 
 /// Room for the properties that transaction checks add to a half message.

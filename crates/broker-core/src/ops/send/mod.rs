@@ -21,20 +21,20 @@ use self::check::{check_lite, check_send, concerns_lite, dead_letter_topic, queu
 use self::recall::RecallHandle;
 pub use self::request::{SendOptions, SendRequest};
 use crate::context::Core;
+use crate::deduplication::marks::{Marker, mark_failed, may_be_marked};
+use crate::error::store_error;
 use crate::group::retries;
+use crate::lanes::blocking::would_block;
+use crate::message::batch::{Batch, make_fit};
+use crate::message::duplicates::Checks;
+pub use crate::message::duplicates::{Duplicate, FirstCopy};
+use crate::message::parsed_properties::{PRIORITY, push};
+use crate::message::sender_properties::Setter;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::ops::quotas::sizes;
-use crate::pipeline::batch::{Batch, make_fit};
-use crate::pipeline::blocking::would_block;
-use crate::pipeline::deduplication::marks::{Marker, mark_failed, may_be_marked};
-use crate::pipeline::duplicates::Checks;
-pub use crate::pipeline::duplicates::{Duplicate, FirstCopy};
-use crate::pipeline::firing_log::Firing;
-use crate::pipeline::parsed_properties::{PRIORITY, push};
-use crate::pipeline::sender_properties::Setter;
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
+use crate::services::firing_log::Firing;
 
 /// A batch that has grown to this size should be stored before more is added.
 const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;

@@ -12,13 +12,13 @@ use rocketmq_store::IndexKey;
 
 use crate::config::BrokerConfig;
 use crate::context::Core;
+use crate::deduplication::release;
+use crate::error::store_error;
+use crate::lanes::blocking::check_may_block;
+use crate::message::batch::InnerMessage;
+use crate::message::parsed_properties::push;
 use crate::names;
-use crate::pipeline::batch::InnerMessage;
-use crate::pipeline::blocking::check_may_block;
-use crate::pipeline::deduplication::release;
 use crate::pipeline::delivery::{Delivery, read_record};
-use crate::pipeline::parsed_properties::push;
-use crate::pipeline::store_error;
 use crate::pipeline::writer::Ticket;
 
 /// Java's `Base64.getUrlEncoder` and `getUrlDecoder`.

@@ -8,11 +8,11 @@ use rocketmq_store::IndexKey;
 
 use super::SendRequest;
 use crate::context::Core;
+use crate::error::store_error;
+use crate::lanes::blocking::check_may_block;
+use crate::message::origin::Origin;
 use crate::names;
 use crate::ops::query::by_offset;
-use crate::pipeline::blocking::check_may_block;
-use crate::pipeline::origin::Origin;
-use crate::pipeline::store_error;
 
 /// The properties to add to a message of this send, which came with the properties `sent`.
 #[inline]

@@ -7,16 +7,16 @@ use rocketmq_codec::message::{MessageRecord, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 
 use crate::context::Core;
+use crate::deduplication::marks::mark_committed;
+use crate::message::batch::InnerMessage;
+use crate::message::destination::destination;
+use crate::message::duplicates::Checks;
+use crate::message::half_message::{immunity_ms, origin};
 use crate::names;
 use crate::ops::access::visit_record;
-use crate::pipeline::batch::InnerMessage;
-use crate::pipeline::deduplication::marks::mark_committed;
 use crate::pipeline::delivery::{Delivery, read_record};
-use crate::pipeline::destination::destination;
-use crate::pipeline::duplicates::Checks;
-use crate::pipeline::half_message::{immunity_ms, origin};
-use crate::pipeline::transaction_age::prepared_ms;
 use crate::pipeline::writer::Ticket;
+use crate::services::transaction_age::prepared_ms;
 
 /// How a producer's transaction ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,9 +10,9 @@ use rocketmq_store::copies_of;
 
 use super::records::{Record, Records};
 use crate::error::Attempt;
+use crate::message::half_message;
 use crate::names::{RMQ_SYS_SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_GROUP, TRANS_HALF_TOPIC, TRANS_OP_TOPIC};
 use crate::pipeline::delivery::{read_record, visit_entries};
-use crate::pipeline::half_message;
 use crate::pipeline::writer::Writer;
 use crate::services::delay_levels;
 use crate::services::timer::{self, Timers};

@@ -12,8 +12,8 @@ use rocketmq_store::{IndexKey, MessageStore};
 use super::Timers;
 use super::log::{DAMAGED_LOG, Unit, magic, unit_at};
 
+use crate::message::batch::InnerMessage;
 use crate::names;
-use crate::pipeline::batch::InnerMessage;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
 use crate::pipeline::routing::{requested_ms, slot_start_ms};
 use crate::pipeline::writer::Writer;

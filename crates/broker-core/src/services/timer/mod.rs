@@ -21,11 +21,11 @@ use rocketmq_log::{LogError, with_causes};
 use rocketmq_store::StoreError;
 
 use super::runner::Attempt;
+use crate::derived::{DerivedState, Occasion, Presence};
 use crate::error::BrokerError;
 use crate::meta::progress::Progress;
 use crate::names;
 use crate::pipeline::delivery::visit_entries;
-use crate::pipeline::derived::{DerivedState, Occasion, Presence};
 use crate::pipeline::writer::Writer;
 use checkpoint::{CheckpointFile, TimerCheckpoint};
 use dequeue::OpenSlot;

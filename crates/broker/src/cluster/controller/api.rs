@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::error::BrokerError;
-use rocketmq_broker_core::pipeline::replicas::Standing;
+use rocketmq_broker_core::replicas::Standing;
 use rocketmq_codec::body::{BrokerReplicasInfo, ReplicaIdentity};
 use rocketmq_codec::header::{
     BrokerHeartbeatRequestHeader, CONTROLLERS_FIELD, ElectMasterRequestHeader, ReplicaGroupHeader, StoreClaim,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rocketmq_broker_core::pipeline::cluster_clock::{ClusterClock, Reading, Trust};
+use rocketmq_broker_core::time::cluster_clock::{ClusterClock, Reading, Trust};
 use rocketmq_codec::header::{ClockReading, ClockVerdict, ReplicaGroupHeader};
 use rocketmq_codec::{EncodeHeader, FrameWriter};
 use rocketmq_remoting::OwnedCommand;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::metrics::in_sync::note_assignment;
-use rocketmq_broker_core::pipeline::replicas::{Assignment, Proposal, RoleChange};
+use rocketmq_broker_core::replicas::{Assignment, Proposal, RoleChange};
 use rocketmq_codec::body::SyncStateSet;
 use rocketmq_codec::header::{
     AlterSyncStateSetRequestHeader, ElectMasterRequestHeader, RegisterBrokerToControllerRequestHeader,

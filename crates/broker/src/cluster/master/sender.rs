@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use rocketmq_broker_core::pipeline::replicas::{Link, LinkHandle};
+use rocketmq_broker_core::replicas::{Link, LinkHandle};
 use rocketmq_env::sleep;
 use rocketmq_remoting::ByteStream;
 use rocketmq_store::Epoch;

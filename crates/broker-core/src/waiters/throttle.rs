@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_env::{Clock, Unparker};
 
-use super::waiters::QueueWaiters;
+use super::QueueWaiters;
 
 /// How long a request waits unless it says otherwise. Apache's clients give up on a send after 3 s.
 pub(crate) const MAX_WAIT: Duration = Duration::from_secs(2);

@@ -2,10 +2,10 @@
 
 use rocketmq_store::StoreError;
 
-use super::writer::Writer;
 use crate::error::{Attempt, BrokerError};
 use crate::meta::progress::Progress;
 use crate::persist::follower::Follower;
+use crate::pipeline::writer::Writer;
 
 /// When a state is compared with the log. No record is written meanwhile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

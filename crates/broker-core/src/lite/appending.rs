@@ -12,8 +12,8 @@ use super::Lite;
 use super::reading::index_entry;
 use super::state::State;
 use super::topic::{LiteTopic, Span};
-use crate::pipeline::batch::Batch;
-use crate::pipeline::blocking::would_block;
+use crate::lanes::blocking::would_block;
+use crate::message::batch::Batch;
 use crate::{limits, names};
 
 /// A record that has taken an offset.
@@ -45,7 +45,7 @@ impl Lite {
     }
 
     /// Calls `store` once the batch's messages for lite topics have their offsets. No other such batch is stored meanwhile.
-    pub(in crate::pipeline) fn put<T>(
+    pub(crate) fn put<T>(
         &self,
         batch: &mut Batch,
         store: impl FnOnce(&mut Batch) -> Result<T, Refusal>,

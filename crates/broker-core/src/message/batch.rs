@@ -5,7 +5,7 @@ use rocketmq_codec::message::{HostAddr, MAX_PROPERTIES_BYTES, MessageRecord, lit
 use rocketmq_store::{MessageStore, PutBatch, PutError, PutMessage, PutOutcome, QueueHandle};
 
 use super::duplicates::{Checks, Duplicate};
-use super::index::Lookups;
+use crate::index::Lookups;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::stats::puts::Puts;

@@ -10,11 +10,11 @@ use rocketmq_store::{MessageStore, PutBatch};
 use super::marks::Marked;
 use super::recent::Recent;
 use super::{Index, release};
+use crate::error::store_error;
+use crate::index::Lookups;
+use crate::message::duplicates::{Checks, Duplicate, FirstCopy};
+use crate::message::half_message::checks;
 use crate::names;
-use crate::pipeline::duplicates::{Checks, Duplicate, FirstCopy};
-use crate::pipeline::half_message::checks;
-use crate::pipeline::index::Lookups;
-use crate::pipeline::store_error;
 
 pub(super) struct Search<'a> {
     pub(super) store: &'a MessageStore,

@@ -3,10 +3,10 @@
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::MessageRecord;
 
-use super::delivery::read_record;
-use super::half_message::origin;
-use super::store_error;
-use super::writer::Writer;
+use crate::error::store_error;
+use crate::message::half_message::origin;
+use crate::pipeline::delivery::read_record;
+use crate::pipeline::writer::Writer;
 
 /// When the transaction began, by the broker's clock. The producer's may be wrong, and counts only once the first copy has expired.
 pub(crate) fn prepared_ms(writer: &Writer, half: &MessageRecord<'_>) -> Result<i64, Refusal> {

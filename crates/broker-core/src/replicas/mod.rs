@@ -22,11 +22,11 @@ use rocketmq_env::Clock;
 use rocketmq_store::MessageStore;
 use tokio::sync::Notify;
 
-use super::acks::PendingAck;
-use super::waiters::QueueWaiters;
+use crate::acks::PendingAck;
 use crate::config::replication::AckRule;
 use crate::config::{BrokerConfig, ReplicationConfig};
 use crate::event::{BrokerEvent, EventSink};
+use crate::waiters::QueueWaiters;
 pub use drain::Drain;
 pub use fitness::Fitness;
 use leadership::REPLACED;
@@ -105,7 +105,7 @@ struct State {
 }
 
 impl Replicas {
-    pub(super) fn new(
+    pub(crate) fn new(
         config: &BrokerConfig,
         clock: Arc<dyn Clock>,
         store: Arc<MessageStore>,
@@ -242,14 +242,14 @@ impl Replicas {
         Moment { end: self.store.max_physical_offset(), now: self.clock.running_time() }
     }
 
-    pub(super) fn wake_links(&self) {
+    pub(crate) fn wake_links(&self) {
         if self.config.is_enabled() {
             self.changed.notify_waiters();
         }
     }
 
     /// The current term, if acknowledgements wait for slaves.
-    pub(super) fn awaited_term(&self) -> Option<u32> {
+    pub(crate) fn awaited_term(&self) -> Option<u32> {
         (self.rule != AckRule::MasterOnly).then(|| self.term.load(Ordering::Acquire))
     }
 
@@ -271,7 +271,7 @@ impl Replicas {
         ))
     }
 
-    pub(super) fn complete_when_copied(&self, term: u32, end: i64, ack: Arc<PendingAck>) {
+    pub(crate) fn complete_when_copied(&self, term: u32, end: i64, ack: Arc<PendingAck>) {
         let mut state = self.state.lock();
         let current = state.leadership.as_ref().filter(|_| term == self.term.load(Ordering::Acquire));
         let outcome = if current.is_some() { self.check_enough() } else { Err(self.not_master()) };

@@ -24,16 +24,16 @@ use rocketmq_store::{MessageStore, PutBatch, StoreError};
 use search::Search;
 use serde::{Deserialize, Serialize};
 
-use super::batch::Batch;
-use super::blocking::check_may_block;
-use super::cluster_clock::ClusterClock;
-use super::duplicates::{Checks, Duplicate};
-use super::index::{self, Entry, Files, Lookups, Restoration};
-use super::{half_message, store_error};
-use crate::error::Attempt;
+use crate::error::{Attempt, store_error};
+use crate::index::{self, Entry, Files, Lookups, Restoration};
+use crate::lanes::blocking::check_may_block;
+use crate::message::batch::Batch;
+use crate::message::duplicates::{Checks, Duplicate};
+use crate::message::half_message;
 use crate::meta::Meta;
 use crate::meta::deduplication::DEFAULT_WINDOW_MS;
 use crate::persist::follower::Follower;
+use crate::time::cluster_clock::ClusterClock;
 
 pub(crate) const INDEX: &str = "deduplication/";
 /// How much of the log is read before others get their turn.
@@ -218,7 +218,7 @@ impl Deduplication {
     }
 
     /// Calls `store` with the records of the batch that are new, which may be none. The batch keeps what stands for the others. If that
-    /// [would block](super::blocking), it can be passed again.
+    /// [would block](crate::lanes::blocking), it can be passed again.
     pub(crate) fn put<T>(
         &self,
         batch: &mut Batch,

@@ -20,7 +20,7 @@ const MAX_RESPONSE_MARGIN_MS: u64 = 500;
 pub type OnAck = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 
 /// One waiting acknowledgement; completed by whichever comes first, the disk or the timeout.
-pub(super) struct PendingAck {
+pub(crate) struct PendingAck {
     then: Mutex<Option<OnAck>>,
     began: Duration,
     deadline: Duration,
@@ -40,16 +40,16 @@ struct Total {
 
 impl PendingAck {
     /// Notes that it no longer waits for the disk.
-    pub(super) fn left_to_slaves(self: Arc<Self>) -> Arc<Self> {
+    pub(crate) fn left_to_slaves(self: Arc<Self>) -> Arc<Self> {
         self.waits_for_slaves.store(true, Ordering::Relaxed);
         self
     }
 
-    pub(super) fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.then.lock().is_none()
     }
 
-    pub(super) fn complete(&self, outcome: Result<(), Refusal>) {
+    pub(crate) fn complete(&self, outcome: Result<(), Refusal>) {
         let Some(then) = self.then.lock().take() else { return };
         then(outcome);
     }
@@ -96,7 +96,7 @@ fn flush_timeout_ms(config: &BrokerConfig) -> u64 {
 }
 
 impl PendingAcks {
-    pub(super) fn new(config: &BrokerConfig) -> Self {
+    pub(crate) fn new(config: &BrokerConfig) -> Self {
         let timed_out = if config.replication.ack_rule() == AckRule::MasterOnly {
             (response_code::FLUSH_DISK_TIMEOUT, "")
         } else {
@@ -131,7 +131,7 @@ impl PendingAcks {
     }
 
     /// Whether a write has timed out that the slaves have still not confirmed.
-    pub(super) fn are_slaves_overdue(&self) -> bool {
+    pub(crate) fn are_slaves_overdue(&self) -> bool {
         self.total.overdue.load(Ordering::Relaxed) > 0
     }
 
@@ -162,7 +162,7 @@ impl PendingAcks {
     }
 
     /// Wraps `then`, so that its memory counts towards the limit until it has run.
-    pub(super) fn counted(&self, bytes: usize, then: OnAck) -> impl FnOnce(Result<(), Refusal>) + Send + use<> {
+    pub(crate) fn counted(&self, bytes: usize, then: OnAck) -> impl FnOnce(Result<(), Refusal>) + Send + use<> {
         let total = Arc::clone(&self.total);
         total.bytes.fetch_add(bytes, Ordering::AcqRel);
         move |outcome| {
@@ -173,7 +173,7 @@ impl PendingAcks {
         }
     }
 
-    pub(super) fn add(&self, now: Duration, then: OnAck) -> Arc<PendingAck> {
+    pub(crate) fn add(&self, now: Duration, then: OnAck) -> Arc<PendingAck> {
         let (then, total) = (Mutex::new(Some(then)), Arc::clone(&self.total));
         let (deadline, (waits_for_slaves, is_overdue)) = (now + self.timeout(), Default::default());
         let ack = Arc::new(PendingAck { then, began: now, deadline, waits_for_slaves, is_overdue, total });

@@ -13,11 +13,11 @@ use super::reading::index_entry;
 use super::state::State;
 use super::{Coverage, INDEX, Lite, checkpoint};
 use crate::error::{Attempt, BrokerError};
+use crate::index::{Files, Index, Restoration};
 use crate::meta::Meta;
 use crate::names;
 use crate::persist::follower::Follower;
-use crate::pipeline::index::{Files, Index, Restoration};
-use crate::pipeline::waiters::QueueWaiters;
+use crate::waiters::QueueWaiters;
 
 /// How much of the log is read under a lock.
 pub(super) const STEP_BYTES: u64 = 4 << 20;
@@ -138,7 +138,7 @@ impl Lite {
     }
 
     /// Says whether all records come through [`put`](Self::put) and the state from now on.
-    pub(in crate::pipeline) fn set_writer(&self, is_writer: bool) {
+    pub(crate) fn set_writer(&self, is_writer: bool) {
         {
             let mut state = self.state.lock();
             self.is_writer.store(is_writer, Ordering::Release);

@@ -7,9 +7,9 @@ use rocketmq_codec::message::{HostAddr, RecordParts, decode_record};
 use rocketmq_store::MessageStore;
 use twox_hash::XxHash3_64 as Hash;
 
+use crate::error::store_error;
+use crate::message::batch::{Batch, InnerMessage};
 use crate::names::RELEASE_TOPIC;
-use crate::pipeline::batch::{Batch, InnerMessage};
-use crate::pipeline::store_error;
 
 /// In a field that no sender can set, because other brokers let clients write to the topic.
 const MARK: i64 = -0x52_454C_4541_5345;

@@ -15,18 +15,17 @@ use rocketmq_env::Fs;
 use rocketmq_store::{MessageStore, StoreError};
 use serde::{Deserialize, Serialize};
 
-use super::batch::{Batch, InnerMessage};
-use super::delivery::{CHUNK, first_offset_from, is_before};
-use super::derived::{DerivedState, Presence};
-use super::store_error;
-use super::writer::Writer;
-use crate::error::{Attempt, BrokerError};
+use crate::derived::{DerivedState, Presence};
+use crate::error::{Attempt, BrokerError, store_error};
 use crate::event::BrokerEvent;
+use crate::message::batch::{Batch, InnerMessage};
 use crate::meta::progress::Progress;
 use crate::meta::schedules::progress::{Fired, ScheduleProgress};
 use crate::names::FIRING_TOPIC;
 use crate::persist::checkpoint::{CheckpointFile, Reach};
 use crate::persist::follower::Follower;
+use crate::pipeline::delivery::{CHUNK, first_offset_from, is_before};
+use crate::pipeline::writer::Writer;
 
 pub(crate) const FILE: &str = "config/scheduleProgress.json";
 /// In a field that no sender can set, because other brokers let clients write to the topic.

@@ -6,10 +6,10 @@ use rocketmq_store::MessageStore;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
+use crate::error::store_error;
+use crate::message::batch::{Batch, InnerMessage};
 use crate::meta::Meta;
 use crate::names::LITE_TOPIC_LOG;
-use crate::pipeline::batch::{Batch, InnerMessage};
-use crate::pipeline::store_error;
 
 /// Names in one entry, so that its record has a few kilobytes.
 pub(super) const MAX_NAMES: usize = 32;

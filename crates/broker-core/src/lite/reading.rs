@@ -9,9 +9,9 @@ use twox_hash::XxHash3_64 as Hash;
 
 use super::Lite;
 use super::topic::Span;
-use crate::pipeline::blocking::{check_may_block, check_may_read};
-use crate::pipeline::index::Entry;
-use crate::pipeline::store_error;
+use crate::error::store_error;
+use crate::index::Entry;
+use crate::lanes::blocking::{check_may_block, check_may_read};
 
 /// How many missing messages in a row one read passes.
 const MAX_MISSING: i64 = 1_024;

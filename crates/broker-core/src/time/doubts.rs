@@ -24,7 +24,7 @@ pub(crate) struct Doubts {
 }
 
 impl Doubts {
-    pub(super) fn new(clock: Option<Arc<ClusterClock>>, store: Arc<MessageStore>, journal: Arc<Journal>) -> Self {
+    pub(crate) fn new(clock: Option<Arc<ClusterClock>>, store: Arc<MessageStore>, journal: Arc<Journal>) -> Self {
         Self { clock, store, journal, lowest_offset_ms: Mutex::new(None) }
     }
 
@@ -35,7 +35,7 @@ impl Doubts {
     }
 
     /// Has to precede each append by a doubted clock.
-    pub(super) fn note_append(&self, clock: &ClusterClock) {
+    pub(crate) fn note_append(&self, clock: &ClusterClock) {
         let mut lowest_offset_ms = self.lowest_offset_ms.lock();
         let mut doubts = self.store.doubts();
         if doubts.last().is_some_and(|last| last.end.is_none()) {
@@ -89,7 +89,7 @@ impl Doubts {
     }
 
     /// Another master may continue the open doubt by its own clock.
-    pub(super) fn resigned(&self) {
+    pub(crate) fn resigned(&self) {
         *self.lowest_offset_ms.lock() = None;
     }
 }

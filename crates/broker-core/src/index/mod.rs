@@ -12,13 +12,13 @@ mod table;
 
 use std::sync::Arc;
 
-pub(super) use files::Files;
+pub(crate) use files::Files;
 pub(crate) use files::{discard, verify};
 pub(crate) use lookups::Lookups;
-pub(super) use restoration::Restoration;
+pub(crate) use restoration::Restoration;
 use rocketmq_codec::message::RecordParts;
 use rocketmq_store::{MessageStore, StoreError};
-pub(super) use run::{Entry, Run};
+pub(crate) use run::{Entry, Run};
 use table::Table;
 
 /// A table of this many entries is written to a file. It just fits into 2^19 buckets.
@@ -37,43 +37,43 @@ pub(crate) struct Index<T> {
     /// The run and the entry at which the background check goes on.
     checked_to: (u64, u64),
     /// What the owner knows about the entries. It is saved with them.
-    pub(super) facts: T,
+    pub(crate) facts: T,
 }
 
 impl<T> Index<T> {
-    pub(super) fn position(&self, store: &MessageStore) -> i64 {
+    pub(crate) fn position(&self, store: &MessageStore) -> i64 {
         self.followed.unwrap_or_else(|| store.max_physical_offset())
     }
 
-    pub(super) fn is_current(&self) -> bool {
+    pub(crate) fn is_current(&self) -> bool {
         self.followed.is_none()
     }
 
-    pub(super) fn has_files(&self) -> bool {
+    pub(crate) fn has_files(&self) -> bool {
         !self.runs.is_empty()
     }
 
-    pub(super) fn should_be_written(&self) -> bool {
+    pub(crate) fn should_be_written(&self) -> bool {
         self.table.len() >= TABLE_ENTRIES
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.table.len() >= MAX_TABLE_ENTRIES
     }
 
     /// From now on others may append to the log.
-    pub(super) fn resume_following(&mut self, store: &MessageStore) {
+    pub(crate) fn resume_following(&mut self, store: &MessageStore) {
         self.followed = Some(self.position(store));
     }
 
     /// From now on the owner inserts the entries of the records that it appends.
-    pub(super) fn stop_following(&mut self) {
+    pub(crate) fn stop_following(&mut self) {
         self.followed = None;
     }
 
     /// Indexes the next records, and returns whether none are left. `is_writer` says that all further ones are inserted as
     /// they are appended.
-    pub(super) fn follow(
+    pub(crate) fn follow(
         &mut self,
         store: &MessageStore,
         (max_bytes, is_writer): (u64, bool),
@@ -89,18 +89,18 @@ impl<T> Index<T> {
         Ok(next >= end)
     }
 
-    pub(super) fn insert(&mut self, entry: Entry, horizon: u32) {
+    pub(crate) fn insert(&mut self, entry: Entry, horizon: u32) {
         self.table.insert(entry, horizon);
     }
 
     /// Adds the positions that may have this key, and are in no file yet.
-    pub(super) fn find_in_memory(&self, key: u64, positions: &mut Vec<i64>) {
+    pub(crate) fn find_in_memory(&self, key: u64, positions: &mut Vec<i64>) {
         self.table.find(key, positions);
         self.sealed.iter().for_each(|sealed| sealed.find(key, positions));
     }
 
     /// The files with entries that outlast a horizon, in the order in which they end.
-    pub(super) fn runs_after(&self, horizon: u32) -> Vec<Run> {
+    pub(crate) fn runs_after(&self, horizon: u32) -> Vec<Run> {
         let mut runs: Vec<_> = self.runs.iter().filter(|run| run.summary.until > horizon).cloned().collect();
         runs.sort_by_key(|run| run.summary.until);
         runs

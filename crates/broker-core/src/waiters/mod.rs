@@ -2,6 +2,7 @@
 
 mod lines;
 mod numbered;
+pub(crate) mod throttle;
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

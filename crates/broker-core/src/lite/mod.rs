@@ -6,7 +6,7 @@
 
 mod appending;
 mod checkpoint;
-pub(super) mod entry;
+pub(crate) mod entry;
 pub(crate) mod export;
 mod following;
 pub(crate) mod group;
@@ -27,11 +27,11 @@ use rocketmq_store::MessageStore;
 use serde::{Deserialize, Serialize};
 use state::{Parent, State};
 
-use super::blocking::check_may_block;
-use super::index::{Files, Index};
-use super::waiters::QueueWaiters;
+use crate::index::{Files, Index};
+use crate::lanes::blocking::check_may_block;
 use crate::meta::Meta;
 use crate::persist::checkpoint::CheckpointFile;
+use crate::waiters::QueueWaiters;
 
 pub(crate) const FILE: &str = "config/liteTopics.jsonl";
 pub(crate) const INDEX: &str = "lite/";
