@@ -1,5 +1,5 @@
 # A tag v1.2.3 publishes version 1.2.3. Started by hand, it does all but publish.
-# npm trusts this file by its name and the environment `npm`: see "The first publication" in CONTRIBUTING.md.
+# npm trusts this file by its name and the environment `npm`: see "The first publication" in internals/contributing/releases.md.
 name: Release
 
 on:

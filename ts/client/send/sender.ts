@@ -21,8 +21,8 @@ import { newPromise, takeResolve } from './waiter.js'
 const MAX_ORDINARY_BODY_BYTES = 64 * 1024
 
 /**
- * The path of every send: of producers, of `Admin`, and of the consumers' retries and traces. ARCHITECTURE.md has its
- * diagram. An ordinary send goes straight into the batch for its broker. Any other becomes a {@link Send} first.
+ * The path of every send: of producers, of `Admin`, and of the consumers' retries and traces. internals/client.md has
+ * its diagram. An ordinary send goes straight into the batch for its broker. Any other becomes a {@link Send} first.
  */
 export class Sender {
   readonly pulse = new Pulse()

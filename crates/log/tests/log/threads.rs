@@ -1,4 +1,4 @@
-//! What threads share of a log. Run by Miri (see CONTRIBUTING.md), which tries many orders, sees reads of bytes that are being
+//! What threads share of a log. Run by Miri (internals/contributing/tests.md), which tries many orders, sees reads of bytes that are being
 //! written, and ends when all threads wait for each other.
 
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Several threads hand their messages over to one dispatcher. Run by Miri (see CONTRIBUTING.md) in many orders.
+//! Several threads hand their messages over to one dispatcher. Run by Miri (internals/contributing/tests.md) in many orders.
 
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::thread;

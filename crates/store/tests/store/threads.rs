@@ -1,4 +1,4 @@
-//! What threads share of a whole store. Run by Miri too (see CONTRIBUTING.md).
+//! What threads share of a whole store. Run by Miri too (internals/contributing/tests.md).
 
 use std::sync::Arc;
 use std::thread;
