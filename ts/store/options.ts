@@ -45,8 +45,8 @@ export const STORE_OPTIONS = {
    */
   consumeQueueFileBytes: optionalInt(20, 2 ** 40),
   /**
-   * Retention of a commit log file after its last write, in hours. As on a broker, files are deleted earlier if the
-   * disk fills up [`fileReservedTime`].
+   * Retention of a commit log file after its last write, in hours. Expired files are deleted between 4:00 and 5:00
+   * local time. As on a broker, files are deleted earlier if the disk fills up [`fileReservedTime`].
    * @default none: nothing is deleted
    */
   fileReservedTimeHours: optionalInt(0, 2 ** 31 - 1),
