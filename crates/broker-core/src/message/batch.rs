@@ -98,6 +98,14 @@ impl<'a> InnerMessage<'a> {
     }
 }
 
+/// What deduplication has made of a record that was added to a [`Batch`].
+pub(crate) enum Fate<'a> {
+    /// It is new, and has this index among the records that remain.
+    Kept(usize),
+    /// It was left out.
+    Duplicate(&'a Duplicate),
+}
+
 /// Encoded records with their statistics. Its memory is reused.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
@@ -138,7 +146,9 @@ impl Batch {
         };
         let before = self.records.byte_len();
         self.records.push_copy(store, &put)?;
-        if let Some(topic) = topic.filter(|_| message.is_counted) {
+        if message.is_counted
+            && let Some(topic) = topic
+        {
             self.puts.add(topic.stats(), queue, 1, self.records.byte_len() - before);
         }
         Ok(())
@@ -149,7 +159,12 @@ impl Batch {
         if duplicates.is_empty() {
             return;
         }
+        debug_assert!(
+            duplicates.is_sorted_by(|a, b| a.index < b.index),
+            "duplicates are in the order of their records"
+        );
         let records: Vec<_> = self.records.records().collect();
+        // From the last to the first, because each removal shifts the indexes after it.
         for Duplicate { index, first, .. } in duplicates.iter().rev() {
             let is_half = records[*index].topic == names::TRANS_HALF_TOPIC.as_bytes();
             self.puts.remove(*index, records[*index].record.len(), is_half.then_some(&first.topic));
@@ -167,16 +182,21 @@ impl Batch {
         }
     }
 
-    /// The duplicate that the record with this index is, or else its index among the remaining ones.
+    /// The fate of the record that was added with this index.
     #[inline]
-    pub(crate) fn fate(&self, index: usize) -> Result<&Duplicate, usize> {
-        let found = self.duplicates.binary_search_by_key(&index, |duplicate| duplicate.index);
-        found.map(|at| &self.duplicates[at]).map_err(|before| index - before)
+    pub(crate) fn fate(&self, index: usize) -> Fate<'_> {
+        match self.duplicates.binary_search_by_key(&index, |duplicate| duplicate.index) {
+            Ok(at) => Fate::Duplicate(&self.duplicates[at]),
+            Err(duplicates_before) => Fate::Kept(index - duplicates_before),
+        }
     }
 
     /// Where a record or its first copy is stored.
     pub(crate) fn outcome(&self, index: usize) -> Option<PutOutcome> {
-        self.fate(index).map_or_else(|index| self.records.outcome(index), |duplicate| Some(duplicate.first.outcome))
+        match self.fate(index) {
+            Fate::Kept(index) => self.records.outcome(index),
+            Fate::Duplicate(duplicate) => Some(duplicate.first.outcome),
+        }
     }
 
     pub(crate) fn clear(&mut self) {
@@ -186,6 +206,9 @@ impl Batch {
             self.records.clear();
         }
         self.puts.clear();
-        (self.has_lite, self.checks, self.lookups, self.duplicates) = Default::default();
+        self.has_lite = false;
+        self.checks = Checks::default();
+        self.lookups = Lookups::default();
+        self.duplicates = Vec::new();
     }
 }

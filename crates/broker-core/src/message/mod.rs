@@ -8,3 +8,4 @@ pub(crate) mod half_message;
 pub(crate) mod origin;
 pub(crate) mod parsed_properties;
 pub(crate) mod sender_properties;
+pub(crate) mod stored_properties;

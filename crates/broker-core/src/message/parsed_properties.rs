@@ -1,11 +1,10 @@
 //! What the broker changes in the properties of a message that is sent to it
 //! (`SendMessageProcessor#sendMessage`, `AbstractSendMessageProcessor#buildMsgContext`).
 
-use std::ops::Range;
-
 use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
 
 use super::sender_properties::Setter;
+use super::stored_properties::StoredProperties;
 
 /// Property that picks the queue by a number.
 pub(crate) const PRIORITY: &str = "_SYS_MSG_PRIORITY_";
@@ -13,8 +12,6 @@ pub(crate) const PRIORITY: &str = "_SYS_MSG_PRIORITY_";
 /// The properties that decide how a message is handled.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ParsedProperties {
-    /// Where UNIQ_KEY's value is in the edited text; `None` when the message has none.
-    pub(crate) uniq_key: Option<Range<usize>>,
     /// DELAY, 0 when absent or not a number.
     pub(crate) delay_level: i32,
     /// A timer property is present.
@@ -56,16 +53,20 @@ impl BrokerProperties {
 
     /// Writes the properties as they are stored into `out`, which is emptied first: the sender's without those that it may
     /// not set, then the broker's. A missing UNIQ_KEY is left to the caller.
-    pub(crate) fn edit(&self, source: &str, sender: Setter, out: &mut String) -> ParsedProperties {
+    pub(crate) fn edit(&self, source: &str, sender: Setter, out: &mut StoredProperties) -> ParsedProperties {
         let mut parsed = ParsedProperties::default();
-        out.clear();
-        out.reserve(source.len() + self.text.len() + 64);
+        out.reset(source.len() + self.text.len() + 64);
         for (name, value) in properties::iter(source) {
-            if sender.may_set(name) && parsed.note(name, value, out.len() + name.len() + 1) {
-                push(out, name, value);
+            if !sender.may_set(name) {
+                continue;
+            }
+            parsed.note(name, value);
+            let is_invalid_priority = name == PRIORITY && parsed.priority.is_none();
+            if !is_invalid_priority {
+                out.push(name, value);
             }
         }
-        out.push_str(&self.text);
+        out.push_encoded(&self.text);
         parsed
     }
 }
@@ -75,15 +76,14 @@ impl ParsedProperties {
     pub(crate) fn of(text: &str) -> Self {
         let mut parsed = Self::default();
         for (name, value) in properties::iter(text) {
-            parsed.note(name, value, 0);
+            parsed.note(name, value);
         }
-        Self { uniq_key: None, ..parsed }
+        parsed
     }
 
-    /// Records a property; false when it is not to be stored. `value_at` is where its value will be.
-    fn note(&mut self, name: &str, value: &str, value_at: usize) -> bool {
+    /// Records a property. Of several with one name, the last counts.
+    fn note(&mut self, name: &str, value: &str) {
         match name {
-            name::UNIQ_KEY => self.uniq_key = Some(value_at..value_at + value.len()),
             name::WAIT => self.no_wait = !value.eq_ignore_ascii_case("true"),
             name::DELAY => self.delay_level = value.parse().unwrap_or_default(),
             name::TIMER_DELIVER_MS | name::TIMER_DELAY_MS | name::TIMER_DELAY_SEC => self.is_timer = true,
@@ -92,13 +92,9 @@ impl ParsedProperties {
             name::INNER_NUM => self.has_inner_num = true,
             name::SHARDING_KEY => self.is_ordered = true,
             name::LITE_TOPIC => self.is_lite = true,
-            PRIORITY => {
-                self.priority = value.parse().ok().filter(|priority| *priority >= 0);
-                return self.priority.is_some();
-            }
+            PRIORITY => self.priority = value.parse().ok().filter(|priority| *priority >= 0),
             _ => {}
         }
-        true
     }
 }
 
@@ -114,8 +110,9 @@ pub(crate) fn push(text: &mut String, name: &str, value: &str) {
 mod tests {
     use super::*;
 
-    fn edit(source: &str) -> (String, ParsedProperties) {
-        let mut out = "left over".to_owned();
+    fn edit(source: &str) -> (StoredProperties, ParsedProperties) {
+        let mut out = StoredProperties::default();
+        out.push("left", "over");
         let parsed = BrokerProperties::new("R", true, "C").edit(source, Setter::Producer, &mut out);
         (out, parsed)
     }
@@ -123,18 +120,18 @@ mod tests {
     #[test]
     fn the_broker_adds_its_own_and_removes_what_only_it_may_set() {
         let source = "UNIQ_KEY\u{1}ABC\u{2}POP_CK\u{1}x\u{2}CLUSTER\u{1}other\u{2}TAGS\u{1}TagA\u{2}empty\u{1}\u{2}";
-        let (out, parsed) = edit(source);
+        let (out, _) = edit(source);
         assert_eq!(
-            out,
+            out.as_str(),
             "UNIQ_KEY\u{1}ABC\u{2}TAGS\u{1}TagA\u{2}MSG_REGION\u{1}R\u{2}TRACE_ON\u{1}true\u{2}CLUSTER\u{1}C\u{2}"
         );
-        assert_eq!(parsed.uniq_key.map(|range| &out[range]), Some("ABC"));
+        assert_eq!(out.uniq_key(), Some("ABC"));
     }
 
     #[test]
     fn the_last_property_may_lack_its_separator() {
         let (out, parsed) = edit("WAIT\u{1}false\u{2}DELAY\u{1}3");
-        assert!(out.starts_with("WAIT\u{1}false\u{2}DELAY\u{1}3\u{2}MSG_REGION\u{1}"), "{out:?}");
+        assert!(out.as_str().starts_with("WAIT\u{1}false\u{2}DELAY\u{1}3\u{2}MSG_REGION\u{1}"), "{out:?}");
         assert_eq!((parsed.delay_level, parsed.no_wait), (3, true));
     }
 

@@ -28,7 +28,9 @@ const FIRST_RETRY_LEVEL: i32 = 3;
 /// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left. Also
 /// returns the size of the copy in bytes.
 pub fn send_back(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<(Ticket, usize), Refusal> {
-    store_copy(core, back).inspect(|_| core.waiters.wake_arrived(&mut Vec::new()))
+    let stored = store_copy(core, back)?;
+    core.waiters.wake_arrived(&mut Vec::new());
+    Ok(stored)
 }
 
 fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Result<(Ticket, usize), Refusal> {
@@ -50,13 +52,14 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
     let Some(message) = read_record(&core.store, back.offset, &mut buffer)? else {
         return Err(Refusal::system_error(format_args!("look message by offset failed, {}", back.offset)));
     };
-    let (dlq, read_from) = (names::dlq_topic(&back.group), names::pop_origin(&message.topic, &back.group).0);
+    let dlq = names::dlq_topic(&back.group);
+    let (read_from, _) = names::pop_origin(&message.topic, &back.group);
     // To a group that reads them, dead letters are messages of the dead letter topic. A replay sends a group's own letter
     // back, and keeps its origin and its count.
     let is_read_letter = read_from.starts_with(names::DLQ_GROUP_TOPIC_PREFIX)
         && (read_from != dlq || back.delay_level < 0 || core.clients.consumers.subscribes(&back.group, &dlq));
     let has_origin = names::holds_failed_messages(read_from) && !is_read_letter;
-    let origin = Origin::of(&message).named_topic.filter(|_| has_origin).unwrap_or(read_from);
+    let origin = if has_origin { Origin::of(&message).named_topic.unwrap_or(read_from) } else { read_from };
     let used = match is_read_letter {
         true => attempts::retries_used(&message.topic, message.reconsume_times),
         false => message.reconsume_times,
@@ -97,27 +100,30 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
     // Lite consumers read no retry topic, but their group may have other members.
     let is_read = LiteGroup::of(&group).is_none_or(|lite| lite.parent != origin)
         || core.clients.consumers.subscribes(&back.group, retry_topic.name());
-    let is_retried = has_attempts
-        && is_read
-        && queues > 0
-        && level > 0
-        && match delivery.schedule(copy(retry_topic.name(), (message.queue_offset % i64::from(queues)) as i32, level)) {
+    let mut is_retried = false;
+    if has_attempts && is_read && queues > 0 && level > 0 {
+        let queue_id = (message.queue_offset % i64::from(queues)) as i32;
+        match delivery.schedule(copy(retry_topic.name(), queue_id, level)) {
+            Ok(()) => is_retried = true,
             Err(NotAdded::Transient(refusal)) => return Err(refusal),
-            added => added.is_ok(),
-        };
-    // It is there already, and the group would read each copy again.
-    if !is_retried && origin == dlq {
-        return Ok((Ticket::default(), 0));
+            // No later attempt would store this retry, so the message becomes a dead letter.
+            Err(NotAdded::Permanent(_)) => {}
+        }
     }
-    let topic =
-        if is_retried { Arc::clone(&retry_topic) } else { meta.topics.ensure(&dlq, names::DLQ_QUEUES, false, 0)? };
-    if !is_retried && delivery.add(copy(&dlq, 0, 0)).is_err() {
-        // Its properties may leave no room for more.
-        delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
-    }
-    if is_retried {
+    let topic = if is_retried {
         meta.topics.inherit_retention(&retry_topic, origin);
-    }
+        Arc::clone(&retry_topic)
+    } else if origin == dlq {
+        // It is a dead letter already, and the group would read each copy again.
+        return Ok((Ticket::default(), 0));
+    } else {
+        let dead_letters = meta.topics.ensure(&dlq, names::DLQ_QUEUES, false, 0)?;
+        if delivery.add(copy(&dlq, 0, 0)).is_err() {
+            // Its properties may leave no room for more.
+            delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
+        }
+        dead_letters
+    };
     let ticket = delivery.store()?.and(meta.topics.wait_of(&topic).into());
     let bytes = delivery.batch.records.byte_len();
     if delivery.batch.duplicates.is_empty() {
@@ -155,7 +161,9 @@ fn count_send_back(core: &Core, group: &str, topic: &str, delay_level: i32, byte
             }
         });
     }
-    if let Some(waits_in) = core.meta.topics.select(names::RMQ_SYS_SCHEDULE_TOPIC).filter(|_| delay_level > 0) {
+    if delay_level > 0
+        && let Some(waits_in) = core.meta.topics.select(names::RMQ_SYS_SCHEDULE_TOPIC)
+    {
         let levels = i32::try_from(core.store.config().message_delay_levels.len()).unwrap_or(i32::MAX);
         waits_in.stats().puts.add(1, 1, bytes as u64);
         waits_in.stats().add_level_puts(delay_level.min(levels) - 1, 1, 1, bytes as u64);

@@ -1,4 +1,4 @@
-//! Whether a message may be sent (`AbstractSendMessageProcessor#msgCheck`, `SendMessageProcessor#handleRetryAndDLQ`).
+//! Whether a message may be sent (`AbstractSendMessageProcessor#msgCheck`).
 
 use std::sync::Arc;
 
@@ -8,13 +8,12 @@ use rocketmq_codec::{Refusal, response_code};
 
 use super::request::SendRequest;
 use crate::context::Core;
-use crate::group::attempts;
 use crate::message::batch::remove_place;
 use crate::message::destination::set_destination;
 use crate::message::parsed_properties::ParsedProperties;
 use crate::meta::topic::{Topic, topic_sys_flag};
 use crate::names;
-use crate::ops::quotas::creations::{Kind, creating, using_groups};
+use crate::ops::quotas::creations::{Kind, creating};
 use crate::pipeline::routing::waiting_queue;
 
 /// Room for the properties that transaction checks add to a half message.
@@ -107,35 +106,16 @@ fn create_topic(core: &Core, request: &SendRequest<'_>) -> Result<Arc<Topic>, Re
             true => batch::iter(request.body).flatten().any(|element| has_name(&element.properties)),
             false => has_name(request.properties),
         };
-    let created = core
-        .meta
-        .topics
-        .create_in_send_message(request.topic, request.options.default_topic, queue_nums, flags, is_lite)
-        .or_else(|| is_retry.then(|| core.meta.topics.ensure(request.topic, 1, false, flags)));
-    let Some(created) = created else {
-        let remark = format!("topic[{}] not exist, apply first please!{}", request.topic, names::SUGGEST_TODO);
-        return Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark));
-    };
-    created
-}
-
-/// The dead letter topic for a message sent to a retry topic with no attempts left.
-pub(super) fn dead_letter_topic(
-    core: &Core,
-    topic: &Topic,
-    request: &SendRequest<'_>,
-) -> Result<Option<Arc<Topic>>, Refusal> {
-    let group = names::pull_owner(topic.name()).unwrap_or_default();
-    let config = using_groups(core, request.options.account, [group], || core.meta.groups.find(group))?;
-    let config = config.ok_or_else(|| no_such_group(group))?;
-    let max_reconsume_times = request.options.max_reconsume_times.unwrap_or(config.retry_max_times);
-    // A group with locks consumes in order; its messages must not be redelivered after later ones.
-    if attempts::allows(request.options.reconsume_times, max_reconsume_times)
-        && core.meta.locks.is_lock_all_expired(group)
-    {
-        return Ok(None);
+    let topics = &core.meta.topics;
+    let template = request.options.default_topic;
+    if let Some(created) = topics.create_in_send_message(request.topic, template, queue_nums, flags, is_lite) {
+        return created;
     }
-    core.meta.topics.ensure(&names::dlq_topic(group), names::DLQ_QUEUES, false, 0).map(Some)
+    if is_retry {
+        return topics.ensure(request.topic, 1, false, flags);
+    }
+    let remark = format!("topic[{}] not exist, apply first please!{}", request.topic, names::SUGGEST_TODO);
+    Err(Refusal::new(response_code::TOPIC_NOT_EXIST, remark))
 }
 
 /// SUBSCRIPTION_GROUP_NOT_EXIST with Apache's remark.
@@ -152,7 +132,8 @@ pub(super) fn concerns_lite(topic: &Topic, text: &str) -> bool {
 
 /// Checks that a message names a lite topic exactly if its topic is a parent. One that was received before loses its old place.
 pub(super) fn check_lite(core: &Core, topic: &Topic, text: &mut String) -> Result<(), Refusal> {
-    let (parent, illegal) = (topic.name(), |remark| Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+    let parent = topic.name();
+    let illegal = |remark| Refusal::new(response_code::MESSAGE_ILLEGAL, remark);
     match (properties::get(text, properties::name::LITE_TOPIC), topic.is_lite()) {
         (None, false) => return Ok(()),
         (Some(_), false) if names::holds_failed_messages(parent) => {}

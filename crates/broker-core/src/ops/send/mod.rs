@@ -5,6 +5,7 @@ pub mod back;
 pub(super) mod check;
 pub mod recall;
 mod request;
+mod retry_topic;
 mod schedule;
 pub mod transaction;
 
@@ -17,19 +18,19 @@ use rocketmq_codec::message::{batch, properties, sys_flag};
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_store::{PutMessage, PutOutcome, QueueHandle};
 
-use self::check::{check_lite, check_send, concerns_lite, dead_letter_topic, queue_of_sent, static_queue};
+use self::check::{check_lite, check_send, concerns_lite, queue_of_sent, static_queue};
 use self::recall::RecallHandle;
 pub use self::request::{SendOptions, SendRequest};
 use crate::context::Core;
 use crate::deduplication::marks::{Marker, mark_failed, may_be_marked};
 use crate::error::store_error;
-use crate::group::retries;
 use crate::lanes::blocking::would_block;
-use crate::message::batch::{Batch, make_fit};
+use crate::message::batch::{Batch, Fate, make_fit};
 use crate::message::duplicates::Checks;
 pub use crate::message::duplicates::{Duplicate, FirstCopy};
-use crate::message::parsed_properties::{PRIORITY, push};
+use crate::message::parsed_properties::{PRIORITY, ParsedProperties};
 use crate::message::sender_properties::Setter;
+use crate::message::stored_properties::StoredProperties;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::ops::quotas::sizes;
@@ -49,7 +50,7 @@ pub struct SendBatch {
     /// The topic of the last send, with the topic table's generation before it was looked up.
     topic: Option<(u64, Arc<Topic>)>,
     /// Properties of the current message, as they are stored.
-    properties: String,
+    properties: StoredProperties,
     /// Round robin for sends that name no queue.
     next_queue: u32,
 }
@@ -98,6 +99,8 @@ impl SendBatch {
 
     /// Checks and encodes a send.
     pub fn add(&mut self, core: &Core, request: &SendRequest<'_>) -> Result<AddedSend, Refusal> {
+        // The generation is read before the topic. If it were read afterwards, a change in between would leave the old
+        // topic cached under the new generation, and later sends would go by its old queues and attributes.
         let generation = core.meta.topics.generation();
         let (topic, queue_id) = self.target(core, request, generation)?;
         if request.body.is_empty() {
@@ -120,7 +123,9 @@ impl SendBatch {
 
     /// Stores all sends or none, and wakes the consumers that wait for them. After responding, the caller clears the batch.
     pub fn store(&mut self, core: &Core) -> Result<Ticket, Refusal> {
-        self.store_without_waking(core).inspect(|_| wake_consumers(core, &mut Vec::new()))
+        let ticket = self.store_without_waking(core)?;
+        wake_consumers(core, &mut Vec::new());
+        Ok(ticket)
     }
 
     /// As [`store`](Self::store), for a caller that responds first and then calls [`wake_consumers`] once for all its batches.
@@ -144,8 +149,10 @@ impl SendBatch {
 
     /// For each message of a stored send: its queue, and what stands for it if it is a duplicate.
     pub fn fates(&self, send: &AddedSend) -> impl Iterator<Item = (i32, Option<&Duplicate>)> {
-        let duplicates = send.messages.clone().map(|index| self.batch.fate(index).ok());
-        duplicates.map(|duplicate| (duplicate.map_or(send.queue_id, |it| it.first.queue_id), duplicate))
+        send.messages.clone().map(|index| match self.batch.fate(index) {
+            Fate::Kept(_) => (send.queue_id, None),
+            Fate::Duplicate(duplicate) => (duplicate.first.queue_id, Some(duplicate)),
+        })
     }
 
     /// Whether any message of any send was a duplicate.
@@ -157,7 +164,7 @@ impl SendBatch {
     #[inline]
     pub fn receipt<'a>(&'a self, core: &Core, send: &'a AddedSend) -> Receipt<'a> {
         let uniq_key = self.uniq_keys.get(send.uniq_key.clone()).filter(|key| !key.is_empty());
-        let Ok(Duplicate { first, .. }) = self.batch.fate(send.messages.start) else {
+        let Fate::Duplicate(Duplicate { first, .. }) = self.batch.fate(send.messages.start) else {
             let recall_handle = send.recall_handle.as_deref().map(Cow::Borrowed);
             return Receipt { queue_id: send.queue_id, uniq_key, recall_handle };
         };
@@ -170,8 +177,10 @@ impl SendBatch {
 
     /// The topic that a send is stored in.
     pub fn topic(&self, send: &AddedSend) -> String {
-        let fate = self.batch.fate(send.messages.start);
-        fate.map_or_else(|index| self.batch.records.topic(index), |duplicate| duplicate.first.topic.clone())
+        match self.batch.fate(send.messages.start) {
+            Fate::Kept(index) => self.batch.records.topic(index),
+            Fate::Duplicate(duplicate) => duplicate.first.topic.clone(),
+        }
     }
 
     /// Forgets the sends.
@@ -196,20 +205,16 @@ impl SendBatch {
         if !core.meta.config().store_reply_message_enable {
             return Ok((queue_id, None));
         }
-        let stored = topic.queue(&core.store, queue_id).map_err(store_error).and_then(|queue| {
-            let properties = &*Setter::User.permitted(request.properties);
-            let mut batch = Batch::default();
-            let message = PutMessage { properties, ..message_to(core, &queue, request, &topic) };
-            batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
-            batch.puts.add(topic.stats(), &queue, 1, batch.records.byte_len());
-            let ticket = core.writer.append(&mut batch)?;
-            Ok(batch.records.outcome(0).zip(Some(ticket)))
-        });
-        let stored =
-            stored.inspect_err(|cause| tracing::debug!(topic = topic.name(), %cause, "a reply was not stored"));
-        Ok((queue_id, stored.unwrap_or_default()))
+        match append_reply(core, request, &topic, queue_id) {
+            Ok(stored) => Ok((queue_id, stored)),
+            Err(cause) => {
+                tracing::debug!(topic = topic.name(), %cause, "a reply was not stored");
+                Ok((queue_id, None))
+            }
+        }
     }
 
+    /// The topic and the queue that a send asks for, if it may be sent there.
     fn target(
         &mut self,
         core: &Core,
@@ -217,7 +222,10 @@ impl SendBatch {
         generation: u64,
     ) -> Result<(Arc<Topic>, i32), Refusal> {
         core.writer.acks.check_capacity()?;
-        let cached = self.topic.take().and_then(|(cached, topic)| (cached == generation).then_some(topic));
+        let cached = match self.topic.take() {
+            Some((cached_generation, topic)) if cached_generation == generation => Some(topic),
+            _ => None,
+        };
         let topic = check_send(core, cached, request)?;
         if let Some(share) = topic.static_share(&core.meta) {
             self.next_queue = self.next_queue.wrapping_add(1);
@@ -231,136 +239,159 @@ impl SendBatch {
             return Ok((topic, lowest));
         }
         self.next_queue = self.next_queue.wrapping_add(1);
-        let queue_id = self.next_queue.checked_rem(topic.config().write_queue_nums.max(0).cast_unsigned());
-        Ok((topic, queue_id.ok_or_else(|| Refusal::system_error("the topic has no queue to write to"))?.cast_signed()))
+        let queues = topic.config().write_queue_nums;
+        if queues <= 0 {
+            return Err(Refusal::system_error("the topic has no queue to write to"));
+        }
+        Ok((topic, (self.next_queue % queues.cast_unsigned()).cast_signed()))
     }
 
-    /// `SendMessageProcessor#sendMessage`.
+    /// `SendMessageProcessor#sendMessage`. Each step may refuse the message, so their order decides which error a client
+    /// gets.
     fn add_single(
         &mut self,
         core: &Core,
         request: &SendRequest<'_>,
-        topic: &Arc<Topic>,
+        topic: &Topic,
         mut queue_id: i32,
     ) -> Result<AddedSend, Refusal> {
-        let dead_letters;
-        let mut topic = topic;
-        let source = request.properties;
-        let mut parsed = core.broker_properties.load().edit(
-            source,
-            Setter::of_send(request.topic, request.options.is_ordinary_user),
-            &mut self.properties,
-        );
-        self.properties.extend(schedule::properties_for(core, request, source, request.body)?);
-        let is_retry = request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX);
-        // A consumer's copy inherits WAIT=false from an earlier send-back, and its offset moves on with the response.
-        parsed.no_wait &= !is_retry;
-        if let Some(origin) = is_retry.then(|| properties::get(source, properties::name::RETRY_TOPIC)).flatten()
-            && let Some(meant) = retries::origin_in_namespace(&core.meta, request.topic, origin)
-        {
-            properties::set(&mut self.properties, properties::name::RETRY_TOPIC, &meant);
-            parsed.uniq_key = None;
+        let sender = Setter::of_send(request.topic, request.options.is_ordinary_user);
+        let mut parsed = core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
+        if let Some(schedule) = schedule::properties_for(core, request, request.properties, request.body)? {
+            self.properties.push_encoded(&schedule);
         }
-        if is_retry && let Some(found) = dead_letter_topic(core, topic, request)? {
-            let group = request.topic.trim_start_matches(names::RETRY_GROUP_TOPIC_PREFIX);
-            if let Some(origin) = properties::get(&self.properties, properties::name::RETRY_TOPIC)
-                .and_then(|origin| core.meta.topics.select(origin))
-            {
-                origin.stats().count_group(group, |group| group.dead_letters.add(1, 1, 0));
-            }
-            dead_letters = found;
-            topic = &dead_letters;
+
+        let mut dead_letters = None;
+        if request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
+            dead_letters = retry_topic::prepare(core, request, topic, &mut parsed, &mut self.properties)?;
+        }
+        if dead_letters.is_some() {
             queue_id = 0;
-            parsed.delay_level = 0;
-            properties::set(&mut self.properties, properties::name::DELAY, "-1");
-            parsed.uniq_key = None;
-        } else if is_retry {
-            if let Some(origin) = properties::get(&self.properties, properties::name::RETRY_TOPIC) {
-                core.meta.topics.inherit_retention(topic, origin);
-            }
-            if retries::mark_as_sent(&mut self.properties, topic) {
-                parsed.uniq_key = None;
-            }
         }
+        let topic = dead_letters.as_deref().unwrap_or(topic);
+
         if parsed.is_lite || topic.is_lite() {
-            check_lite(core, topic, &mut self.properties)?;
-            parsed.uniq_key = None;
+            check_lite(core, topic, self.properties.text_mut())?;
             self.batch.has_lite |= topic.is_lite();
         }
-        if let Some(time_ms) = topic.start_time(source).filter(|_| !parsed.is_timer) {
-            if time_ms.parse::<i64>().is_err() {
-                let remark = "__STARTDELIVERTIME must be a time in milliseconds since the epoch";
-                return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
-            }
-            properties::set(&mut self.properties, properties::name::TIMER_DELIVER_MS, time_ms);
-            (parsed.is_timer, parsed.uniq_key) = (true, None);
-        }
+        self.apply_start_time(request, topic, &mut parsed)?;
         if let Some(priority) = parsed.priority {
             if parsed.is_ordered || topic.static_share(&core.meta).is_some() {
-                properties::remove(&mut self.properties, PRIORITY);
-                parsed.uniq_key = None;
+                properties::remove(self.properties.text_mut(), PRIORITY);
             } else {
                 queue_id = priority.min(topic.config().write_queue_nums - 1);
             }
         }
-        let uniq_key = self.keep_uniq_key(core, parsed.uniq_key.take());
-        if let Some(marker) = marker(core, topic, request, parsed.is_half, source) {
-            let has_stamp = marker.mark(source, request.options.flag, request.body, &mut self.properties)?;
-            self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
-        } else if request.options.copy_id.is_some() && names::holds_failed_messages(request.topic) {
-            let retried_ms = request.options.retry_age_ms.map(|_| core.clock.now_ms());
-            if mark_failed(&mut self.properties, request.options.copy_id, retried_ms) {
-                self.batch.checks = checks_with(core, self.batch.checks, request, false)?;
-            }
-        }
-        let waits_in = queue_of_sent(core, &parsed, request, topic.name(), queue_id, &mut self.properties)?;
-        if waits_in.is_some() {
-            sizes::admit_waiting(core, topic.name(), request.body.len() + self.properties.len())?;
-        }
-        if request.options.retry_age_ms.is_some() {
-            // Its original had no mark, and may be stored.
-            make_fit(&mut self.properties);
-        }
-        let queue = match waits_in {
-            Some((topic, queue_id)) => core.store.queue(topic, queue_id).map(Cow::Owned),
-            None => topic.queue(&core.store, queue_id),
+        let uniq_key = self.keep_uniq_key(core);
+        self.mark_for_deduplication(core, request, topic, parsed.is_half)?;
+        let index = self.push_single(core, request, &parsed, topic, queue_id)?;
+
+        let recall_handle = if parsed.is_timer {
+            RecallHandle::text_for(&core.meta.config().broker_name, self.properties.as_str())
+        } else {
+            None
         };
-        let (queue, properties) = (queue.map_err(|error| core.writer.queue_refused(error))?, self.properties.as_str());
-        let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
-        let stored_before = self.batch.records.byte_len();
-        let index = self.batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
-        let bytes = self.batch.records.byte_len() - stored_before;
-        let counted_in = waits_in.and_then(|(topic, _)| core.meta.topics.select(topic));
-        self.batch.puts.add(counted_in.as_ref().unwrap_or(topic).stats(), &queue, 1, bytes);
-        self.batch.puts.sent_to(topic.name(), queue_id, matches!(waits_in, Some((names::TRANS_HALF_TOPIC, _))));
-        let recall_handle =
-            parsed.is_timer.then(|| RecallHandle::text_for(&core.meta.config().broker_name, properties));
-        let (no_wait, awaits_topic) = (parsed.no_wait, core.meta.topics.wait_of(topic));
         Ok(AddedSend {
             queue_id,
-            recall_handle: recall_handle.flatten(),
-            no_wait,
-            awaits_topic,
+            recall_handle,
+            no_wait: parsed.no_wait,
+            awaits_topic: core.meta.topics.wait_of(topic),
             messages: index..index + 1,
             uniq_key,
         })
     }
 
-    /// Copies the message's unique id for its response, generating one if it is missing.
-    fn keep_uniq_key(&mut self, core: &Core, known: Option<Range<usize>>) -> Range<usize> {
+    /// Makes a timer of a message with `__STARTDELIVERTIME`, if its topic allows that and it is none yet.
+    fn apply_start_time(
+        &mut self,
+        request: &SendRequest<'_>,
+        topic: &Topic,
+        parsed: &mut ParsedProperties,
+    ) -> Result<(), Refusal> {
+        if parsed.is_timer {
+            return Ok(());
+        }
+        let Some(time_ms) = topic.start_time(request.properties) else { return Ok(()) };
+        if time_ms.parse::<i64>().is_err() {
+            let remark = "__STARTDELIVERTIME must be a time in milliseconds since the epoch";
+            return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
+        }
+        self.properties.set(properties::name::TIMER_DELIVER_MS, time_ms);
+        parsed.is_timer = true;
+        Ok(())
+    }
+
+    /// Copies the message's unique id for its response, generating one if it is missing. Returns its range in
+    /// `uniq_keys`.
+    fn keep_uniq_key(&mut self, core: &Core) -> Range<usize> {
         let start = self.uniq_keys.len();
-        let known = known.and_then(|range| self.properties.get(range)).map(Cow::Borrowed).or_else(|| {
-            properties::get(&self.properties, properties::name::UNIQ_KEY).map(|value| Cow::Owned(value.to_owned()))
-        });
-        match known {
-            Some(value) => self.uniq_keys.push_str(&value),
-            None => {
-                let id = core.unique_ids.next(core.clock.now_ms());
-                push(&mut self.properties, properties::name::UNIQ_KEY, &id);
-                self.uniq_keys.push_str(&id);
-            }
+        if let Some(id) = self.properties.uniq_key() {
+            self.uniq_keys.push_str(id);
+        } else {
+            let id = core.unique_ids.next(core.clock.now_ms());
+            self.properties.push(properties::name::UNIQ_KEY, &id);
+            self.uniq_keys.push_str(&id);
         }
         start..self.uniq_keys.len()
+    }
+
+    /// Adds the properties by which a duplicate of the message is recognized, and notes what the append has to look up.
+    fn mark_for_deduplication(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        topic: &Topic,
+        is_half: bool,
+    ) -> Result<(), Refusal> {
+        let options = &request.options;
+        if let Some(marker) = marker(core, topic, request, is_half, request.properties) {
+            let has_stamp = marker.mark(request.properties, options.flag, request.body, self.properties.text_mut())?;
+            self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+        } else if options.copy_id.is_some() && names::holds_failed_messages(request.topic) {
+            let retried_ms = options.retry_age_ms.is_some().then(|| core.clock.now_ms());
+            let is_marked = mark_failed(self.properties.text_mut(), options.copy_id, retried_ms);
+            if is_marked {
+                self.batch.checks = checks_with(core, self.batch.checks, request, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Encodes the message for its queue, or for the one in which it waits for its time or its commit. Returns its index
+    /// in the batch.
+    fn push_single(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        parsed: &ParsedProperties,
+        topic: &Topic,
+        queue_id: i32,
+    ) -> Result<usize, Refusal> {
+        let properties = self.properties.text_mut();
+        let waits_in = queue_of_sent(core, parsed, request, topic.name(), queue_id, properties)?;
+        if waits_in.is_some() {
+            sizes::admit_waiting(core, topic.name(), request.body.len() + properties.len())?;
+        }
+        if request.options.retry_age_ms.is_some() {
+            // The first attempt had no mark of a retry, and may be stored. The mark must not get this one refused as
+            // too long.
+            make_fit(properties);
+        }
+        let queue = match waits_in {
+            Some((waiting_topic, waiting_id)) => core.store.queue(waiting_topic, waiting_id).map(Cow::Owned),
+            None => topic.queue(&core.store, queue_id),
+        };
+        let queue = queue.map_err(|error| core.writer.queue_refused(error))?;
+        let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
+        let bytes_before = self.batch.records.byte_len();
+        let index = self.batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+
+        let bytes = self.batch.records.byte_len() - bytes_before;
+        let waiting_topic = waits_in.and_then(|(name, _)| core.meta.topics.select(name));
+        let is_half = matches!(waits_in, Some((names::TRANS_HALF_TOPIC, _)));
+        self.batch.puts.add(waiting_topic.as_deref().unwrap_or(topic).stats(), &queue, 1, bytes);
+        self.batch.puts.sent_to(topic.name(), queue_id, is_half);
+        Ok(index)
     }
 
     /// `SendMessageProcessor#sendBatchMessage`: the broker adds no properties to its messages.
@@ -368,7 +399,7 @@ impl SendBatch {
         &mut self,
         core: &Core,
         request: &SendRequest<'_>,
-        topic: &Arc<Topic>,
+        topic: &Topic,
         queue_id: i32,
     ) -> Result<AddedSend, Refusal> {
         if topic.name().len() > 127 {
@@ -382,11 +413,11 @@ impl SendBatch {
         if request.body.len() > core.store.limits().max_message_bytes() {
             return Err(core.writer.message_illegal());
         }
-        let (outer, sender) = (request.properties, Setter::of_send(request.topic, request.options.is_ordinary_user));
-        let parsed = core.broker_properties.load().edit(outer, sender, &mut self.properties);
+        let sender = Setter::of_send(request.topic, request.options.is_ordinary_user);
+        let parsed = core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
         let uniq_key_start = self.uniq_keys.len();
-        if let Some(value) = parsed.uniq_key.clone().and_then(|range| self.properties.get(range)) {
-            self.uniq_keys.push_str(value);
+        if let Some(id) = self.properties.uniq_key() {
+            self.uniq_keys.push_str(id);
         }
         let uniq_key = uniq_key_start..self.uniq_keys.len();
         let is_illegal = parsed.delay_level > 0 || parsed.is_timer || parsed.has_inner_num || parsed.is_half;
@@ -395,53 +426,81 @@ impl SendBatch {
         }
         self.batch.has_lite |= topic.is_lite();
         let queue = topic.queue(&core.store, queue_id).map_err(|error| core.writer.queue_refused(error))?;
-        let (first, stored_before) = (self.batch.records.len(), self.batch.records.byte_len());
-        let common = message_to(core, &queue, request, topic);
-        for element in batch::iter(request.body) {
-            let pushed = element.map_err(|_malformed| core.writer.message_illegal()).and_then(|element| {
-                let mut properties = sender.permitted(&element.properties);
-                if let Some(added) = schedule::properties_for(core, request, &element.properties, element.body)? {
-                    properties::iter(&added)
-                        .for_each(|(name, value)| properties::set(properties.to_mut(), name, value));
-                }
-                if topic.start_time(&properties).is_some() {
-                    return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a batch cannot have __STARTDELIVERTIME"));
-                }
-                if concerns_lite(topic, &properties) {
-                    check_lite(core, topic, properties.to_mut())?;
-                }
-                if let Some(marker) = marker(core, topic, request, false, &properties) {
-                    let has_stamp =
-                        marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;
-                    self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
-                }
-                let properties = &*properties;
-                let message = PutMessage { flag: element.flag, body: element.body, properties, ..common };
-                let pushed = if self.batch.records.len() == first {
-                    self.batch.records.push(&core.store, &message)
-                } else {
-                    self.batch.records.push_joined(&core.store, &message)
-                };
-                pushed.map_err(|error| core.writer.put_refused(error))
-            });
-            if let Err(refusal) = pushed {
-                self.batch.records.truncate(first);
-                return Err(refusal);
-            }
+        let first = self.batch.records.len();
+        let bytes_before = self.batch.records.byte_len();
+        if let Err(refusal) = self.push_elements(core, request, topic, &queue, sender) {
+            // The other sends of this batch are still stored, and must not take a part of the refused one along.
+            self.batch.records.truncate(first);
+            debug_assert_eq!(self.batch.records.byte_len(), bytes_before, "a refused send leaves no record behind");
+            return Err(refusal);
         }
-        let (messages, bytes) = (self.batch.records.len() - first, self.batch.records.byte_len() - stored_before);
-        self.batch.puts.add(topic.stats(), &queue, messages, bytes);
+        let messages = first..self.batch.records.len();
+        self.batch.puts.add(topic.stats(), &queue, messages.len(), self.batch.records.byte_len() - bytes_before);
         self.batch.puts.sent_to(topic.name(), queue_id, false);
-        let (no_wait, awaits_topic) = (parsed.no_wait, core.meta.topics.wait_of(topic));
         Ok(AddedSend {
             queue_id,
             recall_handle: None,
-            no_wait,
-            awaits_topic,
-            messages: first..first + messages,
+            no_wait: parsed.no_wait,
+            awaits_topic: core.meta.topics.wait_of(topic),
+            messages,
             uniq_key,
         })
     }
+
+    /// Checks and encodes the messages in the body of a batch request, up to the first that is refused.
+    fn push_elements(
+        &mut self,
+        core: &Core,
+        request: &SendRequest<'_>,
+        topic: &Topic,
+        queue: &QueueHandle,
+        sender: Setter,
+    ) -> Result<(), Refusal> {
+        let common = message_to(core, queue, request, topic);
+        for (index, element) in batch::iter(request.body).enumerate() {
+            let element = element.map_err(|_malformed| core.writer.message_illegal())?;
+            let mut properties = sender.permitted(&element.properties);
+            if let Some(added) = schedule::properties_for(core, request, &element.properties, element.body)? {
+                for (name, value) in properties::iter(&added) {
+                    properties::set(properties.to_mut(), name, value);
+                }
+            }
+            if topic.start_time(&properties).is_some() {
+                return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, "a batch cannot have __STARTDELIVERTIME"));
+            }
+            if concerns_lite(topic, &properties) {
+                check_lite(core, topic, properties.to_mut())?;
+            }
+            if let Some(marker) = marker(core, topic, request, false, &properties) {
+                let has_stamp = marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;
+                self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+            }
+            let message = PutMessage { flag: element.flag, body: element.body, properties: &properties, ..common };
+            let pushed = if index == 0 {
+                self.batch.records.push(&core.store, &message)
+            } else {
+                self.batch.records.push_joined(&core.store, &message)
+            };
+            pushed.map_err(|error| core.writer.put_refused(error))?;
+        }
+        Ok(())
+    }
+}
+
+fn append_reply(
+    core: &Core,
+    request: &SendRequest<'_>,
+    topic: &Topic,
+    queue_id: i32,
+) -> Result<Option<(PutOutcome, Ticket)>, Refusal> {
+    let queue = topic.queue(&core.store, queue_id).map_err(store_error)?;
+    let properties = &*Setter::User.permitted(request.properties);
+    let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
+    let mut batch = Batch::default();
+    let index = batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+    batch.puts.add(topic.stats(), &queue, 1, batch.records.byte_len());
+    let ticket = core.writer.append(&mut batch)?;
+    Ok(batch.records.outcome(index).map(|outcome| (outcome, ticket)))
 }
 
 /// Serves the held pulls and pops for which messages have arrived. `buffer` is reused for their records.
@@ -458,24 +517,27 @@ pub fn prepare_retry(core: &Core, age_ms: u64) -> Result<bool, Refusal> {
 /// `None` for a message that deduplication leaves alone. Failed messages are sent again on purpose.
 #[inline]
 fn marker(core: &Core, topic: &Topic, request: &SendRequest<'_>, is_half: bool, properties: &str) -> Option<Marker> {
-    let (policy, is_retry) = (topic.deduplication(), request.options.retry_age_ms.is_some());
+    let policy = topic.deduplication();
+    let is_retry = request.options.retry_age_ms.is_some();
     let is_concerned = is_retry || policy.covers_retries || may_be_marked(properties);
-    (is_concerned && !names::holds_failed_messages(request.topic)).then(|| Marker {
-        policy,
-        now_ms: core.clock.now_ms(),
-        is_half,
-        is_retry,
-    })
+    if !is_concerned || names::holds_failed_messages(request.topic) {
+        return None;
+    }
+    Some(Marker { policy, now_ms: core.clock.now_ms(), is_half, is_retry })
 }
 
+/// The `checks` of a batch, with those that one more marked message needs.
 fn checks_with(core: &Core, checks: Checks, request: &SendRequest<'_>, has_stamp: bool) -> Result<Checks, Refusal> {
     if has_stamp {
-        // Here, so that the other sends of the batch do not fail with it.
+        // The append checks this too, but there the other sends of the batch would fail with this one.
         core.writer.deduplication.check_ready()?;
     }
-    let SendOptions { retry_age_ms, skips_committed, .. } = request.options;
-    let (has_stamps, retry_age_ms) = (checks.has_stamps || has_stamp, checks.retry_age_ms.max(retry_age_ms));
-    Ok(Checks { has_stamps, retry_age_ms, skips_committed, ..checks })
+    Ok(Checks {
+        has_stamps: checks.has_stamps || has_stamp,
+        retry_age_ms: checks.retry_age_ms.max(request.options.retry_age_ms),
+        skips_committed: request.options.skips_committed,
+        ..checks
+    })
 }
 
 /// Builds a message, without properties, from a send.

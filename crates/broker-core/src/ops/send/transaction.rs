@@ -75,6 +75,8 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
     let found = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?)));
     let (half, (topic, _)) = found.ok_or_else(|| Refusal::system_error("Find prepared transaction message failed"))?;
     check_end(core, end, half)?;
+    // A producer that is checked just before it reports the outcome ends its transaction twice, and both requests find
+    // the half message. The outcome is noted before it is stored, so that only one of them delivers the message.
     match core.writer.latest_ends.note(half, flag) {
         None => {}
         Some(known) if known == flag => {
@@ -87,13 +89,17 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
         }
     }
     let stored = store_end(core, half, is_commit);
-    let ticket = stored.inspect_err(|_refusal| core.writer.latest_ends.forget(half))?;
+    if stored.is_err() {
+        // Otherwise the producer's next attempt would count as a repetition, and be acknowledged with nothing stored.
+        core.writer.latest_ends.forget(half);
+    }
+    let ticket = stored?;
     core.stats.half_messages.lock().add(topic, -1, core.clock.now_ms());
     if let Some(topic) = core.meta.topics.select(topic) {
         let ends = if is_commit { &topic.stats().commits } else { &topic.stats().rollbacks };
         ends.add(1, 1, 0);
     }
-    if let Some(measures) = core.stats.measures.as_ref().filter(|_| is_commit) {
+    if is_commit && let Some(measures) = &core.stats.measures {
         let age_ms = core.clock.now_ms() - half.born_timestamp;
         measures.commits.add(topic, (age_ms / 1_000) as f64);
     }
@@ -131,22 +137,23 @@ fn store_end(core: &Core, half: &MessageRecord<'_>, is_commit: bool) -> Result<T
 
 /// `#rejectCommitOrRollback`, `#checkPrepareMessage`.
 fn check_end(core: &Core, end: &EndRequest<'_>, half: &MessageRecord<'_>) -> Result<(), Refusal> {
-    let (config, group) = (core.meta.config(), properties::get(&half.properties, name::PRODUCER_GROUP));
-    if let Some(immunity_ms) = immunity_ms(&config, half).filter(|_| !end.is_from_check) {
+    let config = core.meta.config();
+    if !end.is_from_check
+        && let Some(immunity_ms) = immunity_ms(&config, half)
+    {
         let check_after_ms = config.transaction_time_out.max(immunity_ms);
         if core.clock.now_ms() - prepared_ms(&core.writer, half)? > check_after_ms {
             let remark = format!("the transaction is older than {check_after_ms} ms: the broker asks how it ended");
             return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
         }
     }
-    let wrong = if group != Some(end.producer_group) {
-        "The producer group wrong"
-    } else if half.queue_offset != end.queue_offset {
-        "The transaction state table offset wrong"
-    } else {
-        return Ok(());
-    };
-    Err(Refusal::system_error(wrong))
+    if properties::get(&half.properties, name::PRODUCER_GROUP) != Some(end.producer_group) {
+        return Err(Refusal::system_error("The producer group wrong"));
+    }
+    if half.queue_offset != end.queue_offset {
+        return Err(Refusal::system_error("The transaction state table offset wrong"));
+    }
+    Ok(())
 }
 
 /// Resumes the checks of an abandoned half message, by its offset message id
