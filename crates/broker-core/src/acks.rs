@@ -19,7 +19,7 @@ const MAX_RESPONSE_MARGIN_MS: u64 = 500;
 /// Called once: the write may be acknowledged, or the client gets this refusal instead.
 pub type OnAck = Box<dyn FnOnce(Result<(), Refusal>) + Send>;
 
-/// One waiting acknowledgement; completed by whichever comes first, the disk or the timeout.
+/// One waiting acknowledgement; completed by whichever comes first: the disk and the slaves, or the timeout.
 pub(crate) struct PendingAck {
     then: Mutex<Option<OnAck>>,
     began: Duration,
@@ -49,16 +49,29 @@ impl PendingAck {
         self.then.lock().is_none()
     }
 
+    /// Only the first outcome counts. The slaves may confirm a write just as it times out, and its client must get
+    /// exactly one response.
     pub(crate) fn complete(&self, outcome: Result<(), Refusal>) {
         let Some(then) = self.then.lock().take() else { return };
         then(outcome);
+    }
+
+    /// Counts it as overdue, if it is the slaves that have let it time out.
+    fn note_timeout(&self) {
+        if !self.waits_for_slaves.load(Ordering::Relaxed) || self.is_complete() {
+            return;
+        }
+        let was_overdue = self.is_overdue.swap(true, Ordering::Relaxed);
+        debug_assert!(!was_overdue, "an acknowledgement times out once");
+        self.total.overdue.fetch_add(1, Ordering::Relaxed);
     }
 }
 
 impl Drop for PendingAck {
     fn drop(&mut self) {
         if *self.is_overdue.get_mut() {
-            self.total.overdue.fetch_sub(1, Ordering::Relaxed);
+            let overdue_before = self.total.overdue.fetch_sub(1, Ordering::Relaxed);
+            debug_assert!(overdue_before > 0, "an overdue acknowledgement was counted when it timed out");
         }
     }
 }
@@ -70,25 +83,42 @@ pub(crate) struct PendingAcks {
     flush_timeout_ms: AtomicU64,
     /// In controller mode: the remark while the slaves are overdue.
     stalled: Option<String>,
-    /// Response code and remark after the timeout.
-    timed_out: (i32, &'static str),
+    /// The response after the timeout.
+    timed_out: Refusal,
     max_bytes: usize,
     total: Arc<Total>,
-    /// In the order of their deadlines.
+    /// In the order in which they were added, and may time out.
     pending: Mutex<VecDeque<Arc<PendingAck>>>,
-    /// Those that got more time for the disk, with their new deadlines.
-    extended: Mutex<Vec<(Duration, Arc<PendingAck>)>>,
+    extended: Mutex<Vec<Extended>>,
+}
+
+/// An acknowledgement that has passed its first deadline, with the one at which it fails.
+struct Extended {
+    deadline: Duration,
+    ack: Arc<PendingAck>,
 }
 
 fn timeout_ms(config: &BrokerConfig) -> u64 {
-    match config.replication.ack_rule() {
-        AckRule::MasterOnly => config.sync_flush_timeout,
-        _ => {
-            let limit = u64::try_from(config.replication.slave_timeout.as_millis()).unwrap_or(u64::MAX);
-            limit - (limit / 6).min(MAX_RESPONSE_MARGIN_MS)
-        }
+    if config.replication.ack_rule() == AckRule::MasterOnly {
+        return config.sync_flush_timeout.max(1);
     }
-    .max(1)
+    let slave_timeout_ms = u64::try_from(config.replication.slave_timeout.as_millis()).unwrap_or(u64::MAX);
+    let margin_ms = (slave_timeout_ms / 6).min(MAX_RESPONSE_MARGIN_MS);
+    (slave_timeout_ms - margin_ms).max(1)
+}
+
+fn timeout_refusal(config: &BrokerConfig) -> Refusal {
+    if config.replication.ack_rule() == AckRule::MasterOnly {
+        return Refusal::new(response_code::FLUSH_DISK_TIMEOUT, "");
+    }
+    // Clients treat FLUSH_SLAVE_TIMEOUT as "stored", and do not send again. Under a controller, a slave without the
+    // message may be elected next, and this broker would then truncate the only copy.
+    let code = if config.replication.controller_mode {
+        response_code::SERVICE_NOT_AVAILABLE
+    } else {
+        response_code::FLUSH_SLAVE_TIMEOUT
+    };
+    Refusal::new(code, "the slaves did not confirm the message within slaveTimeout")
 }
 
 fn flush_timeout_ms(config: &BrokerConfig) -> u64 {
@@ -97,17 +127,6 @@ fn flush_timeout_ms(config: &BrokerConfig) -> u64 {
 
 impl PendingAcks {
     pub(crate) fn new(config: &BrokerConfig) -> Self {
-        let timed_out = if config.replication.ack_rule() == AckRule::MasterOnly {
-            (response_code::FLUSH_DISK_TIMEOUT, "")
-        } else {
-            // Clients treat FLUSH_SLAVE_TIMEOUT as "stored", but a failover may truncate the message.
-            let code = if config.replication.controller_mode {
-                response_code::SERVICE_NOT_AVAILABLE
-            } else {
-                response_code::FLUSH_SLAVE_TIMEOUT
-            };
-            (code, "the slaves did not confirm the message within slaveTimeout")
-        };
         let stalled = format!(
             "the slaves of broker {} did not confirm an earlier message within slaveTimeout; check them and the controllers",
             config.broker_name
@@ -116,7 +135,7 @@ impl PendingAcks {
             timeout_ms: AtomicU64::new(timeout_ms(config)),
             flush_timeout_ms: AtomicU64::new(flush_timeout_ms(config)),
             stalled: config.replication.controller_mode.then_some(stalled),
-            timed_out,
+            timed_out: timeout_refusal(config),
             max_bytes: config.max_deferred_reply_bytes,
             total: Arc::default(),
             pending: Mutex::default(),
@@ -167,16 +186,24 @@ impl PendingAcks {
         total.bytes.fetch_add(bytes, Ordering::AcqRel);
         move |outcome| {
             then(outcome);
-            if total.bytes.fetch_sub(bytes, Ordering::AcqRel) == bytes {
+            let bytes_before = total.bytes.fetch_sub(bytes, Ordering::AcqRel);
+            debug_assert!(bytes_before >= bytes, "an acknowledgement releases no more than it has counted");
+            if bytes_before == bytes {
                 total.emptied.notify_waiters();
             }
         }
     }
 
+    /// Starts the timeout of an acknowledgement.
     pub(crate) fn add(&self, now: Duration, then: OnAck) -> Arc<PendingAck> {
-        let (then, total) = (Mutex::new(Some(then)), Arc::clone(&self.total));
-        let (deadline, (waits_for_slaves, is_overdue)) = (now + self.timeout(), Default::default());
-        let ack = Arc::new(PendingAck { then, began: now, deadline, waits_for_slaves, is_overdue, total });
+        let ack = Arc::new(PendingAck {
+            then: Mutex::new(Some(then)),
+            began: now,
+            deadline: now + self.timeout(),
+            waits_for_slaves: AtomicBool::new(false),
+            is_overdue: AtomicBool::new(false),
+            total: Arc::clone(&self.total),
+        });
         let mut pending = self.pending.lock();
         while pending.front().is_some_and(|ack| ack.is_complete()) {
             pending.pop_front();
@@ -192,24 +219,24 @@ impl PendingAcks {
         let due: Vec<_> = pending.drain(..count).filter(|ack| !ack.is_complete()).collect();
         let next = pending.front().map_or(self.timeout(), |ack| ack.deadline - now);
         drop(pending);
+
+        // One that waits for the slaves fails now. One that still waits for the disk may have more time.
         let flush_timeout = Duration::from_millis(self.flush_timeout_ms.load(Ordering::Relaxed));
         let last_deadline = |ack: &PendingAck| {
             if ack.waits_for_slaves.load(Ordering::Relaxed) { now } else { ack.began + flush_timeout }
         };
         let mut extended = self.extended.lock();
-        extended.extend(due.into_iter().map(|ack| (last_deadline(&ack), ack)));
+        extended.extend(due.into_iter().map(|ack| Extended { deadline: last_deadline(&ack), ack }));
         let expired: Vec<_> =
-            extended.extract_if(.., |(deadline, ack)| *deadline <= now || ack.is_complete()).collect();
-        let next = extended.iter().map(|(deadline, _)| *deadline - now).fold(next, Duration::min);
+            extended.extract_if(.., |entry| entry.deadline <= now || entry.ack.is_complete()).collect();
+        let next = extended.iter().map(|entry| entry.deadline - now).fold(next, Duration::min);
         drop(extended);
-        for (_, ack) in expired {
-            // Before the response, which the retry follows.
-            if ack.waits_for_slaves.load(Ordering::Relaxed) && !ack.is_complete() {
-                let was_overdue = ack.is_overdue.swap(true, Ordering::Relaxed);
-                debug_assert!(!was_overdue, "an acknowledgement times out once");
-                self.total.overdue.fetch_add(1, Ordering::Relaxed);
-            }
-            ack.complete(Err(Refusal::new(self.timed_out.0, self.timed_out.1)));
+
+        for Extended { ack, .. } in expired {
+            // The client retries as soon as it has the response. If the write were counted only afterwards, the retry
+            // could pass `check_slaves` first, and store the message a second time behind the copy that still waits.
+            ack.note_timeout();
+            ack.complete(Err(self.timed_out.clone()));
         }
         next
     }
@@ -217,6 +244,8 @@ impl PendingAcks {
     /// Waits until none is left.
     pub(crate) async fn drained(&self) {
         loop {
+            // The future is created before the count is read. Otherwise the last acknowledgement could finish between
+            // the two, its notification would reach nobody, and this would go on waiting.
             let emptied = self.total.emptied.notified();
             if self.total.bytes.load(Ordering::Acquire) == 0 {
                 return;

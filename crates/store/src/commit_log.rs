@@ -66,6 +66,8 @@ impl CommitLog {
 
     /// Rejects further puts and waits for those in flight.
     pub(crate) fn close(&self) {
+        // An append checks the health under the lock. So it either has the lock now, and is waited for, or takes it
+        // later, and is refused. In the other order, one could be acknowledged after the last flush of the store.
         self.health.end(End::Closed);
         drop(self.append.lock());
     }
@@ -97,6 +99,8 @@ impl CommitLog {
         let _critical = self.health.domain.critical_section();
         let state = &mut *state;
         self.check_writable(batch.uses_disk_reserve)?;
+        // A sender looks its queue up before it takes the lock, and the topic may be deleted in between. The deletion
+        // closes the queue under this lock. Without the check, the message would be acknowledged and be in no queue.
         if let Some(deleted) = batch.entries.iter().position(|entry| !state.offsets.is_open(entry.arrival.slot)) {
             return Err(StoreError::TopicDeleted { topic: batch.topic(deleted) });
         }
@@ -107,14 +111,19 @@ impl CommitLog {
             if batch.keeps_last_time && last_ms > 0 { last_ms } else { self.clock.now_ms().max(last_ms) };
         let end = self.place(batch, start, store_timestamp, &mut state.offsets, &mut state.rolls)?;
         if let Err(error) = write(&mut state.log, batch, &state.rolls) {
+            // The offsets are returned before the lock is released, so the next append leaves no gap in a queue.
             roll_back_offsets(batch, &mut state.offsets);
             self.discard(&mut state.log);
             return Err(error.into());
         }
+        // Readers see nothing of the batch before this, so none can have read a record that was then discarded.
         state.log.publish();
+        // The flush thread reads the timestamp, flushes up to the log's end, and writes the timestamp to the checkpoint.
+        // If it were set before the end, the checkpoint could claim that this batch is on disk when it is not.
         self.last_store_timestamp.store(store_timestamp, Ordering::Release);
         debug_assert_eq!(self.log.end(), end, "records are written where they were placed");
-        // Under the lock, so that keys, checksums and units come in the order of records.
+        // Keys, checksums and queue entries are handed over under the lock. Otherwise the next append could hand over
+        // its own first, and a queue would get the entry for offset 8 before that for offset 7.
         self.handovers.add(start..end, batch);
         let claim = dispatcher.enqueue(batch.arrivals(), batch.len());
         Ok((PutTicket { end: end as i64, store_timestamp }, claim))
@@ -182,18 +191,26 @@ impl CommitLog {
         offsets: &mut NextOffsets,
         rolls: &mut Vec<(usize, u64)>,
     ) -> Result<u64, StoreError> {
+        // Only this step can fail, and it comes before any queue offset is taken.
         self.find_rolls(batch, start, rolls)?;
+        let segment_bytes = self.log.files().segment_bytes();
         let mut rolls = rolls.iter().peekable();
         let mut at = start;
         for (index, entry) in batch.entries.iter_mut().enumerate() {
-            if rolls.next_if(|(first_behind, _)| *first_behind == index).is_some() {
-                at = at.next_multiple_of(self.log.files().segment_bytes());
+            let starts_file = rolls.next_if(|(first_behind, _)| *first_behind == index).is_some();
+            if starts_file {
+                at = at.next_multiple_of(segment_bytes);
             }
             let arrival = &mut entry.arrival;
             let queue_offset = if entry.has_queue_offset { offsets.take(arrival.slot) } else { 0 };
-            (arrival.queue_offset, arrival.physical_offset) = (queue_offset, at as i64);
-            (arrival.store_timestamp, arrival.tags_code) =
-                (store_timestamp, entry.tags_code.stored_at(store_timestamp));
+            arrival.queue_offset = queue_offset;
+            arrival.physical_offset = at as i64;
+            arrival.store_timestamp = store_timestamp;
+            arrival.tags_code = entry.tags_code.stored_at(store_timestamp);
+            debug_assert!(
+                at % segment_bytes + (entry.record.len() + BLANK_BYTES) as u64 <= segment_bytes,
+                "a record leaves room for a blank record in its file"
+            );
             if let Some(record) = batch.bytes.get_mut(entry.record.clone()) {
                 patch_record(record, queue_offset, at as i64, store_timestamp);
             }
@@ -202,6 +219,7 @@ impl CommitLog {
         Ok(at)
     }
 
+    /// Finds the records that start a new file. The messages of one batch request stay in one file.
     fn find_rolls(&self, batch: &PutBatch, start: u64, rolls: &mut Vec<(usize, u64)>) -> Result<(), StoreError> {
         rolls.clear();
         let segment_bytes = self.log.files().segment_bytes();
@@ -252,6 +270,7 @@ pub(crate) fn blank(length: u64) -> [u8; BLANK_BYTES] {
     bytes
 }
 
+/// From the last record to the first, so that each queue ends at the first offset that the batch took from it.
 fn roll_back_offsets(batch: &PutBatch, offsets: &mut NextOffsets) {
     for entry in batch.entries.iter().rev().filter(|entry| entry.has_queue_offset) {
         offsets.set(entry.arrival.slot, entry.arrival.queue_offset);

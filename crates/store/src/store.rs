@@ -144,8 +144,12 @@ impl MessageStore {
     /// A failed write stores nothing, and later puts may succeed (space may have come back). After a failed flush every put
     /// fails with [`StoreError::Poisoned`].
     pub fn put(&self, batch: &mut PutBatch) -> Result<PutTicket, StoreError> {
+        // Damage may have taken the last messages of a queue. If a new message got one of their offsets, a consumer that
+        // is past that offset would never read it.
         self.reserve_lost_offsets()?;
         let (ticket, claim) = self.commit_log.append(batch, &self.dispatcher)?;
+        // Nothing may return between the append and this call. Other threads leave their messages to the holder of the
+        // claim, so theirs would stay unreadable too.
         self.dispatcher.finish(claim, batch.arrivals());
         self.ahead.grown_to(ticket.end as u64, batch.byte_len() as u64);
         Ok(ticket)

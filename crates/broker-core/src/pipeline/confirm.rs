@@ -31,16 +31,23 @@ impl Writer {
         if !self.meta.is_master() {
             return Err(self.replicas.not_master());
         }
-        self.replicas.check_enough().and_then(|()| self.acks.check_slaves())
+        self.replicas.check_enough()?;
+        self.acks.check_slaves()
     }
 
     /// Records the changes so far. The result is to be called when their files are written, and calls `then` once the replicas have
     /// them too.
     pub(crate) fn confirming(self: &Arc<Self>, then: Written) -> Written {
-        let (writer, confirmation) = (Arc::downgrade(self), self.confirmation());
-        Box::new(move |written| match (written, writer.upgrade()) {
-            (Ok(()), Some(writer)) => writer.when_confirmed(confirmation, then),
-            (written, _) => then(written.and(Err(Refusal::system_error("the broker has stopped")))),
+        let writer = Arc::downgrade(self);
+        let confirmation = self.confirmation();
+        Box::new(move |written| {
+            if written.is_err() {
+                return then(written);
+            }
+            match writer.upgrade() {
+                Some(writer) => writer.when_confirmed(confirmation, then),
+                None => then(Err(Refusal::system_error("the broker has stopped"))),
+            }
         })
     }
 
@@ -49,42 +56,59 @@ impl Writer {
         self.meta.journal.note(|| Key::User(name));
     }
 
-    /// Writes a record even if nothing has changed: only the slaves' response to it shows that this broker is still the master.
+    /// Records the changes so far, and writes a record even if there are none.
+    ///
+    /// A master that is cut off does not know that another has been elected. If a request finds nothing to change in its
+    /// outdated tables, it would report success for a state that the new master does not have. Only the slaves'
+    /// response to a new record shows that this broker is still the master.
     pub(crate) fn confirmation(&self) -> Confirmation {
-        let recorded = match self.meta.journal.is_recording() {
-            true => self.record_changes(true),
-            false if self.has_controller() => Err(self.replicas.not_master()),
-            false => Ok(Ticket::default()),
-        };
-        Confirmation(recorded)
+        if self.meta.journal.is_recording() {
+            return Confirmation(self.record_changes(true));
+        }
+        // Under a controller every master records, so this broker is none.
+        if self.has_controller() {
+            return Confirmation(Err(self.replicas.not_master()));
+        }
+        Confirmation(Ok(Ticket::default()))
     }
 
-    /// With fixed roles no failover can undo a change, and a slave copies the tables whenever it connects. So there the files suffice
-    /// if the slaves or the log fail.
+    /// Calls `then` once the replicas have the changes, or with the reason why a failover may undo them.
     pub(crate) fn when_confirmed(&self, Confirmation(recorded): Confirmation, then: Written) {
-        let (has_controller, config) = (self.has_controller(), self.meta.config());
-        let name = config.broker_name.clone();
-        let finish = move |outcome: Result<(), Refusal>| match outcome {
-            Err(refusal) if has_controller => then(Err(unconfirmed(&name, &refusal))),
-            _ => then(Ok(())),
-        };
+        if !self.has_controller() {
+            // With fixed roles no failover can undo a change, and a slave copies the tables whenever it connects. So
+            // the files suffice if the slaves or the log fail.
+            return match recorded {
+                Ok(ticket) if self.has_responsive_slave() => {
+                    self.acknowledge(ticket, WAITING_BYTES, Box::new(move |_copied| then(Ok(()))));
+                }
+                _ => then(Ok(())),
+            };
+        }
+        let broker = self.meta.config().broker_name.clone();
+        let finish = move |copied: Result<(), Refusal>| then(copied.map_err(|refusal| unconfirmed(&broker, &refusal)));
         match recorded {
-            Ok(ticket) if has_controller || self.has_responsive_slave() => {
-                self.acknowledge(ticket, WAITING_BYTES, Box::new(finish));
-            }
-            recorded => finish(recorded.map(drop)),
+            Ok(ticket) => self.acknowledge(ticket, WAITING_BYTES, Box::new(finish)),
+            Err(refusal) => finish(Err(refusal)),
         }
     }
 
     /// Runs `work` unless the role has changed since `confirmation`, and delays such a change meanwhile.
+    ///
+    /// This is for work that no truncation can undo. Suppose that the removal of a topic is confirmed, and the broker
+    /// becomes a slave before it has deleted the queues. The next master creates the topic again, and this broker
+    /// copies and confirms its messages. The late deletion would remove those from a replica that may be elected.
     pub(crate) fn in_same_role<T>(&self, confirmation: &Confirmation, work: impl FnOnce() -> T) -> Result<T, Refusal> {
+        // A change of the role needs the write lock, so none can finish between the check and the end of the work.
         let _role = self.writable.read();
-        let is_same =
-            |ticket: &Ticket| self.replicas.is_leading() && ticket.awaits_slaves == self.replicas.awaited_term();
-        if self.has_controller() && !confirmation.0.as_ref().is_ok_and(is_same) {
+        if self.has_controller() && !self.leads_in_term_of(confirmation) {
             return Err(self.replicas.not_master());
         }
         Ok(work())
+    }
+
+    fn leads_in_term_of(&self, Confirmation(recorded): &Confirmation) -> bool {
+        let Ok(ticket) = recorded else { return false };
+        self.replicas.is_leading() && ticket.awaits_slaves == self.replicas.awaited_term()
     }
 
     fn has_responsive_slave(&self) -> bool {
@@ -106,24 +130,42 @@ impl Writer {
             }
         }
         let mut keys = VecDeque::from_iter(self.meta.journal.take());
-        let mut outcome = if even_if_empty { self.record_set(&mut keys) } else { Ok(Ticket::default()) };
-        while outcome.is_ok() && !keys.is_empty() {
-            outcome = self.record_set(&mut keys);
-        }
+        let outcome = self.record_sets(&mut keys, even_if_empty);
+        // The journal counts as pending until this call, although its keys are taken. So an append on another thread
+        // waits for the lock above, and its message cannot overtake the record of its topic.
         self.meta.journal.restore(keys);
         outcome
     }
 
+    /// Appends the changes of all keys, up to the first failure, and removes those that are written.
+    fn record_sets(&self, keys: &mut VecDeque<Key>, even_if_empty: bool) -> Result<Ticket, Refusal> {
+        if keys.is_empty() && !even_if_empty {
+            return Ok(Ticket::default());
+        }
+        loop {
+            let ticket = self.record_set(keys)?;
+            if keys.is_empty() {
+                return Ok(ticket);
+            }
+        }
+    }
+
     /// Appends the changes of the first keys, and removes those.
     fn record_set(&self, keys: &mut VecDeque<Key>) -> Result<Ticket, Refusal> {
-        let (mut lines, mut count) = (Vec::new(), 0);
-        while let Some(key) = keys.get(count).filter(|_| lines.len() < SET_BYTES) {
+        let mut lines = Vec::new();
+        let mut count = 0;
+        while lines.len() < SET_BYTES
+            && let Some(key) = keys.get(count)
+        {
             Change::of(key, &self.meta, &self.store).write(&mut lines)?;
             count += 1;
         }
         // A change that changes nothing still needs a body.
-        lines.resize(lines.len().max(1), b'\n');
-        let ticket = self.put(&mut encode(&self.store, &self.meta, &lines, self.clock.now_ms())?)?;
+        if lines.is_empty() {
+            lines.push(b'\n');
+        }
+        let mut batch = encode(&self.store, &self.meta, &lines, self.clock.now_ms())?;
+        let ticket = self.put(&mut batch)?;
         self.meta.set_change_position(ticket.end);
         keys.drain(..count);
         Ok(ticket)

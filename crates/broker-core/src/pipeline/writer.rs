@@ -1,4 +1,7 @@
 //! The one write path, and the one rule for when a write may be acknowledged.
+//!
+//! [`Writer::append`] stores a batch and returns a [`Ticket`]. [`Writer::acknowledge`] waits for what the ticket names:
+//! the file of a new topic, the flush, the slaves, and the route of a new topic, in this order.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -33,7 +36,8 @@ pub struct Ticket {
     /// End of the write in the commit log.
     pub(super) end: i64,
     awaits_flush: bool,
-    /// The term in which slaves have to confirm it, if they have to.
+    /// The term in which slaves have to confirm it, if they have to. A term ends when the broker resigns as master. Its
+    /// log may then be truncated, so that in a later term `end` is a position among other records.
     pub(super) awaits_slaves: Option<u32>,
     awaits_topic: TopicWait,
 }
@@ -62,12 +66,12 @@ impl Ticket {
 
     /// The ticket of one request in a batch. `no_wait` is its property WAIT=false.
     pub(crate) fn of_request(self, no_wait: bool, awaits_topic: TopicWait) -> Self {
-        Self {
-            awaits_flush: self.awaits_flush && (!no_wait || awaits_topic == TopicWait::DiskAndRoute),
-            awaits_slaves: self.awaits_slaves.filter(|_| !no_wait),
-            awaits_topic,
-            ..self
+        if !no_wait {
+            return Self { awaits_topic, ..self };
         }
+        // A request that waits for the file of its new topic waits for the flush too.
+        let awaits_flush = self.awaits_flush && awaits_topic == TopicWait::DiskAndRoute;
+        Self { end: self.end, awaits_flush, awaits_slaves: None, awaits_topic }
     }
 }
 
@@ -89,10 +93,15 @@ pub struct Writer {
     pub(crate) doubts: Doubts,
     /// Timer slots that take no more messages, as time / precision.
     pub(crate) congested_slots: Mutex<BTreeSet<i64>>,
-    /// Read-locked during an append, so that none is in flight once this is set to false.
+    /// The fence of writes. An append holds the read lock from its check until it has its ticket, so none is in flight
+    /// once this is set to false. With a plain flag, an append could pass the check, the broker could become a slave
+    /// and begin to copy its new master's log, and the append would then put its records among the copied ones.
     pub(super) writable: RwLock<bool>,
-    /// Held while changes of the tables are read and appended, so that their records are in order.
+    /// Held while changes of the tables are read and appended. Otherwise one thread could read an entry, a second could
+    /// read and append a newer value of it, and the first would then append the older one. A replica applies the
+    /// records in order, so it would undo the newer change.
     pub(super) recording: Mutex<()>,
+    /// Whether a failure of the store was reported, and no put has succeeded since.
     store_failed: AtomicBool,
 }
 
@@ -107,7 +116,6 @@ impl Writer {
         (deduplication, lite): (Deduplication, Arc<Lite>),
     ) -> Self {
         let acks = PendingAcks::new(&meta.config());
-        let (store_times, congested_slots, writable, recording, store_failed) = Default::default();
         let replicas =
             Arc::new(Replicas::new(&meta.config(), connection_clock.clone(), store.clone(), waiters.clone()));
         let doubts = Doubts::new(cluster_clock, store.clone(), meta.journal.clone());
@@ -123,23 +131,27 @@ impl Writer {
             deduplication,
             lite,
             latest_ends: LatestEnds::default(),
-            store_times,
+            store_times: StoreTimes::default(),
             doubts,
-            congested_slots,
-            writable,
-            recording,
-            store_failed,
+            congested_slots: Mutex::default(),
+            writable: RwLock::new(false),
+            recording: Mutex::default(),
+            store_failed: AtomicBool::new(false),
         }
     }
 
     /// Allows or fences writes; waits for the appends in flight.
+    ///
+    /// Deduplication and the lite topics are in the writer's role for as long as the fence is open. Outside of that
+    /// role, deduplication does not refuse a send while its index is behind the log, but leaves the refusal to the
+    /// fence. If the fence were open then, a send whose first copy is not indexed yet would be stored a second time.
     pub(crate) fn set_writable(&self, writable: bool) {
         if writable {
             self.deduplication.set_writer(true);
             self.lite.set_writer(true);
-        }
-        *self.writable.write() = writable;
-        if !writable {
+            *self.writable.write() = true;
+        } else {
+            *self.writable.write() = false;
             self.deduplication.set_writer(false);
             self.lite.set_writer(false);
             self.doubts.resigned();
@@ -153,13 +165,16 @@ impl Writer {
         {
             self.doubts.note_append(clock);
         }
-        // A replica that has a message then also has its topic.
+        // Changes of the tables enter the log before the messages that depend on them. Suppose that a send creates its
+        // topic, and its message came first. A slave could confirm the message and be elected before it has the topic's
+        // record, and the acknowledged message would be in a topic that the new master does not know.
         if self.meta.journal.has_pending() {
             self.record_changes(false)?;
         }
         self.put(batch)
     }
 
+    /// As [`append`](Self::append), without recording the changes of the tables first.
     pub(super) fn put(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
         let ticket = self.deduplication.put(batch, |batch| match batch.has_lite {
             true => self.lite.put(batch, |batch| self.store_new(batch)),
@@ -171,7 +186,11 @@ impl Writer {
         Ok(ticket)
     }
 
-    /// The ticket covers the whole log, and so the first copies of the batch's duplicates too.
+    /// Appends the records that deduplication has left in the batch.
+    ///
+    /// The ticket covers the whole log, even if none is left. A retry can arrive while its first copy still waits for
+    /// the disk or the slaves. If the retry were acknowledged at once, a power cut or a failover could then drop the
+    /// only copy of an acknowledged message.
     fn store_new(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
         let began_ms = self.clock.now_ms();
         let writable = self.writable.read();
@@ -179,6 +198,7 @@ impl Writer {
             let remark = format!("broker {} is read-only now", self.meta.config().broker_name);
             return Err(Refusal::not_master(remark));
         }
+        // A send that could not be confirmed is refused before it is stored, or each of its retries would leave a copy.
         if batch.puts.has_sends() {
             self.replicas.check_enough()?;
             self.acks.check_slaves()?;
@@ -191,11 +211,16 @@ impl Writer {
         if self.replicas.are_too_few() && self.doubts.doubted_clock().is_some() {
             batch.records.keep_last_time();
         }
-        let stored = self.store.put(&mut batch.records);
-        let stored = stored
-            .inspect_err(|error| self.replicas.fitness.write_failed(error, batch.records.byte_len()))
-            .map_err(|error| self.store_refused(&error))?;
-        // Under the lock, so that it cannot get a later term.
+        let stored = match self.store.put(&mut batch.records) {
+            Ok(stored) => stored,
+            Err(error) => {
+                self.replicas.fitness.write_failed(&error, batch.records.byte_len());
+                return Err(self.store_refused(&error));
+            }
+        };
+        // The ticket gets its term before the fence is released. Otherwise this thread could stall here while the broker
+        // resigns, truncates these records as a slave, and is elected again. The ticket would get the new term, the
+        // slaves would confirm other records at the same position, and a message that is gone would be acknowledged.
         let ticket = self.ticket(stored.end);
         drop(writable);
         self.replicas.wake_links();
@@ -206,21 +231,26 @@ impl Writer {
             self.observe_store_times();
         }
         self.stats.stored(&batch.records);
-        if ticket.awaits_flush && batch.puts.has_sends() {
-            // A producer's put latency includes the flush.
-            let (stats, puts) = (Arc::clone(&self.stats), mem::take(&mut batch.puts));
-            self.store.when_flushed(
-                ticket.end,
-                Box::new(move |flushed| {
-                    if flushed.is_ok() {
-                        stats.count(&puts, began_ms);
-                    }
-                }),
-            );
-        } else {
-            self.stats.count(&batch.puts, began_ms);
-        }
+        self.count_puts(batch, ticket, began_ms);
         Ok(ticket)
+    }
+
+    /// Counts a stored batch. A producer's put latency includes the flush, if its response waits for that.
+    fn count_puts(&self, batch: &mut Batch, ticket: Ticket, began_ms: i64) {
+        if !ticket.awaits_flush || !batch.puts.has_sends() {
+            self.stats.count(&batch.puts, began_ms);
+            return;
+        }
+        let stats = Arc::clone(&self.stats);
+        let puts = mem::take(&mut batch.puts);
+        self.store.when_flushed(
+            ticket.end,
+            Box::new(move |flushed| {
+                if flushed.is_ok() {
+                    stats.count(&puts, began_ms);
+                }
+            }),
+        );
     }
 
     /// Whether timers and schedules have to wait, because the time is in doubt.
@@ -259,34 +289,54 @@ impl Writer {
         }
     }
 
-    /// Calls `then` when the ticket may be acknowledged, or when that has failed or timed out. `bytes` is the memory that it holds.
+    /// Calls `then` when the ticket may be acknowledged, or when that has failed or timed out. `bytes` is the memory that
+    /// it holds.
+    ///
+    /// The write waits for these in turn, each only if the ticket asks for it. The first three can time out.
+    ///
+    /// 1. The file with its new topic, or a restart would find a message without a topic.
+    /// 2. The flush of the log.
+    /// 3. The slaves, in the ticket's term.
+    /// 4. The route of its new topic. The message is safe by then, so this wait has its own limit and never fails.
     pub(crate) fn acknowledge(&self, ticket: Ticket, bytes: usize, then: OnAck) {
         if ticket.is_ready() {
             return then(Ok(()));
         }
-        let then = self.acks.counted(bytes, then);
-        // Outside of the timeout, which would fail the write.
-        let then = if ticket.awaits_topic == TopicWait::None { Box::new(then) } else { self.meta.after_routes(then) };
-        let ack = self.acks.add(self.connection_clock.uptime(), then);
+        // Each step owns the one that follows it, so they are built from the last to the first.
+        let respond = self.acks.counted(bytes, then);
+        let await_route: OnAck = match ticket.awaits_topic {
+            TopicWait::None => Box::new(respond),
+            TopicWait::Route | TopicWait::DiskAndRoute => self.meta.after_routes(respond),
+        };
+        let ack = self.acks.add(self.connection_clock.uptime(), await_route);
+
+        let slaves = ticket.awaits_slaves.map(|term| (Arc::clone(&self.replicas), term));
+        let await_slaves = move |on_disk: Result<(), Refusal>| match slaves {
+            Some((replicas, term)) if on_disk.is_ok() => {
+                replicas.complete_when_copied(term, ticket.end, ack.left_to_slaves());
+            }
+            _ => ack.complete(on_disk),
+        };
+
         let store = Arc::clone(&self.store);
         let unavailable = |remark| Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark);
-        let slaves = ticket.awaits_slaves.map(|term| (Arc::clone(&self.replicas), term));
-        let after_disk = move |outcome| match (outcome, slaves) {
-            (Ok(()), Some((replicas, term))) => replicas.complete_when_copied(term, ticket.end, ack.left_to_slaves()),
-            (outcome, _) => ack.complete(outcome),
-        };
-        let after_topic = move |written: Result<(), Refusal>| match written {
-            Err(cause) => after_disk(Err(unavailable(format!("the topic is not on disk yet: {cause}")))),
-            Ok(()) if !ticket.awaits_flush => after_disk(Ok(())),
-            Ok(()) => store.when_flushed(
+        let await_flush = move |topic_written: Result<(), Refusal>| {
+            if let Err(cause) = topic_written {
+                return await_slaves(Err(unavailable(format!("the topic is not on disk yet: {cause}"))));
+            }
+            if !ticket.awaits_flush {
+                return await_slaves(Ok(()));
+            }
+            store.when_flushed(
                 ticket.end,
-                Box::new(move |flushed| after_disk(flushed.map_err(|error| unavailable(error.to_string())))),
-            ),
+                Box::new(move |flushed| await_slaves(flushed.map_err(|error| unavailable(error.to_string())))),
+            );
         };
+
         if ticket.awaits_topic == TopicWait::DiskAndRoute {
-            self.meta.topics.when_written(Box::new(after_topic))
+            self.meta.topics.when_written(Box::new(await_flush));
         } else {
-            after_topic(Ok(()))
+            await_flush(Ok(()));
         }
     }
 
