@@ -66,25 +66,52 @@ impl Plan {
         (self.next_ms, self.skipped_ms) = (times.next(now_ms), Some(now_ms));
     }
 
-    /// Continues in a gap if the clock is far behind the times that are done, and leaves it with the clock. Returns by how much the
-    /// clock is behind if it has just entered one. Call it before [`is_due`](Self::is_due).
+    /// Adapts the plan to a clock that has gone back. Call it before [`is_due`](Self::is_due).
+    ///
+    /// A clock that is ahead makes a schedule pass over times, which are kept as a [`Gap`]. Once the clock is corrected,
+    /// those times are still to come. For a schedule that fires every hour, and catches up only on the latest time:
+    ///
+    /// | The clock           | The plan                                                                         |
+    /// | ------------------- | -------------------------------------------------------------------------------- |
+    /// | shows 10:00         | fires 10:00                                                                      |
+    /// | jumps to 15:10      | fires 15:00, and keeps the gap from 10:00 to 15:00; 16:00 is next                |
+    /// | goes back to 10:20  | enters the gap, so 11:00 is next; this call returns 4 h 40 min                   |
+    /// | runs on to 14:00    | fires 11:00, 12:00, 13:00 and 14:00                                              |
+    /// | reaches 15:00 again | leaves the gap, and does not fire 15:00 a second time; 16:00 is next             |
+    ///
+    /// Without the gap, the schedule would be silent from 10:20 to 16:00. It does wait if the clock goes back by no
+    /// more than [`NOTABLE_STEP_MS`], or to a time outside of all gaps.
+    ///
+    /// Returns by how much the clock is behind the highest time that is done, if the plan has just entered a gap.
     pub(crate) fn follow_clock(&mut self, now_ms: i64) -> Option<i64> {
-        if self.skipped_ms.take_if(|skipped_ms| now_ms < *skipped_ms).is_some() {
+        // A skip has passed over all times up to what the clock showed then. Those that are ahead again are still to come.
+        if self.skipped_ms.is_some_and(|skipped_ms| now_ms < skipped_ms) {
+            self.skipped_ms = None;
             self.find_next();
         }
-        let is_inside = |&Gap(from, to): &Gap| from - NOTABLE_STEP_MS <= now_ms && now_ms < to;
-        let behind_ms = self.highest_ms().saturating_sub(now_ms);
-        if self.resumed.as_ref().map_or(behind_ms <= NOTABLE_STEP_MS, is_inside) || !self.is_active() {
+        if !self.is_active() {
             return None;
         }
-        let fired_ms = self.last.as_ref().and_then(|last| last.resumed_ms);
-        // After a restart, the times since the last firing in the gap are caught up as after any downtime.
-        let rest = |Gap(from, to)| Gap(if fired_ms == Some(from) { from } else { now_ms }, to);
-        let resumed = self.gap_at(now_ms).filter(|_| behind_ms > NOTABLE_STEP_MS).map(rest);
-        if std::mem::replace(&mut self.resumed, resumed) != resumed {
+        let stays_in_gap = self.resumed.is_some_and(|Gap(from, to)| (from - NOTABLE_STEP_MS..to).contains(&now_ms));
+        if stays_in_gap {
+            return None;
+        }
+        let behind_ms = self.highest_ms().saturating_sub(now_ms);
+        let resumed = if behind_ms > NOTABLE_STEP_MS { self.rest_of_gap_at(now_ms) } else { None };
+        if self.resumed != resumed {
+            self.resumed = resumed;
             self.find_next();
         }
-        resumed.map(|_| behind_ms)
+        resumed.is_some().then_some(behind_ms)
+    }
+
+    /// The times that are to fire in the gap that the clock is in.
+    fn rest_of_gap_at(&self, now_ms: i64) -> Option<Gap> {
+        let Gap(from, to) = self.gap_at(now_ms)?;
+        // The schedule may have been firing in this gap before a restart. If the broker was down from 11:30 to 13:30 in
+        // the example above, 12:00 and 13:00 are caught up as after any downtime.
+        let was_firing_in_it = self.last.as_ref().is_some_and(|last| last.resumed_ms == Some(from));
+        Some(if was_firing_in_it { Gap(from, to) } else { Gap(now_ms, to) })
     }
 
     fn gap_at(&self, now_ms: i64) -> Option<Gap> {
