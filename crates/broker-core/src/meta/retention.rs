@@ -34,40 +34,69 @@ pub(crate) fn parse(value: &str) -> Result<Duration, String> {
 
 /// `None` for a topic that keeps its messages as long as the log does. Messages that wait in a system topic never expire by a rule.
 fn rule_of(config: &TopicConfig) -> Option<Keep> {
-    let own = config.attributes.get(RETENTION_MS).filter(|_| !names::is_system_topic(&config.topic_name));
-    let of_dead_letters = config.topic_name.starts_with(names::DLQ_GROUP_TOPIC_PREFIX).then_some(DEAD_LETTERS);
-    own.and_then(|value| parse(value).ok()).map(Keep::Exactly).or(of_dead_letters.map(Keep::AtLeast))
+    if !names::is_system_topic(&config.topic_name)
+        && let Some(value) = config.attributes.get(RETENTION_MS)
+        && let Ok(time) = parse(value)
+    {
+        return Some(Keep::Exactly(time));
+    }
+    if config.topic_name.starts_with(names::DLQ_GROUP_TOPIC_PREFIX) {
+        return Some(Keep::AtLeast(DEAD_LETTERS));
+    }
+    None
 }
 
 /// The rules of all topics.
 #[derive(Debug, Default)]
 pub(super) struct Rules {
+    /// By [`rule_of`].
     own: BTreeMap<String, Keep>,
     /// The topics that inherit a retention, each with its [`RETRY_ORIGINS`].
     heirs: BTreeMap<String, String>,
-    /// `None` after a change.
+    /// The own and the inherited rules together; `None` after a change, until they are needed.
     all: Option<RetentionRules>,
 }
 
 impl Rules {
+    /// Notes a new or changed topic.
     pub(super) fn put(&mut self, config: &TopicConfig) {
-        let (topic, rule) = (&config.topic_name, rule_of(config));
-        let is_heir = names::pull_owner(topic).is_some() || topic.starts_with(REPLAY_LOG_PREFIX);
-        let origins = config.attributes.get(RETRY_ORIGINS).cloned().unwrap_or_default();
-        let is_new_heir = is_heir && self.heirs.insert(topic.clone(), origins.clone()) != Some(origins);
-        if self.own.get(topic) != rule.as_ref() {
-            self.own.remove(topic);
-            self.own.extend(rule.map(|rule| (topic.clone(), rule)));
-            self.all = None;
-        } else if is_new_heir && self.inherited(topic).is_some() {
+        let topic = &config.topic_name;
+        let has_new_origins = self.put_heir(config);
+        let rule = rule_of(config);
+        let has_new_rule = self.own.get(topic) != rule.as_ref();
+        if has_new_rule {
+            match rule {
+                Some(rule) => self.own.insert(topic.clone(), rule),
+                None => self.own.remove(topic),
+            };
+        }
+        if has_new_rule || (has_new_origins && self.inherited(topic).is_some()) {
             self.all = None;
         }
+    }
+
+    /// Notes a topic that may inherit a retention. Returns whether it is new, or its origins have changed.
+    fn put_heir(&mut self, config: &TopicConfig) -> bool {
+        let topic = &config.topic_name;
+        let is_heir = names::pull_owner(topic).is_some() || topic.starts_with(REPLAY_LOG_PREFIX);
+        if !is_heir {
+            return false;
+        }
+        let origins = config.attributes.get(RETRY_ORIGINS).cloned().unwrap_or_default();
+        if self.heirs.get(topic) == Some(&origins) {
+            return false;
+        }
+        self.heirs.insert(topic.clone(), origins);
+        true
     }
 
     pub(super) fn remove(&mut self, topic: &str) {
         self.own.remove(topic);
         self.heirs.remove(topic);
-        self.all.take_if(|all| all.contains_key(topic));
+        let had_rule = self.all.as_ref().is_some_and(|all| all.contains_key(topic));
+        if had_rule {
+            self.all = None;
+        }
     }
 
     pub(super) fn has_own(&self, topic: &str) -> bool {
@@ -76,25 +105,40 @@ impl Rules {
 
     /// It is the same map until a rule changes.
     pub(super) fn all(&mut self) -> RetentionRules {
-        let all = self.all.take().unwrap_or_else(|| {
-            let inherited = self.heirs.keys().filter_map(|topic| Some((topic.clone(), self.inherited(topic)?)));
-            Arc::new(inherited.chain(self.own.clone()).collect())
-        });
-        Arc::clone(self.all.insert(all))
+        if let Some(all) = &self.all {
+            return Arc::clone(all);
+        }
+        let mut all = self.own.clone();
+        // A topic's own rule takes precedence over an inherited one.
+        for heir in self.heirs.keys().filter(|heir| !self.has_own(heir)) {
+            if let Some(rule) = self.inherited(heir) {
+                all.insert(heir.clone(), rule);
+            }
+        }
+        let all = Arc::new(all);
+        self.all = Some(Arc::clone(&all));
+        all
     }
 
-    /// A message that fails moves to a retry topic, and must not expire there while its topic still has it. The name of a retry
-    /// topic is ambiguous, and it may serve several topics, so this never shortens a retention. Dead letters would be replayed again if they outlived the
-    /// record of their replay.
+    /// The rule that a retry topic or a record of replays inherits. It never shortens a retention.
     fn inherited(&self, topic: &str) -> Option<Keep> {
+        // Dead letters would be replayed again if they outlived the record of their replay.
         if let Some(group) = topic.strip_prefix(REPLAY_LOG_PREFIX) {
-            let of_letters = self.own.get(&names::dlq_topic(group)).map(|rule| rule.time(Duration::ZERO));
+            let of_letters = self.own_time(&names::dlq_topic(group));
             return Some(Keep::AtLeast(of_letters.unwrap_or(DEAD_LETTERS)));
         }
+        // A message that fails moves to a retry topic, and must not expire there while its topic still has it. The name
+        // of a POP retry topic is ambiguous: `%RETRY%a_b_c` may serve topic `b_c` or topic `c`. That of a pull group
+        // serves all topics in its list. So the longest retention of all that it may serve applies.
         let popped = topic.match_indices(['_', '+']).map(|(at, _)| &topic[at + 1..]);
         let pulled = self.heirs.get(topic).into_iter().flat_map(|origins| origins.split(','));
-        let origins = popped.chain(pulled).filter_map(|origin| self.own.get(origin));
-        origins.map(|rule| rule.time(Duration::ZERO)).max().map(Keep::AtLeast)
+        let longest = popped.chain(pulled).filter_map(|origin| self.own_time(origin)).max()?;
+        Some(Keep::AtLeast(longest))
+    }
+
+    /// The time in a topic's own rule, whatever the log keeps.
+    fn own_time(&self, topic: &str) -> Option<Duration> {
+        Some(self.own.get(topic)?.time(Duration::ZERO))
     }
 }
 
@@ -103,10 +147,12 @@ pub(crate) fn ignored_attribute(config: &TopicConfig) -> Option<String> {
     if matches!(rule_of(config), Some(Keep::Exactly(_))) {
         return None;
     }
-    let stored = |name| Some((name, config.attributes.get(name)?));
+    if let Some(value) = config.attributes.get(RETENTION_MS) {
+        return Some(format!("{RETENTION_MS}={value}"));
+    }
+    let hours = config.attributes.get(RESERVE_TIME)?;
     // -1 is Apache's default.
-    let (name, value) = stored(RETENTION_MS).or(stored(RESERVE_TIME).filter(|(_, hours)| *hours != "-1"))?;
-    Some(format!("{name}={value}"))
+    (hours != "-1").then(|| format!("{RESERVE_TIME}={hours}"))
 }
 
 #[cfg(test)]
