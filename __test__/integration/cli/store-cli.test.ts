@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { open, readdir, symlink } from 'node:fs/promises'
+import { open, readdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { MessageStore } from '../../../ts/index.js'
@@ -193,5 +193,32 @@ describe('rocketmq-native store', () => {
       await using child = cli('store', command, directory.path)
       await child.failsWith(/is in use/)
     }
+  })
+
+  it('names the newest format of which a directory has a file', async () => {
+    using directory = new TemporaryDirectory()
+    const shown = async (): Promise<unknown[]> => {
+      const table = await run('stats', directory.path)
+      const json = await run('stats', '--json', directory.path)
+      return [table.lines.at(-1), (JSON.parse(json.lines[0]!) as { format: unknown }).format]
+    }
+    await filled(directory.path)
+    assert.deepEqual(await shown(), [
+      'format          5 or later: checksums.json is written since 0.5.0',
+      { atLeast: 5, release: '0.5.0', shownBy: 'checksums.json' }
+    ])
+
+    await rm(join(directory.path, 'checksums.json'))
+    assert.deepEqual(await shown(), [
+      "format          Apache's, or 1 or later: no file shows which release has written it",
+      { atLeast: 1, release: '0.1.0' }
+    ])
+
+    await filled(directory.path)
+    await writeFile(join(directory.path, 'directory.json'), '{ "format": 1, "storeId": "a", "log": "commitlog" }')
+    assert.deepEqual(await shown(), [
+      'format          6 or later: directory.json is written since 0.6.0',
+      { atLeast: 6, release: '0.6.0', shownBy: 'directory.json' }
+    ])
   })
 })

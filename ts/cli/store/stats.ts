@@ -1,3 +1,4 @@
+import { type DirectoryFormat, formatOf } from '../../data-directory/format.js'
 import { counted, grouped, size } from '../../format.js'
 import { exitOnOutputError, print } from '../terminal.js'
 import { openToRead } from './open.js'
@@ -7,9 +8,10 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
   exitOnOutputError()
   await using store = await openToRead(directory)
   const found = await store.stats()
+  const format = formatOf(found.directory)
   if (options.json === true) {
     // Longs as strings, because JSON numbers lose precision.
-    return print(JSON.stringify(found, (_, value: unknown) => (isLong(value) ? String(value) : value)))
+    return print(JSON.stringify({ ...found, format }, (_, value: unknown) => (isLong(value) ? String(value) : value)))
   }
   const { commitLog, consumeQueue, index, archive, topics, queues, depth } = found
   const deepest = queues.reduce<(typeof queues)[number] | undefined>(
@@ -27,6 +29,12 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
   print(`consume queues  ${files(consumeQueue)}`)
   print(`index           ${files(index)}`)
   if (archive.files > 0) print(`archive         ${files(archive)}`)
+  print(`format          ${describeFormat(format)}`)
+}
+
+function describeFormat({ atLeast, release, shownBy }: DirectoryFormat): string {
+  if (shownBy === undefined) return `Apache's, or ${atLeast} or later: no file shows which release has written it`
+  return `${atLeast} or later: ${shownBy} is written since ${release}`
 }
 
 function files(kind: { files: number; bytes: number }): string {
