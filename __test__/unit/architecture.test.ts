@@ -76,26 +76,56 @@ function imports(ts: string, path: string): Edge[] {
   return importedFiles(path).map(target => [moduleOf(ts, path), moduleOf(ts, target)])
 }
 
-/** Each `crate::` and `super::` path outside tests, as an edge between the two sibling modules where the paths part. */
-function rustImports(src: string): Edge[] {
+/** A module's path from the root of its crate, and its code without comments and tests. */
+interface RustModule {
+  readonly path: string[]
+  readonly source: string
+}
+
+function rustModules(src: string): RustModule[] {
   const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter(name => name.endsWith('.rs'))
-  return files.flatMap(name => {
-    const from = name
-      .slice(0, -3)
-      .split(sep)
-      .filter(part => part !== 'mod')
-    const source = readFileSync(join(src, name), 'utf8')
-      .split('#[cfg(test)]')[0]!
-      .replace(/\/\/.*/g, '')
-    return [...source.matchAll(/\b(crate|super)::((?:\w+::)*)(?:\{([^}]*)\}|(\w+))/g)].flatMap(
-      ([, root, path, list, one]) =>
-        (list ?? one!).split(',').flatMap((item): Edge[] => {
-          const to = [...(root === 'super' ? from.slice(0, -1) : []), ...(path + item.trim()).split('::')]
-          const depth = from.findIndex((part, index) => part !== to[index]) + 1
-          return depth === 0 ? [] : [[from.slice(0, depth).join('::'), to.slice(0, depth).join('::')]]
-        })
-    )
+  const modules = files.map(name => {
+    const parts = name.slice(0, -3).split(sep)
+    const beforeTests = readFileSync(join(src, name), 'utf8').split(/#\[cfg\(test\)\]\s*mod \w+ \{/)[0]!
+    return {
+      path: name === 'lib.rs' ? [] : parts.filter(part => part !== 'mod'),
+      source: beforeTests.replace(/\/\/.*/g, '')
+    }
   })
+  return modules.filter(({ path }) => !path.includes('tests'))
+}
+
+/** For each name that a module re-exports from a child, such as `a::Name`, where it comes from: `a::child::Name`. */
+function reExports(modules: RustModule[]): Map<string, string[]> {
+  const origins = new Map<string, string[]>()
+  for (const { path, source } of modules) {
+    for (const [, child, list, one] of source.matchAll(/^pub(?:\(\w+\))? use (\w+)::(?:\{([^}]*)\}|([\w ]+));/gm)) {
+      for (const item of (list ?? one!).split(',')) {
+        const names = item.trim().split(' as ')
+        origins.set([...path, names.at(-1)].join('::'), [...path, child!, names[0]!])
+      }
+    }
+  }
+  return origins
+}
+
+/**
+ * Each `crate::` and `super::` path outside tests, as an edge between the two sibling modules where the paths part. A
+ * re-exported name counts for the module that it comes from.
+ */
+function rustImports(src: string): Edge[] {
+  const modules = rustModules(src)
+  const origins = reExports(modules)
+  return modules.flatMap(({ path: from, source }) =>
+    [...source.matchAll(/\b(crate|super)::((?:\w+::)*)(?:\{([^}]*)\}|(\w+))/g)].flatMap(([, root, path, list, one]) =>
+      (list ?? one!).split(',').flatMap((item): Edge[] => {
+        const named = [...(root === 'super' ? from.slice(0, -1) : []), ...(path + item.trim()).split('::')]
+        const to = origins.get(named.join('::')) ?? named
+        const depth = from.findIndex((part, index) => part !== to[index]) + 1
+        return depth === 0 ? [] : [[from.slice(0, depth).join('::'), to.slice(0, depth).join('::')]]
+      })
+    )
+  )
 }
 
 function pointsUp(layers: string[][], from: string, to: string): boolean {
@@ -126,7 +156,7 @@ describe('the arrows of the architecture', () => {
     assert.deepEqual(findCycles(edges), [])
   })
 
-  for (const crate of ['broker-core', 'broker']) {
+  for (const crate of ['store', 'broker-core', 'broker']) {
     it(`the modules of crates/${crate} import each other without cycles`, () => {
       const edges = rustImports(join(repositoryRoot(), 'crates', crate, 'src'))
       assert.ok(edges.length > 20)

@@ -1,8 +1,7 @@
-//! The store's housekeeping thread: writes consume queue tails, schedules queue syncs and syncs the checkpoint.
-//! (`FlushConsumeQueueService`)
+//! The parts of a store that its housekeeping thread works on, and the writes that make the queues durable.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
@@ -10,7 +9,7 @@ use rocketmq_env::Clock;
 use rocketmq_log::{Flusher, with_causes};
 
 use crate::checkpoint::StoreCheckpoint;
-use crate::commit_log::{CommitLog, MAPPED_READ_BYTES};
+use crate::commit_log::CommitLog;
 use crate::disk::Disk;
 use crate::dispatch::{Dispatcher, Progress};
 use crate::health::End;
@@ -19,11 +18,25 @@ use crate::index::Index;
 use crate::pending_writes::PendingWrites;
 use crate::queue_syncer::QueueSyncer;
 use crate::queues::Queues;
-use crate::retention::{Retention, RetentionGuard};
 use crate::{RetentionConfig, StoreError};
 
 /// How long a flush of the commit log may take before the queues are synced without it.
 pub(crate) const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+
+type IsNeeded = Box<dyn Fn(i64) -> Result<bool, StoreError> + Send + Sync>;
+
+/// Lets the store's owner keep files that it still needs.
+#[derive(Default)]
+pub(crate) struct RetentionGuard {
+    pub(crate) is_needed: RwLock<Option<IsNeeded>>,
+    pub(crate) wanted_log_start: AtomicI64,
+}
+
+impl std::fmt::Debug for RetentionGuard {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("RetentionGuard").field(&self.wanted_log_start).finish()
+    }
+}
 
 /// What the thread works on.
 #[derive(Debug)]
@@ -52,47 +65,6 @@ pub(crate) struct Background {
 }
 
 impl Background {
-    /// Returns the thread's task. Each run returns how long to sleep.
-    pub(crate) fn task(self: Arc<Self>) -> impl FnMut(bool) -> Duration + Send {
-        let mut thorough_at = self.clock.uptime() + self.thorough_interval;
-        let mut thorough_end = self.commit_log.log.end();
-        let mut retention = Retention::new(self.clock.uptime());
-        move |is_last| {
-            let mut written_to = self.written_to.lock();
-            let began = self.clock.uptime();
-            self.commit_log.log.files().release_maps(MAPPED_READ_BYTES);
-            self.history.integrity.checksums.release_maps(MAPPED_READ_BYTES);
-            self.dispatcher.catch_up();
-            // The queues record write failures, which block puts until a retry here succeeds.
-            let written = self.settle().and_then(|()| self.retry_if_disk_full(|| self.queues.write_tails_if_due()));
-            let now = self.clock.uptime();
-            // Triggered by size as well as time, to bound what the next recovery must scan.
-            let is_due = now >= thorough_at
-                || self.commit_log.log.end().saturating_sub(thorough_end)
-                    >= self.commit_log.log.files().segment_bytes();
-            if written.is_ok() && is_due && written_to.is_none() && !self.syncer.is_busy() {
-                thorough_at = now + self.thorough_interval;
-                thorough_end = self.commit_log.log.end();
-                self.save_checksums();
-                let progress = self.dispatcher.progress();
-                // Failed writes are retried.
-                *written_to = self.queues.write_tails().is_ok().then(|| (self.commit_log.log.end(), progress));
-            }
-            self.queues.health.require_recovery_on_error(self.checkpoint.sync());
-            retention.step(&self, self.clock.uptime());
-            if retention.due() <= self.clock.uptime() || is_last {
-                return Duration::ZERO;
-            }
-            // Done just before sleeping, so that only one thread runs at a time under a virtual clock.
-            if let Some((log_end, progress)) = written_to.take() {
-                self.syncer.sync_behind(&self.flusher, log_end, progress);
-            } else if self.queues.has_full() {
-                self.syncer.wake();
-            }
-            self.interval.min(retention.due().saturating_sub(began))
-        }
-    }
-
     /// After a failure, the next start only has to compute more of them.
     pub(crate) fn save_checksums(&self) {
         if let Err(error) = self.history.integrity.checksums.save(self.commit_log.log.start(), self.flusher.flushed()) {
@@ -101,7 +73,7 @@ impl Background {
     }
 
     /// Completes any startup writes that failed on a full disk.
-    fn settle(&self) -> Result<(), StoreError> {
+    pub(crate) fn settle(&self) -> Result<(), StoreError> {
         let mut pending_writes = self.pending_writes.lock();
         let Some(start) = &*pending_writes else { return Ok(()) };
         self.queues.health.trusted()?;
@@ -123,7 +95,7 @@ impl Background {
     }
 
     /// If `write` fails on a full disk, releases the commit log's reserved space and retries.
-    fn retry_if_disk_full(&self, write: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
+    pub(crate) fn retry_if_disk_full(&self, write: impl Fn() -> Result<(), StoreError>) -> Result<(), StoreError> {
         match write() {
             Err(error) if error.is_storage_full() => {
                 self.commit_log.release_reserved_space()?;

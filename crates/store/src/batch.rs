@@ -8,12 +8,12 @@ use rocketmq_codec::message::{
     encode_record, properties, sys_flag,
 };
 
-use crate::commit_log::BLANK_BYTES;
 use crate::keys::{IndexedFields, TopicHash};
 use crate::light::{self, names_light_queue};
 use crate::message::{Arrival, PutMessage, PutOutcome};
+use crate::record::{BLANK_BYTES, has_queue_offset};
 use crate::tags::TagsCode;
-use crate::{MessageStore, PutError};
+use crate::{PutError, StoreConfig};
 
 /// How much larger than its body a record may be (`MessageExtEncoder#encode`).
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
@@ -83,22 +83,6 @@ impl PutBatch {
     /// Bytes of its records.
     pub fn byte_len(&self) -> usize {
         self.bytes.len()
-    }
-
-    /// Encodes a message with its CRC and returns its index, for [`outcome`](PutBatch::outcome). On error nothing is added.
-    pub fn push(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
-        self.encode(store, message, false, store.limits().max_message_bytes())
-    }
-
-    /// As [`push`](PutBatch::push), for a copy of a stored message: `maxMessageSize` may have been larger when that was accepted.
-    pub fn push_copy(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
-        self.encode(store, message, false, message.body.len())
-    }
-
-    /// As [`push`](PutBatch::push), for the second and later messages of one batch request: its record lies in the same
-    /// commit log file as that of the message before (`CommitLog#asyncPutMessages`).
-    pub fn push_joined(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
-        self.encode(store, message, true, store.limits().max_message_bytes())
     }
 
     /// Removes the messages from index `len` on. A batch request is rejected as a whole if one of its messages is.
@@ -180,15 +164,14 @@ impl PutBatch {
         self.entries.iter().filter(|entry| entry.has_queue_offset).map(|entry| &entry.arrival)
     }
 
-    fn encode(
+    /// Adds a message whose body has at most `max_body` bytes. A `joined` one shares a log file with the one before.
+    pub(crate) fn encode(
         &mut self,
-        store: &MessageStore,
+        config: &StoreConfig,
         message: &PutMessage<'_>,
         joined: bool,
         max_body: usize,
     ) -> Result<usize, PutError> {
-        store.hints.prefetch(message.queue.slot());
-        let config = store.config();
         check_len(message.body.len(), max_body)?;
         if message.properties.as_bytes().contains(&0) {
             let at = message.properties.bytes().position(|byte| byte == 0).unwrap_or_default();
@@ -247,11 +230,6 @@ impl PutBatch {
         });
         Ok(self.entries.len() - 1)
     }
-}
-
-/// Whether a message with this sysFlag gets an offset and a unit in its queue.
-pub(crate) fn has_queue_offset(flag: i32) -> bool {
-    matches!(sys_flag::transaction_type(flag), 0 | sys_flag::TRANSACTION_COMMIT)
 }
 
 /// Rejects messages for queue types that this store does not write. Stored as plain messages, they would never reach

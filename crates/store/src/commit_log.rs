@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
-use rocketmq_codec::message::{BLANK_MAGIC, patch_record};
+use rocketmq_codec::message::patch_record;
 use rocketmq_env::Clock;
 use rocketmq_log::{Appender, LogError, LogReader, with_causes};
 
@@ -17,10 +17,8 @@ use crate::dispatch::{Claim, Dispatcher};
 use crate::handover::Handovers;
 use crate::health::{End, Health};
 use crate::message::{Arrival, PutTicket};
-use crate::slot::NextOffsets;
-
-/// Bytes of a blank record, which must stay free after every other record.
-pub(crate) const BLANK_BYTES: usize = 8;
+use crate::record::{BLANK_BYTES, blank};
+use crate::slot_tables::NextOffsets;
 
 /// A file's mapped pages are released after this many bytes were read through them.
 pub(crate) const MAPPED_READ_BYTES: u64 = 16 * 1024 * 1024;
@@ -258,16 +256,6 @@ fn write(log: &mut Appender, batch: &PutBatch, rolls: &[(usize, u64)]) -> Result
         written = until;
     }
     log.append(batch.bytes.get(written..).unwrap_or_default())
-}
-
-pub(crate) fn blank(length: u64) -> [u8; BLANK_BYTES] {
-    // The file size was checked to fit when the store opened.
-    let length = i32::try_from(length).unwrap_or(i32::MAX).to_be_bytes();
-    let magic = BLANK_MAGIC.to_be_bytes();
-    let mut bytes = [0; BLANK_BYTES];
-    bytes[..4].copy_from_slice(&length);
-    bytes[4..].copy_from_slice(&magic);
-    bytes
 }
 
 /// From the last record to the first, so that each queue ends at the first offset that the batch took from it.

@@ -3,14 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::StoreError;
-use crate::index::Layout;
-use crate::queue::ext;
 use crate::recovery_progress::RecoveryListener;
-use crate::unit::UNIT_BYTES;
-
-/// Smallest commit log file; only useful in tests.
-const MIN_SEGMENT_BYTES: u64 = 1024;
 
 const DELAY_LEVEL_SECONDS: [u64; 18] =
     [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1_200, 1_800, 3_600, 7_200];
@@ -176,31 +169,5 @@ impl StoreConfig {
             retention: RetentionConfig::default(),
             on_recovery: None,
         }
-    }
-
-    /// Rejects invalid settings, and rounds those that can be rounded.
-    pub(crate) fn check(&mut self) -> Result<(), StoreError> {
-        let unit_bytes = UNIT_BYTES as u64;
-        self.consume_queue_segment_bytes = self.consume_queue_segment_bytes.max(1).next_multiple_of(unit_bytes);
-        let (slots, items) = (u64::from(self.max_hash_slot_num), u64::from(self.max_index_num));
-        let (log, ext) = (self.commit_log_segment_bytes, self.consume_queue_ext_segment_bytes);
-        // Apache keeps all these lengths and numbers in an int.
-        let most = i32::MAX as u64;
-        let wrong = [
-            ("mappedFileSizeCommitLog", log, log < MIN_SEGMENT_BYTES, "less than 1024 bytes"),
-            ("mappedFileSizeCommitLog", log, log > most, "more than 2,147,483,647 bytes"),
-            ("maxHashSlotNum", slots, slots == 0, "less than 1"),
-            ("maxIndexNum", items, items < 2, "less than 2: an index file holds one item less than this number"),
-            (
-                "maxIndexNum",
-                items,
-                Layout::of(self).file_bytes() > most,
-                "an index file would be longer than 2,147,483,647 bytes",
-            ),
-            ("mappedFileSizeConsumeQueueExt", ext, ext < ext::MIN_SEGMENT_BYTES, "less than one unit"),
-            ("mappedFileSizeConsumeQueueExt", ext, ext > most, "more than 2,147,483,647 bytes"),
-        ];
-        let wrong = wrong.into_iter().find(|(_, _, is_wrong, _)| *is_wrong);
-        wrong.map_or(Ok(()), |(name, value, _, why)| Err(StoreError::Config { name, value, why }))
     }
 }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use rocketmq_env::{DiskSpace, Fs};
 
 use crate::directory::io_at;
-use crate::health::Health;
+use crate::health::{Health, TooFull};
 use crate::{RetentionConfig, StoreConfig, StoreError};
 
 /// How full the disks are.
@@ -34,14 +34,6 @@ impl DiskUsage {
     pub fn percent(&self) -> u32 {
         self.commit_log_percent.max(self.consume_queue_percent)
     }
-}
-
-/// Disk usage at which writes are rejected.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct TooFull {
-    pub(crate) used_percent: u32,
-    /// Above this.
-    pub(crate) limit_percent: u32,
 }
 
 /// Measures disk usage and blocks puts while the disk is full.

@@ -59,19 +59,6 @@ impl GetResult {
     }
 }
 
-/// A consume queue's entry for one message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct QueueEntry {
-    /// Its offset in the queue.
-    pub queue_offset: i64,
-    /// Its offset in the commit log.
-    pub physical_offset: i64,
-    /// Bytes of its record.
-    pub size: i32,
-    /// Hash code of its tags; in the schedule topic its time of delivery, milliseconds since the epoch.
-    pub tags_code: i64,
-}
-
 /// Which of two neighbours an offset by time means (`BoundaryType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Boundary {

@@ -8,7 +8,6 @@ use rocketmq_env::panics::FaultDomain;
 use rocketmq_log::with_causes;
 
 use crate::StoreError;
-use crate::disk::TooFull;
 use crate::error::ignore_disk_full;
 
 /// Why puts are rejected until the next start.
@@ -20,6 +19,14 @@ pub(crate) enum End {
     ReadOnly,
     /// A flush failed, or a failed put could not be rolled back.
     Poisoned(String),
+}
+
+/// Disk usage at which writes are rejected.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TooFull {
+    pub(crate) used_percent: u32,
+    /// Above this.
+    pub(crate) limit_percent: u32,
 }
 
 /// Of a running store.

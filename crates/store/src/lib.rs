@@ -6,6 +6,17 @@
 //! and are written at once; then their consume queue units are appended in memory, and the arrival listener is
 //! notified. A flush thread makes the log durable, a housekeeping thread the consume queues, which can be rebuilt from
 //! the log, and an index thread follows the log to index its keys.
+//!
+//! Imports point down only:
+//!
+//! 1. `inspect`, the tools for a stopped store.
+//! 2. `store`, with every method of [`MessageStore`]. Nothing below it knows that type.
+//! 3. `housekeeping`, `retention`, `background` and `config_check`.
+//! 4. `index` and `pending_writes`, `history`, `archive`: what is derived from the log, or outlives it.
+//! 5. `recover`, `read`, `log_read`, `commit_log` and `queue_syncer`.
+//! 6. `integrity`, `dispatch` and `deletion`, then `queues`.
+//! 7. The single parts and their files, such as `checkpoint`, `cutoffs`, `disk`, `batch` and `queue`, and `config`.
+//! 8. `record`, `unit`, `slot`, `keys`, `tags` and `error`, which import nothing of this crate.
 
 #![forbid(unsafe_code)]
 
@@ -16,6 +27,7 @@ mod checkpoint;
 mod checksum;
 mod commit_log;
 mod config;
+mod config_check;
 pub mod config_file;
 mod cutoffs;
 mod deletion;
@@ -29,6 +41,7 @@ mod get;
 mod handover;
 mod health;
 mod history;
+mod housekeeping;
 mod index;
 mod inspect;
 mod integrity;
@@ -50,6 +63,7 @@ mod retention;
 mod runs;
 mod size_limits;
 mod slot;
+mod slot_tables;
 mod store;
 mod tags;
 mod topic_directories;
@@ -66,11 +80,11 @@ pub use dispatch::ArrivalListener;
 pub use doubts::{Doubt, DoubtEnd};
 pub use epochs::{Epoch, EpochFile, begin_epoch, common_end};
 pub use error::{PutError, StoreError};
-pub use get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry, TagFilter};
+pub use get::{Boundary, GetResult, GetStatus, MessageFilter, TagFilter};
 pub use history::{Expiry, ExpiryLimits, Keep, ReadOffsets, RemovalCause, RetentionRules, TopicSize, TopicUsage};
 pub use index::QueryResult;
 pub use inspect::{Fault, VerifyReport, rebuild, verify};
-pub use integrity::{Damage, DamageCounts, Fingerprint, Followed, Scrub};
+pub use integrity::{Damage, DamageCounts};
 pub use keys::IndexKey;
 pub use light::LitePlace;
 pub use log_read::LogRead;
@@ -81,4 +95,8 @@ pub use rocketmq_codec::message::HostAddr;
 pub use rocketmq_log::{FlushDone, FlushError};
 pub use runs::{RunFile, Runs};
 pub use size_limits::SizeLimits;
-pub use store::{CheckedCopy, FRESH_COPY_FILE, IncomingObject, MessageStore, ObjectName, Tail, check_copy};
+pub use store::{
+    CheckedCopy, FRESH_COPY_FILE, Fingerprint, Followed, IncomingObject, MessageStore, ObjectName, Scrub, Tail,
+    check_copy,
+};
+pub use unit::QueueEntry;

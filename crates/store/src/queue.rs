@@ -25,10 +25,9 @@ use buffered::BufferedSegments;
 pub use handle::QueueHandle;
 pub(crate) use recovery::{Durability, Head, Kept};
 
-use crate::get::QueueEntry;
 use crate::queue::ext::{Ext, Window};
 use crate::slot::Slot;
-use crate::unit::{UNIT_BYTES, Unit};
+use crate::unit::{QueueEntry, UNIT_BYTES, Unit};
 
 /// A tail of this length wakes the background thread.
 pub(crate) const TAIL_FULL_BYTES: usize = 64 * 1024;

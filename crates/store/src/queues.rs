@@ -19,7 +19,7 @@ use crate::health::Health;
 use crate::light::is_light;
 use crate::queue::ext::Ext;
 use crate::queue::{Queue, TAIL_FULL_BYTES, TAIL_LIMIT_BYTES, TailGrowth};
-use crate::slot::Slots;
+use crate::slot_tables::Slots;
 use crate::topic_directories::{TopicDirectories, TopicDirectory, is_legal_name, is_path_component};
 use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};

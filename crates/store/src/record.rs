@@ -1,6 +1,7 @@
-//! Offsets of a record's fixed fields, and the search for records in possibly corrupt bytes. (`MessageDecoder`)
+//! The bytes of a record: its fixed fields, the blank that ends a file, and the search for records in possibly corrupt
+//! bytes. (`MessageDecoder`)
 
-use rocketmq_codec::message::{MAGIC_V1, MAGIC_V2, sys_flag};
+use rocketmq_codec::message::{BLANK_MAGIC, MAGIC_V1, MAGIC_V2, RecordParts, body_crc, sys_flag};
 use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_log::{Cursor, LogError};
 
@@ -15,6 +16,9 @@ pub(crate) const PLACE_BYTES: usize = PHYSICAL_OFFSET_AT + 8;
 
 /// Bytes to the end of its store timestamp, with the longest born host.
 pub(crate) const HEAD_BYTES: usize = 76;
+
+/// Bytes of a blank record, which must stay free after every other record.
+pub(crate) const BLANK_BYTES: usize = 8;
 
 /// Read size when searching for records.
 const CHUNK_BYTES: u64 = 64 * 1024;
@@ -77,4 +81,25 @@ pub(crate) fn find_record(
         at += len - (PLACE_BYTES as u64 - 1);
     }
     Ok(None)
+}
+
+/// The blank record that ends a file in which `length` bytes are left.
+pub(crate) fn blank(length: u64) -> [u8; BLANK_BYTES] {
+    // The file size was checked to fit when the store opened.
+    let length = i32::try_from(length).unwrap_or(i32::MAX).to_be_bytes();
+    let magic = BLANK_MAGIC.to_be_bytes();
+    let mut bytes = [0; BLANK_BYTES];
+    bytes[..4].copy_from_slice(&length);
+    bytes[4..].copy_from_slice(&magic);
+    bytes
+}
+
+/// Whether a message with this sysFlag gets an offset and a unit in its queue.
+pub(crate) fn has_queue_offset(flag: i32) -> bool {
+    matches!(sys_flag::transaction_type(flag), 0 | sys_flag::TRANSACTION_COMMIT)
+}
+
+/// Whether a record's body has the CRC that Apache's format holds.
+pub(crate) fn has_its_body(record: &RecordParts<'_>) -> bool {
+    i32_at(record.record, BODY_CRC_AT) == Some(body_crc(record.body))
 }

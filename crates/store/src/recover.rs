@@ -191,7 +191,7 @@ impl Recovery<'_> {
 
     fn recover_queues(&self, known: Durability) -> Result<(), StoreError> {
         let records = self.records();
-        let reporter = Reporter::new(self.config, self.clock, RecoveryPhase::ConsumeQueues);
+        let reporter = Reporter::new(self.config.on_recovery.as_ref(), self.clock, RecoveryPhase::ConsumeQueues);
         let total = self.queues.all().len() as u64;
         self.queues.for_each(|queue, done| {
             reporter.at(done, total);

@@ -6,9 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_env::Clock;
 
-use crate::StoreConfig;
-
-/// Callback of [`StoreConfig::on_recovery`].
+/// Callback of [`StoreConfig::on_recovery`](crate::StoreConfig::on_recovery).
 #[derive(Clone)]
 pub struct RecoveryListener(Arc<dyn Fn(&RecoveryProgress) + Send + Sync>);
 
@@ -60,9 +58,9 @@ pub(crate) struct Reporter<'a> {
 }
 
 impl<'a> Reporter<'a> {
-    pub(crate) fn new(config: &'a StoreConfig, clock: &'a dyn Clock, phase: RecoveryPhase) -> Self {
+    pub(crate) fn new(listener: Option<&'a RecoveryListener>, clock: &'a dyn Clock, phase: RecoveryPhase) -> Self {
         let started = clock.uptime();
-        Self { clock, listener: config.on_recovery.as_ref(), phase, started, reported: Mutex::new(None) }
+        Self { clock, listener, phase, started, reported: Mutex::new(None) }
     }
 
     /// Called often and by any thread.

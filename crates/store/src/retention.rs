@@ -4,10 +4,9 @@
 //! Runs on the housekeeping thread in small steps, so that its other work continues in between.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::RwLock;
 use rocketmq_log::with_causes;
 
 use crate::background::{Background, LOG_FLUSH_TIMEOUT};
@@ -20,9 +19,6 @@ use crate::{RetentionConfig, StoreError};
 /// From the start of the store to the first deletion (`DefaultMessageStore#addScheduleTask`).
 const FIRST_ROUND_AFTER: Duration = Duration::from_secs(60);
 
-/// How many rounds a deletion on demand takes (`MAX_MANUAL_DELETE_FILE_TIMES`).
-pub(crate) const MANUAL_ROUNDS: u32 = 20;
-
 /// Queues checked in one step.
 const QUEUES_PER_STEP: usize = 256;
 
@@ -30,21 +26,6 @@ const QUEUES_PER_STEP: usize = 256;
 const MAX_STAMP_LEAD_MS: i64 = 60_000;
 
 const HOUR_MS: i64 = 3_600_000;
-
-type IsNeeded = Box<dyn Fn(i64) -> Result<bool, StoreError> + Send + Sync>;
-
-/// Lets the store's owner keep files that it still needs.
-#[derive(Default)]
-pub(crate) struct RetentionGuard {
-    pub(crate) is_needed: RwLock<Option<IsNeeded>>,
-    pub(crate) wanted_log_start: AtomicI64,
-}
-
-impl std::fmt::Debug for RetentionGuard {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("RetentionGuard").field(&self.wanted_log_start).finish()
-    }
-}
 
 /// The state of the retention task.
 #[derive(Debug)]

@@ -2,14 +2,19 @@
 
 mod archive_copy;
 mod copy;
+mod damage;
+mod delete_topics;
 mod fresh_copy;
 mod lifecycle;
 mod lite_queues;
+mod push;
 mod topic_retention;
 mod truncate;
+mod walk_log;
 
 pub use archive_copy::{IncomingObject, ObjectName};
 pub use copy::{CheckedCopy, check_copy};
+pub use damage::{Fingerprint, Followed, Scrub};
 pub use fresh_copy::{FRESH_COPY_FILE, Tail};
 pub(crate) use lifecycle::Parts;
 
@@ -29,7 +34,7 @@ use crate::commit_log::CommitLog;
 use crate::deletion::DeletedTopics;
 use crate::disk::DiskUsage;
 use crate::dispatch::{ArrivalListener, Dispatcher};
-use crate::get::{Boundary, GetResult, GetStatus, MessageFilter, QueueEntry};
+use crate::get::{Boundary, GetResult, GetStatus, MessageFilter};
 use crate::history::History;
 use crate::index::QueryResult;
 use crate::keys::IndexKey;
@@ -39,8 +44,12 @@ use crate::preallocator::Preallocator;
 use crate::queue::{Queue, QueueHandle};
 use crate::queues::Queues;
 use crate::record::record_head;
-use crate::slot::Hints;
+use crate::slot_tables::Hints;
+use crate::unit::QueueEntry;
 use crate::{RetentionConfig, SizeLimits, StoreConfig, StoreError, log_read, read};
+
+/// How many rounds a deletion on demand takes (`MAX_MANUAL_DELETE_FILE_TIMES`).
+const MANUAL_ROUNDS: u32 = 20;
 
 /// The message store: a directory with commit log, consume queues and checkpoint, as Apache's `DefaultMessageStore` keeps it.
 ///
@@ -51,21 +60,21 @@ pub struct MessageStore {
     config: StoreConfig,
     limits: SizeLimits,
     fs: Arc<dyn Fs>,
-    pub(crate) commit_log: Arc<CommitLog>,
-    pub(crate) queues: Arc<Queues>,
-    pub(crate) dispatcher: Arc<Dispatcher>,
-    pub(crate) history: Arc<History>,
-    pub(crate) hints: Hints,
+    commit_log: Arc<CommitLog>,
+    queues: Arc<Queues>,
+    dispatcher: Arc<Dispatcher>,
+    history: Arc<History>,
+    hints: Hints,
     ahead: Preallocator,
-    pub(crate) background: Arc<Background>,
+    background: Arc<Background>,
     housekeeper: Worker,
     closed: AtomicBool,
-    pub(crate) deleted_topics: Arc<DeletedTopics>,
+    deleted_topics: Arc<DeletedTopics>,
     fresh_copy: fresh_copy::FreshCopy,
     strays: Vec<PathBuf>,
     has_lost_flushed_records: bool,
     /// One deletion of queues at a time.
-    pub(crate) deleting: Mutex<()>,
+    deleting: Mutex<()>,
     /// The directory's lock; `None` once closed.
     lock: Mutex<Option<Arc<dyn File>>>,
 }
@@ -505,5 +514,10 @@ impl MessageStore {
         let found = read();
         check_open()?;
         found
+    }
+
+    /// Enables deletion of expired commit log files at any hour for the next rounds. (`#executeDeleteFilesManually`)
+    pub fn delete_expired_files(&self) {
+        self.background.manual_rounds.store(MANUAL_ROUNDS, Ordering::Release);
     }
 }

@@ -57,3 +57,16 @@ impl Unit {
         self.physical_offset >= 0 && self.size > 0
     }
 }
+
+/// A consume queue's entry for one message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct QueueEntry {
+    /// Its offset in the queue.
+    pub queue_offset: i64,
+    /// Its offset in the commit log.
+    pub physical_offset: i64,
+    /// Bytes of its record.
+    pub size: i32,
+    /// Hash code of its tags; in the schedule topic its time of delivery, milliseconds since the epoch.
+    pub tags_code: i64,
+}

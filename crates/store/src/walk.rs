@@ -4,57 +4,12 @@ use rocketmq_codec::message::{RecordError, RecordParts};
 use rocketmq_env::prefetch_bytes;
 use rocketmq_log::{LogError, LogReader};
 
-use crate::commit_log::MAPPED_READ_BYTES;
 use crate::record::find_record;
-use crate::{MessageStore, StoreError};
 
 /// Bytes scanned at a time; a larger record is scanned on its own.
-const CHUNK_BYTES: u64 = 256 * 1024;
+pub(crate) const CHUNK_BYTES: u64 = 256 * 1024;
 /// Prefetch distance.
 const EXPECTED_BYTES: usize = 2048;
-
-impl MessageStore {
-    /// Shows `visit` the records of the commit log that start at or after `from`, until it returns false or about `max_bytes` are
-    /// passed. Returns where to continue.
-    pub fn walk_log(
-        &self,
-        from: i64,
-        max_bytes: u64,
-        visit: impl FnMut(&RecordParts<'_>) -> bool,
-    ) -> Result<i64, StoreError> {
-        let (log, mut at) = (&self.commit_log.log, u64::try_from(from).unwrap_or(0));
-        self.while_open(|| Ok(walk(log, &mut at, max_bytes, visit)?))?;
-        log.files().release_maps(MAPPED_READ_BYTES);
-        Ok(at.min(log.end()) as i64)
-    }
-
-    /// Runs `look` on the record that starts at a position of the commit log, even if it is no longer served.
-    pub fn with_log_record<R>(
-        &self,
-        position: i64,
-        look: impl FnOnce(&RecordParts<'_>) -> R,
-    ) -> Result<Option<R>, StoreError> {
-        let integrity = &self.history.integrity;
-        self.while_open(|| integrity.with_record(&mut integrity.checker(), position, look))
-    }
-
-    /// A position of the commit log before which all records were stored before `timestamp_ms`. No record needs to start there.
-    pub fn position_at_time(&self, timestamp_ms: i64) -> Result<i64, StoreError> {
-        let (mut low, mut high) = (self.min_physical_offset(), self.max_physical_offset());
-        if self.last_store_timestamp() < timestamp_ms {
-            return Ok(high);
-        }
-        while high - low > CHUNK_BYTES as i64 {
-            let (middle, mut is_before) = (low + (high - low) / 2, false);
-            let next = self.walk_log(middle, u64::MAX, |record| {
-                is_before = record.store_timestamp() < timestamp_ms;
-                false
-            })?;
-            if is_before { low = next } else { high = middle }
-        }
-        Ok(low)
-    }
-}
 
 /// Why a run over a chunk ended.
 enum End {
@@ -72,8 +27,8 @@ enum End {
 /// Moves `at` over the records that `visit` has seen. False when the end of the log is reached.
 ///
 /// This is for speed, and checks only lengths and physical offsets. What fails that is skipped, up to the next record
-/// whose stored offset matches its position. [`MessageStore::follow_log`] is for readers that must not believe a
-/// damaged record.
+/// whose stored offset matches its position. [`MessageStore::follow_log`](crate::MessageStore::follow_log) is for
+/// readers that must not believe a damaged record.
 pub(crate) fn walk(
     log: &LogReader,
     at: &mut u64,

@@ -6,10 +6,11 @@ use super::Archive;
 use super::format::Entry;
 use super::object::{Object, intact_record};
 use crate::StoreError;
-use crate::get::{GetResult, GetStatus, QueueEntry};
+use crate::get::{GetResult, GetStatus};
 use crate::integrity::Findings;
 use crate::queue::Queue;
 use crate::read::Get;
+use crate::unit::QueueEntry;
 
 /// Entries that one read takes for a filter.
 const FILTER_ENTRIES: usize = 256;

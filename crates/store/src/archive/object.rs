@@ -10,8 +10,8 @@ use rocketmq_env::File;
 use super::format::{Description, ENTRY_BYTES, Entry, PAIR_BYTES, Run, Stamp, Table};
 use crate::StoreError;
 use crate::directory::io_at;
-use crate::integrity::{Findings, Suspect, has_its_body};
-use crate::record::{HEAD_BYTES, RecordHead, begins_at};
+use crate::integrity::{Findings, Suspect};
+use crate::record::{HEAD_BYTES, RecordHead, begins_at, has_its_body};
 
 /// Pairs of a lookup table that one read takes.
 const BLOCK_PAIRS: u64 = 512;

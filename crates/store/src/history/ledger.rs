@@ -14,8 +14,9 @@ use parking_lot::Mutex;
 
 use super::History;
 use crate::StoreError;
-use crate::get::{Boundary, QueueEntry};
+use crate::get::Boundary;
 use crate::queue::Queue;
+use crate::unit::QueueEntry;
 
 const BLOCK_MESSAGES: i64 = 512;
 

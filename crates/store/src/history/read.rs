@@ -4,10 +4,11 @@ use rocketmq_codec::message::RecordParts;
 
 use super::History;
 use crate::archive::Stamp;
-use crate::get::{Boundary, GetResult, GetStatus, QueueEntry};
+use crate::get::{Boundary, GetResult, GetStatus};
 use crate::keys::IndexKey;
 use crate::queue::Queue;
 use crate::read::{self, Get};
+use crate::unit::QueueEntry;
 use crate::{SizeLimits, StoreError};
 
 /// How many damaged messages in a row a search for the nearest intact one passes.

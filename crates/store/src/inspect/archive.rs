@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rocketmq_env::{Fs, OpenMode};
 
-use super::verify::Fault;
+use super::fault::Fault;
 use crate::StoreError;
 use crate::archive::{Folder, Listed, Name, Object, intact_record};
 use crate::directory::io_at;

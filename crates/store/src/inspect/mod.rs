@@ -2,11 +2,13 @@
 //! log.
 
 mod archive;
+mod fault;
 mod file_sizes;
 mod log;
 mod queue_units;
 mod rebuild;
 mod verify;
 
+pub use fault::Fault;
 pub use rebuild::rebuild;
-pub use verify::{Fault, VerifyReport, verify};
+pub use verify::{VerifyReport, verify};

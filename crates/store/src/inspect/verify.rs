@@ -10,10 +10,10 @@ use rocketmq_env::{Fs, OverlayFs, SystemClock};
 use rocketmq_log::{ListedFiles, LogError, LogReader, Segments, with_causes};
 
 use super::archive::verify_archive;
+use super::fault::Fault;
 use super::log::{Seen, read_log};
 use super::queue_units::QueueUnits;
 use crate::archive::Archive;
-use crate::batch::has_queue_offset;
 use crate::checkpoint::{CheckpointValues, StoreCheckpoint};
 use crate::config_file::is_damage;
 use crate::cutoffs::Cutoffs;
@@ -25,7 +25,7 @@ use crate::light::light_queues;
 use crate::queue::SMALLEST_RECORD_BYTES;
 use crate::queue::ext::is_address;
 use crate::queues::Queues;
-use crate::record::record_head;
+use crate::record::{has_queue_offset, record_head};
 use crate::store::Parts;
 use crate::tags::TagsCode;
 use crate::topic_directories::{TopicDirectories, TopicDirectory};
@@ -35,17 +35,6 @@ use rocketmq_codec::message::lite;
 
 /// Faults that are kept; further ones are counted only.
 const KEPT_FAULTS: usize = 10_000;
-
-/// Something wrong at a place of a file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
-    /// The file, or the directory it should be in.
-    pub file: PathBuf,
-    /// Byte of the file.
-    pub offset: u64,
-    /// What is wrong.
-    pub what: String,
-}
 
 /// What [`verify`] found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

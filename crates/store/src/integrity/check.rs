@@ -3,17 +3,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use rocketmq_codec::message::{BLANK_MAGIC, RecordParts, body_crc, decode_record};
+use rocketmq_codec::message::{BLANK_MAGIC, RecordParts, decode_record};
 use rocketmq_codec::{i32_at, i64_at};
 use rocketmq_log::{Cursor, LogError};
 
 use super::checksums::{LOG_BYTES_PER_SLOT, Slots};
 use super::is_filler;
-use crate::commit_log::BLANK_BYTES;
 use crate::light::is_light;
 use crate::queue::Queue;
 use crate::queue::ext::is_address;
-use crate::record::{BODY_CRC_AT, PLACE_BYTES, QUEUE_ID_AT, QUEUE_OFFSET_AT, find_record, record_head};
+use crate::record::{BLANK_BYTES, PLACE_BYTES, QUEUE_ID_AT, QUEUE_OFFSET_AT, find_record, has_its_body, record_head};
 use crate::tags::{SCHEDULE_TOPIC, TagsCode};
 use crate::unit::Unit;
 
@@ -105,7 +104,7 @@ impl<'a> Checker<'a> {
     }
 
     /// Whether the record of a unit is intact, and agrees with all of it.
-    pub(super) fn confirms(&mut self, (queue, offset): (&Queue, i64), unit: Unit) -> Result<bool, LogError> {
+    pub(crate) fn confirms(&mut self, (queue, offset): (&Queue, i64), unit: Unit) -> Result<bool, LogError> {
         let levels = self.delay_levels;
         let has_code = |record: &RecordParts<'_>| {
             let wrong_bits = (unit.tags_code ^ unit_of(record, levels).tags_code).count_ones();
@@ -120,7 +119,7 @@ impl<'a> Checker<'a> {
     }
 
     /// The unit that a record gets.
-    pub(super) fn unit_at(&mut self, position: i64) -> Result<Option<Unit>, LogError> {
+    pub(crate) fn unit_at(&mut self, position: i64) -> Result<Option<Unit>, LogError> {
         let levels = self.delay_levels;
         self.with_record(position, |record| unit_of(record, levels))
     }
@@ -199,7 +198,7 @@ fn with_written<R>(
 
 /// The record at the start of `bytes`, if it is what was written at a position of the log. Every reader decides by
 /// this.
-pub(super) fn written<'b>(
+pub(crate) fn written<'b>(
     slots: &mut Slots<'_>,
     bytes: &'b [u8],
     position: i64,
@@ -211,18 +210,13 @@ pub(super) fn written<'b>(
     }
 }
 
-/// Whether a record's body has the CRC that Apache's format holds.
-pub(crate) fn has_its_body(record: &RecordParts<'_>) -> bool {
-    i32_at(record.record, BODY_CRC_AT) == Some(body_crc(record.body))
-}
-
 /// Whether `bytes` start with the blank of a file in which `left` bytes are left.
-pub(super) fn is_blank(bytes: &[u8], left: u64) -> bool {
+pub(crate) fn is_blank(bytes: &[u8], left: u64) -> bool {
     i32_at(bytes, 4) == Some(BLANK_MAGIC) && i32_at(bytes, 0).is_some_and(|length| length as u64 == left)
 }
 
 /// A record's offset, if it was sent to this queue.
-pub(super) fn offset_in(queue: &Queue, record: &RecordParts<'_>) -> Option<i64> {
+pub(crate) fn offset_in(queue: &Queue, record: &RecordParts<'_>) -> Option<i64> {
     let is_here =
         i32_at(record.record, QUEUE_ID_AT) == Some(queue.queue_id()) && *record.topic == *queue.topic().as_bytes();
     i64_at(record.record, QUEUE_OFFSET_AT).filter(|_| is_here)

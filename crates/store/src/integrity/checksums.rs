@@ -25,12 +25,13 @@ use rocketmq_log::{Appender, Cursor, ListedFiles, LogError, LogReader, Segments,
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
-use super::{has_its_body, is_filler};
+use super::is_filler;
 use crate::checkpoint::CheckpointValues;
 use crate::checksum::{Checksum, PlacedChecksum};
 use crate::config_file::{ConfigFile, is_damage};
 use crate::directory::io_at;
 use crate::handover::Handover;
+use crate::record::has_its_body;
 use crate::walk::walk;
 use crate::{StoreConfig, StoreError};
 

@@ -16,8 +16,8 @@ use rocketmq_codec::message::{
 };
 use rocketmq_codec::{i32_at, i64_at};
 
-use crate::commit_log::{BLANK_BYTES, blank};
 use crate::queue::{Queue, SMALLEST_RECORD_BYTES};
+use crate::record::{BLANK_BYTES, blank};
 use crate::unit::{UNIT_BYTES, Unit};
 
 /// Shortened where a range is too small for it.
@@ -33,7 +33,7 @@ pub(crate) fn is_filler(record: &RecordParts<'_>) -> bool {
 }
 
 /// An entry as a filler lists it.
-pub(super) fn list(queue: &Queue, offset: i64, unit: Unit) -> Vec<u8> {
+pub(crate) fn list(queue: &Queue, offset: i64, unit: Unit) -> Vec<u8> {
     let (topic, id) = (queue.topic().as_bytes(), queue.queue_id());
     [&(topic.len() as u16).to_be_bytes()[..], topic, &id.to_be_bytes(), &offset.to_be_bytes(), &unit.encode()].concat()
 }
@@ -51,7 +51,7 @@ pub(crate) fn listed<'r>(record: &MessageRecord<'r>) -> impl Iterator<Item = (&'
 }
 
 /// Replaces the part of `bytes`, which are at `position` of the log, that lies in the range `lost`.
-pub(super) fn overlay(
+pub(crate) fn overlay(
     bytes: &mut [u8],
     position: u64,
     lost: Range<u64>,

@@ -60,35 +60,35 @@ pub struct DamageCounts {
 
 /// A range of the log.
 #[derive(Debug, Clone)]
-pub(super) struct DamagedRange {
-    pub(super) end: i64,
+pub(crate) struct DamagedRange {
+    pub(crate) end: i64,
     /// That of a record next to it.
-    pub(super) store_timestamp: i64,
+    pub(crate) store_timestamp: i64,
     /// Once it is given up: the last entry that each queue has in it, as [fillers](super::filler) list them.
-    pub(super) lost: Option<Arc<[Vec<u8>]>>,
+    pub(crate) lost: Option<Arc<[Vec<u8>]>>,
 }
 
 #[derive(Default)]
-pub(super) struct State {
+pub(crate) struct State {
     /// Wakes the store's owner. Without one, nothing would repair what a read waits for.
-    pub(super) attendant: Option<Box<dyn Fn() + Send + Sync>>,
-    pub(super) expects_attendant: bool,
-    pub(super) suspects: BTreeSet<Suspect>,
+    pub(crate) attendant: Option<Box<dyn Fn() + Send + Sync>>,
+    pub(crate) expects_attendant: bool,
+    pub(crate) suspects: BTreeSet<Suspect>,
     /// Suspects in which no damage was found that a repair could undo.
-    pub(super) passed: BTreeSet<Suspect>,
+    pub(crate) passed: BTreeSet<Suspect>,
     /// Runs of entries whose records are not in the log: topic, queue and first offset, and the end.
-    pub(super) lost_entries: BTreeMap<(SmolStr, i32, i64), i64>,
+    pub(crate) lost_entries: BTreeMap<(SmolStr, i32, i64), i64>,
     /// By their start.
-    pub(super) ranges: BTreeMap<i64, DamagedRange>,
+    pub(crate) ranges: BTreeMap<i64, DamagedRange>,
     /// Parts of those ranges.
-    pub(super) unidentified: Vec<Unidentified>,
+    pub(crate) unidentified: Vec<Unidentified>,
     /// With whether each is lost.
-    pub(super) objects: BTreeMap<(String, i64), bool>,
+    pub(crate) objects: BTreeMap<(String, i64), bool>,
 }
 
 /// Of a running store. The flag is set while there may be offsets to reserve, and spares a put the lock.
 #[derive(Default)]
-pub(crate) struct Findings(pub(super) Mutex<State>, AtomicBool);
+pub(crate) struct Findings(pub(crate) Mutex<State>, AtomicBool);
 
 impl std::fmt::Debug for Findings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -155,7 +155,7 @@ impl Findings {
 
     /// The parts whose offsets are not reserved yet. Puts go on waiting until the caller has
     /// [finished](Self::offsets_reserved).
-    pub(super) fn take_offsets_to_reserve(&self) -> Vec<Unidentified> {
+    pub(crate) fn take_offsets_to_reserve(&self) -> Vec<Unidentified> {
         let mut taken = Vec::new();
         for part in self.0.lock().unidentified.iter_mut().filter(|part| !part.is_reserved) {
             taken.push(part.clone());
@@ -164,13 +164,13 @@ impl Findings {
         taken
     }
 
-    pub(super) fn offsets_reserved(&self) {
+    pub(crate) fn offsets_reserved(&self) {
         self.1.store(false, Ordering::Release);
     }
 }
 
 impl State {
-    pub(super) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.attendant.iter().for_each(|wake| wake());
     }
 
@@ -190,7 +190,7 @@ impl State {
         is_lost_entry || self.passed.contains(suspect)
     }
 
-    pub(super) fn pass(&mut self, suspect: Suspect) {
+    pub(crate) fn pass(&mut self, suspect: Suspect) {
         if self.passed.len() >= MAX_SUSPECTS {
             self.passed.clear();
         }
@@ -198,19 +198,19 @@ impl State {
     }
 
     /// Forgets the unidentified records that are no longer in a damaged range.
-    pub(super) fn forget_identified(&mut self) {
+    pub(crate) fn forget_identified(&mut self) {
         let Self { ranges, unidentified, .. } = self;
         unidentified.retain(|part| ranges.iter().any(|(start, range)| part.overlaps(&(*start..range.end))));
     }
 
     /// The log has changed, so an examination may come to another result.
-    pub(super) fn recheck(&mut self) {
+    pub(crate) fn recheck(&mut self) {
         self.passed.clear();
         self.lost_entries.clear();
     }
 
     /// All that needs another replica, with whether it is lost.
-    pub(super) fn damage(&self) -> Vec<(Damage, bool)> {
+    pub(crate) fn damage(&self) -> Vec<(Damage, bool)> {
         let ranges = self.ranges.iter().map(|(start, range)| (Damage::Log(*start, range.end), range.lost.is_some()));
         let objects = self.objects.iter().map(|((topic, at), is_lost)| (Damage::Object(topic.clone(), *at), *is_lost));
         ranges.chain(objects).collect()

@@ -16,7 +16,6 @@ use super::Integrity;
 use crate::StoreError;
 use crate::config_file::{ConfigFile, is_damage};
 use crate::directory::io_at;
-use crate::recover::Losses;
 
 /// Damaged records for which no queue has an entry, although they may have been messages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +29,7 @@ pub(crate) struct Unidentified {
 }
 
 impl Unidentified {
-    pub(super) fn overlaps(&self, range: &Range<i64>) -> bool {
+    pub(crate) fn overlaps(&self, range: &Range<i64>) -> bool {
         self.range.start < range.end && range.start < self.range.end
     }
 }
@@ -62,14 +61,20 @@ impl DamageFile {
 }
 
 impl Integrity {
-    /// Notes the damage that earlier runs knew of, and what recovery has found from `scanned_from` on.
-    pub(crate) fn note_known_damage(&self, scanned_from: u64, losses: &Losses) -> Result<(), StoreError> {
+    /// Notes the damage that earlier runs knew of, and what recovery has found from `scanned_from` on: the `damaged`
+    /// ranges, and their `unidentified` parts.
+    pub(crate) fn note_known_damage(
+        &self,
+        scanned_from: u64,
+        damaged: &[Range<u64>],
+        unidentified: impl Iterator<Item = Unidentified>,
+    ) -> Result<(), StoreError> {
         let (earlier, mut checker) = (self.file.saved.lock().clone(), self.checker());
-        for start in earlier.starts.into_iter().chain(losses.ranges.iter().map(|range| range.start as i64)) {
+        for start in earlier.starts.into_iter().chain(damaged.iter().map(|range| range.start as i64)) {
             self.is_damaged_at(&mut checker, start)?;
         }
         let unscanned = earlier.unidentified.into_iter().filter(|part| part.range.end <= scanned_from as i64);
-        self.findings.set_unidentified(unscanned.chain(losses.unidentified()).collect());
+        self.findings.set_unidentified(unscanned.chain(unidentified).collect());
         Ok(())
     }
 

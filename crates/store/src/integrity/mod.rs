@@ -1,20 +1,18 @@
-//! Finds damage in what is read from disk, and repairs it.
+//! Finds damage in what is read from disk.
 //!
-//! A read [checks](check) each record against its body's CRC and [our checksum](checksums) of the rest. It cannot tell whether the
-//! record or its queue entry is wrong, so it only notes a [suspect](findings). The store's owner has the suspects [examined](examine):
-//! an entry is repaired from the log, and a range of the log or an object of the archive [from another replica](repair).
+//! A read [checks](check) each record against its body's CRC and [our checksum](checksums) of the rest. It cannot tell
+//! whether the record or its queue entry is wrong, so it only notes a [suspect](findings). The store's owner has the
+//! suspects [examined](crate::MessageStore::examine_suspects) and repaired.
 //! Recovery and the offline tools read the log with the same checks, as a [stored log](stored).
 
 mod check;
 mod checksums;
 mod entries;
-mod examine;
-mod filler;
+pub(crate) mod filler;
 mod findings;
 mod known;
+mod locate;
 mod remains;
-mod repair;
-mod scrub;
 mod stored;
 
 use std::time::Duration;
@@ -22,20 +20,19 @@ use std::time::Duration;
 use rocketmq_codec::message::RecordParts;
 use rocketmq_log::{LogError, LogReader};
 
+use crate::StoreError;
 use crate::queue::Queue;
-use crate::unit::Unit;
-use crate::{QueueEntry, StoreError};
+use crate::unit::{QueueEntry, Unit};
 
-pub(crate) use check::{Checker, has_its_body};
+pub(crate) use check::{Checker, is_blank, offset_in, written};
 pub(crate) use checksums::{Checksums, Slots, StoredChecksums};
 pub(crate) use entries::{describe_messages, messages_between};
 pub(crate) use filler::{is_filler, listed as listed_in_filler};
 pub use findings::{Damage, DamageCounts};
 pub(crate) use findings::{Findings, Suspect};
 pub(crate) use known::{DamageFile, Unidentified};
+pub(crate) use locate::Located;
 pub(crate) use remains::Reading;
-pub use repair::{Fingerprint, Followed};
-pub use scrub::Scrub;
 pub(crate) use stored::{Piece, StoredLog};
 
 /// What the checks of one store work with.

@@ -7,9 +7,9 @@ use rocketmq_codec::i32_at;
 use rocketmq_codec::message::{BLANK_MAGIC, MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, RecordParts, body_crc, sys_flag};
 use rocketmq_log::LogError;
 
-use super::{Checker, has_its_body};
+use super::Checker;
 use crate::checksum::Checksum;
-use crate::record::{BODY_CRC_AT, SYS_FLAG_AT};
+use crate::record::{BODY_CRC_AT, SYS_FLAG_AT, has_its_body};
 
 /// Where the body begins if both hosts are IPv4, and what each IPv6 host adds.
 const BODY_AT: usize = 88;
@@ -42,7 +42,7 @@ impl Checker<'_> {
     }
 
     /// Shows `visit` the records in some damage whose topic and properties are not in doubt.
-    pub(super) fn read_remains(
+    pub(crate) fn read_remains(
         &mut self,
         mut damage: Range<u64>,
         mut visit: impl FnMut(&RecordParts<'_>),

@@ -21,9 +21,8 @@ use super::remains::{flipped_record_len, resembles_blank};
 use super::{Checker, Slots};
 use crate::StoreConfig;
 use crate::checkpoint::CheckpointValues;
-use crate::commit_log::BLANK_BYTES;
 use crate::queue::SMALLEST_RECORD_BYTES;
-use crate::record::PLACE_BYTES;
+use crate::record::{BLANK_BYTES, PLACE_BYTES};
 
 /// What a record may have beyond `maxMessageSize`.
 const OVERHEAD_BYTES: u64 = 64 * 1024;

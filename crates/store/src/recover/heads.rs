@@ -8,10 +8,10 @@ use smol_str::SmolStr;
 
 use super::Recovery;
 use crate::StoreError;
-use crate::batch::has_queue_offset;
 use crate::integrity::Piece;
 use crate::light::light_queues;
 use crate::queue::{Head, Queue};
+use crate::record::has_queue_offset;
 
 /// Queues by their number, and what their files begin with.
 type OfTopic = HashMap<i32, (Arc<Queue>, Head)>;

@@ -13,11 +13,11 @@ use smol_str::SmolStr;
 
 use super::units::Units;
 use crate::StoreError;
-use crate::batch::has_queue_offset;
 use crate::integrity::{Reading, Unidentified, messages_between};
 use crate::light::is_light;
 use crate::queue::Queue;
 use crate::queues::Queues;
+use crate::record::has_queue_offset;
 use crate::unit::Unit;
 
 /// The last entry that a queue's files had before they were truncated or removed.

@@ -8,12 +8,12 @@ use super::Recovery;
 use super::losses::{Losses, identify};
 use super::units::{PendingUnit, Run, Units};
 use crate::StoreError;
-use crate::batch::has_queue_offset;
 use crate::dispatch::Progress;
 use crate::error::ignore_disk_full;
 use crate::integrity::{Checker, Piece, StoredLog};
 use crate::queue::Appended;
 use crate::queues::TAILS_LIMIT_BYTES;
+use crate::record::has_queue_offset;
 use crate::recovery_progress::{RecoveryPhase, Reporter};
 use crate::unit::UNIT_BYTES;
 
@@ -67,7 +67,7 @@ impl Recovery<'_> {
             from_first,
             from,
             until: flushed.unwrap_or(self.log.reader().end()),
-            reporter: Reporter::new(self.config, self.clock, RecoveryPhase::CommitLog),
+            reporter: Reporter::new(self.config.on_recovery.as_ref(), self.clock, RecoveryPhase::CommitLog),
             report_at: from,
             tails_bytes: 0,
             scan: Scan { end: from, last: Progress::default(), losses: Losses::default(), gap: false },

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use rocketmq_codec::message::{MessageRecord, properties, sys_flag};
 
-use crate::batch::has_queue_offset;
 use crate::deletion::DeletedTopicsFile;
 use crate::dispatch::Progress;
 use crate::integrity::listed_in_filler;
 use crate::light::{self, light_queues};
 use crate::queue::Queue;
 use crate::queues::Queues;
+use crate::record::has_queue_offset;
 use crate::tags::TagsCode;
 use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};

@@ -9,12 +9,10 @@ use rocketmq_codec::message::{
 
 use super::MessageStore;
 use crate::StoreError;
-use crate::batch::has_queue_offset;
-use crate::commit_log::BLANK_BYTES;
 use crate::deletion::DeletedTopicsFile;
 use crate::integrity::is_filler;
 use crate::message::Arrival;
-use crate::record::find_record;
+use crate::record::{BLANK_BYTES, find_record, has_queue_offset};
 use crate::recover::{Run, Units};
 use crate::unit::Unit;
 

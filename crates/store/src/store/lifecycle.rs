@@ -30,7 +30,7 @@ use crate::queue_syncer::QueueSyncer;
 use crate::queues::Queues;
 use crate::recover::{FormerEnd, Losses, Recovered, Recovery};
 use crate::size_limits::SizeLimits;
-use crate::slot::{Hints, NextOffsets};
+use crate::slot_tables::{Hints, NextOffsets};
 use crate::{FlushDiskType, StoreConfig, StoreError};
 
 /// Maximum number of open index files.
@@ -89,7 +89,7 @@ impl MessageStore {
         let from = in_memory.min(log.end().saturating_sub(FIRST_CHECKSUMS_BYTES)).max(log.start());
         let checksums = checksums.resume(&log, from, &parts.losses.ranges)?;
         let integrity = Integrity::new(log, checksums, DamageFile::load(&fs, &root)?, &config.message_delay_levels);
-        integrity.note_known_damage(parts.recovered.scanned_from, &parts.losses)?;
+        integrity.note_known_damage(parts.recovered.scanned_from, &parts.losses.ranges, parts.losses.unidentified())?;
         let history = History::load(&fs, &root, integrity, queues, Arc::clone(&deleted_topics), &mut parts.strays)?;
         let (history, recovered) = (Arc::new(history), parts.recovered);
         let pending_writes =

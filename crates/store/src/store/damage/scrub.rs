@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use super::examine::Located;
 use crate::archive::Object;
+use crate::integrity::Located;
 use crate::queue::Queue;
 use crate::unit::UNIT_BYTES;
 use crate::{MessageStore, StoreError};

@@ -5,11 +5,12 @@ use std::ops::Range;
 use rocketmq_codec::message::RecordParts;
 use serde::{Deserialize, Serialize};
 
-use super::check::{is_blank, written};
-use super::examine::Located;
-use super::{Damage, DamageCounts, Suspect, describe_messages, filler, is_filler, messages_between};
 use crate::archive::Description;
-use crate::commit_log::{BLANK_BYTES, MAPPED_READ_BYTES};
+use crate::commit_log::MAPPED_READ_BYTES;
+use crate::integrity::{
+    Damage, DamageCounts, Located, Suspect, describe_messages, filler, is_blank, is_filler, messages_between, written,
+};
+use crate::record::BLANK_BYTES;
 use crate::{MessageStore, StoreError};
 
 /// Identifies a record. Two logs that both have it have one history up to there.
