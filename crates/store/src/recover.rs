@@ -34,7 +34,11 @@ use crate::unit::Unit;
 use crate::{StoreConfig, StoreError};
 
 pub(crate) use losses::{FormerEnd, Losses};
+use scan::Scan;
 pub(crate) use units::{Run, Units};
+
+/// A file counts as on disk only if its first record is this much older than the checkpoint's timestamps.
+const CHECKPOINT_MARGIN_MS: i64 = 3_000;
 
 /// What recovery works on.
 pub(crate) struct Recovery<'a> {
@@ -84,29 +88,32 @@ impl Recovery<'_> {
             self.deleted_topics.finish(self.queues)?;
             return Ok((Recovered { scanned_from: 0, progress: Progress::default() }, Losses::default()));
         };
-        let lost = self.close_gaps(first)?;
-        let Start { mut from, dispatched_to } = self.recover_to_start(first)?;
-        if lost {
-            from = first;
-        }
+        let has_cleared_queues = self.close_gaps(first)?;
+        let start = self.recover_to_start(first)?;
+        let mut from = if has_cleared_queues { first } else { start.from };
         self.deleted_topics.finish(self.queues)?;
-        let mut scan = self.scan(from, from == first, dispatched_to)?;
+
+        let mut scan = self.scan(from, from == first, start.dispatched_to)?;
         if scan.gap {
-            // A queue lost more than the checkpoint or the other queues indicate: rebuild all from the whole log.
-            self.checkpoint.queues_lost()?;
+            // A queue lost more than the checkpoint or the other queues indicate.
+            scan = self.rescan_whole_log(first, start.dispatched_to)?;
             from = first;
-            scan = self.scan(from, true, dispatched_to)?;
         }
+        // The log is truncated where the scan has ended. One that stopped at a gap would take intact records with it.
+        debug_assert!(!scan.gap, "a scan of the whole log fills every gap");
         ignore_disk_full(self.queues.write_tails())?;
-        let has_cut = self.cut_queues(scan.end)?;
-        if has_cut && self.was_clean && self.records().flushed_position() == Some(scan.end) {
-            // The log has lost nothing, so a unit that pointed beyond it was damaged.
-            self.checkpoint.queues_lost()?;
+
+        let had_units_beyond_log = self.cut_queues(scan.end)?;
+        let is_log_complete = self.was_clean && self.records().flushed_position() == Some(scan.end);
+        if had_units_beyond_log && is_log_complete {
+            // The log has lost nothing, so a unit that pointed beyond it was damaged. Its record is still there.
+            scan.losses = self.rescan_whole_log(first, start.dispatched_to)?.losses;
             from = first;
-            scan.losses = self.scan(from, true, dispatched_to)?.losses;
             ignore_disk_full(self.queues.write_tails())?;
         }
-        if scan.last == Progress::default() && from > first {
+
+        let has_seen_record = scan.last != Progress::default();
+        if !has_seen_record && from > first {
             let values = self.checkpoint.values();
             scan.last = Progress {
                 physical_offset: values.logics_physical_offset,
@@ -122,13 +129,19 @@ impl Recovery<'_> {
             );
         }
         self.log.truncate(scan.end)?;
-        self.queues.for_each(|queue, _| {
-            if first > 0 {
-                queue.correct_min_offset(first as i64)?;
-            }
-            Ok(())
-        })?;
+        if first > 0 {
+            self.queues.for_each(|queue, _| Ok(queue.correct_min_offset(first as i64)?))?;
+        }
         Ok((Recovered { scanned_from: from, progress: scan.last }, scan.losses))
+    }
+
+    /// Appends the units that any queue lacks, from the log that begins at `first`.
+    fn rescan_whole_log(&self, first: u64, dispatched_to: i64) -> Result<Scan, StoreError> {
+        // The checkpoint says that the units of all older records are on disk, which has proved wrong. Suppose that it
+        // stayed, and the process crashed halfway through this scan. The next start would believe it, and might never
+        // read the records whose units are still missing.
+        self.checkpoint.queues_lost()?;
+        self.scan(first, true, dispatched_to)
     }
 
     fn records(&self) -> StoredLog<'_> {
@@ -156,21 +169,19 @@ impl Recovery<'_> {
         if lost.is_empty() {
             return Ok(false);
         }
+        // The checkpoint goes first. Otherwise a crash after the clearing would leave queues that have no gap any more,
+        // beside a checkpoint that vouches for them. The next start could scan from there, and miss their messages.
         self.checkpoint.queues_lost()?;
-        lost.iter().try_for_each(|queue| queue.clear())?;
+        for queue in &lost {
+            queue.clear()?;
+        }
         Ok(true)
     }
 
     /// Truncates the queues to their known-good state, and returns where the scan must start.
     fn recover_to_start(&self, first: u64) -> Result<Start, StoreError> {
         if !self.was_clean {
-            let start = self.unclean_start()?;
-            self.recover_queues(start.map_or(Durability::Nothing, |start| Durability::Below(start as i64)))?;
-            let start = start.unwrap_or(first);
-            self.cut_queues(start)?;
-            // A process that crashed during recovery may have truncated units without syncing.
-            self.queues.all().iter().for_each(|queue| self.queues.note_unsynced(queue));
-            return Ok(Start::at(start));
+            return self.recover_after_crash(first);
         }
         if let Some(start) = self.closed_start()? {
             self.recover_queues(Durability::Closed)?;
@@ -181,12 +192,27 @@ impl Recovery<'_> {
             self.checkpoint.queues_lost()?;
         }
         self.recover_queues(Durability::Nothing)?;
-        if self.checkpoint.values().logics_msg_timestamp <= 0 {
+        let has_durable_units = self.checkpoint.values().logics_msg_timestamp > 0;
+        if !has_durable_units {
             return Ok(Start::at(first));
         }
         let dispatched_to = self.queues.all().iter().map(|queue| queue.max_physical_offset()).max().unwrap_or(-1);
         let from = self.last_file_where(|record| record.physical_offset <= dispatched_to)?.unwrap_or(first);
         Ok(Start { from, dispatched_to })
+    }
+
+    /// Removes the units from the checkpoint on, because a crash may have kept any subset of them.
+    fn recover_after_crash(&self, first: u64) -> Result<Start, StoreError> {
+        let durable_below = self.unclean_start()?;
+        self.recover_queues(durable_below.map_or(Durability::Nothing, |below| Durability::Below(below as i64)))?;
+        let from = durable_below.unwrap_or(first);
+        self.cut_queues(from)?;
+        // An earlier recovery may have truncated a queue, and been killed before it synced. This one then finds nothing
+        // to truncate, although the old units are still on the disk, and a power cut would bring them back.
+        for queue in self.queues.all() {
+            self.queues.note_unsynced(&queue);
+        }
+        Ok(Start::at(from))
     }
 
     fn recover_queues(&self, known: Durability) -> Result<(), StoreError> {
@@ -234,7 +260,7 @@ impl Recovery<'_> {
                 return Ok(Some(at));
             }
         }
-        let on_disk_until = values.physic_msg_timestamp.min(values.logics_msg_timestamp) - 3_000;
+        let on_disk_until = values.physic_msg_timestamp.min(values.logics_msg_timestamp) - CHECKPOINT_MARGIN_MS;
         self.last_file_where(|record| {
             let queues_know =
                 values.logics_physical_offset <= 0 || record.physical_offset <= values.logics_physical_offset;
@@ -254,14 +280,17 @@ impl Recovery<'_> {
         Ok(None)
     }
 
-    /// Returns whether any unit was removed.
+    /// Removes the units of the records from `at` on, and returns whether there were any.
     fn cut_queues(&self, at: u64) -> Result<bool, StoreError> {
         let mut has_cut = false;
         for queue in self.queues.all().into_iter().filter(|queue| queue.max_physical_offset() > at as i64) {
             let last = queue.max_offset() - 1;
-            self.former_ends.lock().extend(queue.unit_at(last)?.map(|unit| FormerEnd::of(&queue, last, unit)));
+            if let Some(unit) = queue.unit_at(last)? {
+                self.former_ends.lock().push(FormerEnd::of(&queue, last, unit));
+            }
             if queue.truncate(at as i64)? {
-                // The truncation itself must reach the disk, or an old unit could reappear after newer ones.
+                // The truncation itself must reach the disk. Otherwise new records take the place of the removed ones,
+                // a power cut brings the old units back, and those point into other messages.
                 self.queues.note_unsynced(&queue);
                 has_cut = true;
             }

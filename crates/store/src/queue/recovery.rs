@@ -80,25 +80,14 @@ impl Queue {
         let files = Arc::clone(&state.units.files);
         let Some(first) = files.first_offset() else {
             drop(files);
-            return state.reset().map(|()| None);
+            state.reset()?;
+            return Ok(None);
         };
+        let is_in_log = |unit: Unit| unit == Unit::BLANK || unit.end() <= log_end;
         let end = match known {
-            Durability::Nothing => scan(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?,
-            Durability::Closed => search(&files, |unit| unit == Unit::BLANK || unit.end() <= log_end)?.0,
-            Durability::Below(physical_offset) => loop {
-                let is_below = |unit: Unit| unit.physical_offset < physical_offset;
-                let (end, is_near) = search(&files, is_below)?;
-                // Bytes past the end are arbitrary, so a long search may have been misled.
-                let is_certain = match end.last {
-                    Some(last) if !is_near => is_unit_of(end.position as i64 / UNIT_BYTES as i64 - 1, last)?,
-                    _ => true,
-                };
-                let end = if is_certain { end } else { scan(&files, is_below)? };
-                match flipped_unit(&files, &end, physical_offset, &is_unit_of)? {
-                    Some(right) => files.write(end.position, &right.encode())?,
-                    None => break end,
-                }
-            },
+            Durability::Nothing => scan(&files, is_in_log)?,
+            Durability::Closed => search(&files, is_in_log)?.0,
+            Durability::Below(physical_offset) => end_of_durable_units(&files, physical_offset, is_unit_of)?,
         };
         let last = end.last.filter(|last| *last != Unit::BLANK);
         let has_more =
@@ -117,9 +106,10 @@ impl Queue {
         }
         let segment_bytes = files.segment_bytes() as i64;
         let tail_position = end.position as i64;
-        let recent = if known == Durability::Nothing { 3 * segment_bytes } else { tail_position % segment_bytes };
-        (state.units.tail_position, state.units.synced_position) =
-            (tail_position, (tail_position - recent).max(first as i64));
+        let maybe_unsynced =
+            if known == Durability::Nothing { 3 * segment_bytes } else { tail_position % segment_bytes };
+        state.units.tail_position = tail_position;
+        state.units.synced_position = (tail_position - maybe_unsynced).max(first as i64);
         state.min_position = first as i64;
         state.max_physical_offset = last.map_or(-1, Unit::end);
         if matches!(known, Durability::Below(_)) && end.last == Some(Unit::BLANK) {
@@ -144,11 +134,13 @@ impl Queue {
         let mut state = self.state.lock();
         let Some((_, behind)) = state.units.files.last_gap() else { return Ok(Kept::All) };
         let unit = read_unit(&state.units.files, behind)?;
-        if unit.is_some_and(|unit| unit.is_valid() && unit != Unit::BLANK && unit.physical_offset <= log_start) {
-            state.units.files_mut()?.remove_before(behind)?;
-            return Ok(Kept::Behind);
+        let has_gap_expired =
+            unit.is_some_and(|unit| unit.is_valid() && unit != Unit::BLANK && unit.physical_offset <= log_start);
+        if !has_gap_expired {
+            return Ok(Kept::Nothing);
         }
-        Ok(Kept::Nothing)
+        state.units.files_mut()?.remove_before(behind)?;
+        Ok(Kept::Behind)
     }
 
     /// Removes all units; the queue restarts at the offset found in the log.
@@ -197,7 +189,8 @@ impl Queue {
             match self.truncate(log_end) {
                 // A reader holds the files for one read.
                 Err(LogError::InUse { .. }) => std::thread::yield_now(),
-                outcome => return outcome.and_then(|_| self.correct_min_offset(log_start)),
+                Err(error) => return Err(error),
+                Ok(_) => return self.correct_min_offset(log_start),
             }
         }
     }
@@ -255,13 +248,37 @@ impl State {
     fn reset(&mut self) -> Result<(), LogError> {
         self.units.clear()?;
         self.min_position = 0;
-        self.ext.as_mut().map_or(Ok(()), |ext| ext.units.clear())
+        let Some(ext) = &mut self.ext else { return Ok(()) };
+        ext.units.clear()
     }
 
     fn settle_ext(&mut self, last: Option<Unit>) -> Result<(), LogError> {
-        let has_units = self.units.end() > 0;
-        let ext = self.ext.as_mut().filter(|_| has_units);
-        ext.map_or(Ok(()), |ext| ext.settle(last.map(|last| last.tags_code)))
+        if self.units.end() <= 0 {
+            return Ok(());
+        }
+        let Some(ext) = &mut self.ext else { return Ok(()) };
+        ext.settle(last.map(|last| last.tags_code))
+    }
+}
+
+/// Finds the end of the units whose records start before `below`, and repairs one whose flipped bit would end them
+/// early.
+fn end_of_durable_units(
+    files: &Segments,
+    below: i64,
+    is_unit_of: impl Fn(i64, Unit) -> Result<bool, LogError>,
+) -> Result<End, LogError> {
+    let is_below = |unit: Unit| unit.physical_offset < below;
+    loop {
+        let (found, is_near) = search(files, is_below)?;
+        // Bytes past the end are arbitrary, so a long search may have been misled.
+        let is_certain = match found.last {
+            Some(last) if !is_near => is_unit_of(found.position as i64 / UNIT_BYTES as i64 - 1, last)?,
+            _ => true,
+        };
+        let end = if is_certain { found } else { scan(files, is_below)? };
+        let Some(repaired) = flipped_unit(files, &end, below, &is_unit_of)? else { return Ok(end) };
+        files.write(end.position, &repaired.encode())?;
     }
 }
 

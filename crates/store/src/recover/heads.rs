@@ -27,8 +27,9 @@ impl Suspects {
     /// Moves the queue of a record to the lost ones if the record lies before what is left of it.
     fn see(&mut self, topic: &str, queue_id: i32, queue_offset: i64, physical_offset: i64) {
         let Some(of_topic) = self.queues.get_mut(topic) else { return };
-        if of_topic.get(&queue_id).is_some_and(|(_, head)| head.is_behind(queue_offset, physical_offset)) {
-            self.lost.extend(of_topic.remove(&queue_id).map(|(queue, _)| queue));
+        let is_lost = of_topic.get(&queue_id).is_some_and(|(_, head)| head.is_behind(queue_offset, physical_offset));
+        if is_lost && let Some((queue, _)) = of_topic.remove(&queue_id) {
+            self.lost.push(queue);
         }
         if of_topic.is_empty() {
             self.queues.remove(topic);

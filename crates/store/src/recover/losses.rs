@@ -55,6 +55,10 @@ struct Unreadable {
 impl Losses {
     pub(super) fn add_unreadable(&mut self, queues: &Queues, range: Range<u64>, count: i64) -> Result<(), StoreError> {
         let range = range.start as i64..range.end as i64;
+        debug_assert!(
+            self.unreadable.last().is_none_or(|last| last.range.start <= range.start),
+            "unreadable parts are added in the order of the log, in which they are searched"
+        );
         let entries = messages_between(queues, range.clone())?;
         let own = entries.iter().filter(|(queue, _)| !is_light(queue.topic()));
         let claimed: i64 = own.map(|(_, offsets)| offsets.end - offsets.start).sum();
@@ -80,15 +84,20 @@ impl Losses {
 
     /// Appends the placeholders for a gap that is [explained](Self::explain_gap).
     pub(super) fn fill_gap(&mut self, queues: &Queues, queue: &Arc<Queue>, offset: i64, position: i64) {
-        let (between, mut missing) = (self.between(queue, position), offset - queue.max_offset());
+        let between = self.between(queue, position);
         let parts = &mut self.unreadable[between];
-        // Otherwise the queue has skipped them, because nobody knew whose those records were.
+        let mut missing = offset - queue.max_offset();
+        // If too few records are unclaimed, the queue has skipped these offsets, because nobody knew whose those
+        // records were.
         let are_unclaimed = parts.iter().map(|part| part.unclaimed).sum::<i64>() >= missing;
         for part in parts {
-            let share = missing.min(if are_unclaimed { part.unclaimed } else { part.count });
+            let room = if are_unclaimed { part.unclaimed } else { part.count };
+            let share = missing.min(room);
             queues.append_placeholders(queue, part.range.start, share);
-            (missing, part.unclaimed) = (missing - share, (part.unclaimed - share).max(0));
+            missing -= share;
+            part.unclaimed = (part.unclaimed - share).max(0);
         }
+        debug_assert_eq!(missing, 0, "only a gap that the unreadable records explain is filled");
     }
 
     /// Lets each queue whose files ended with an unreadable record reach as far again.

@@ -95,10 +95,12 @@ impl Scanner<'_> {
             }
             let read = |record: &MessageRecord<'_>, _: &[u8]| {
                 run.clear();
-                self.units.add(record, &mut run).map(|()| self.is_out_of_order(record, &run))
+                self.units.add(record, &mut run)?;
+                Ok::<_, StoreError>(self.is_out_of_order(record, &run))
             };
             match records.piece_at(&mut checker, at, self.scan.last.store_timestamp, read)? {
                 Piece::Record(is_out_of_order, _) => {
+                    // The record is torn, so the log ends before it.
                     if is_out_of_order? {
                         return Ok(());
                     }
@@ -119,7 +121,9 @@ impl Scanner<'_> {
 
     /// Appends the units of the damaged records that can be identified, and notes the others.
     fn pass_damage(&mut self, checker: &mut Checker<'_>, damage: Range<u64>) -> Result<(), StoreError> {
-        let (queues, last, mut at) = (self.units.queues, self.scan.last, damage.start);
+        let queues = self.units.queues;
+        let last_intact = self.scan.last;
+        let mut at = damage.start;
         while at < damage.end {
             let readings = checker.readings(at..damage.end)?;
             let Some(end) = readings.first().map(|reading| at + reading.record.len() as u64) else {
@@ -137,7 +141,8 @@ impl Scanner<'_> {
             at = end;
         }
         // The checkpoint and the clock follow the last record, so that has to be an intact one.
-        (self.scan.end, self.scan.last) = (damage.end, last);
+        self.scan.last = last_intact;
+        self.scan.end = damage.end;
         self.scan.losses.ranges.push(damage);
         Ok(())
     }
@@ -185,16 +190,21 @@ impl Scanner<'_> {
     /// Whether a possibly unflushed record has a queue offset that its queue cannot have assigned. No checksum covers
     /// that field, and a torn write may have lost it.
     fn is_out_of_order(&self, record: &MessageRecord<'_>, run: &Run) -> bool {
-        if self.records.was_clean || self.records.flushed_position().is_none() || self.records.is_on_disk(record) {
+        let may_be_torn =
+            !self.records.was_clean && self.records.flushed_position().is_some() && !self.records.is_on_disk(record);
+        if !may_be_torn {
             return false;
         }
         let Some((queue, pending_unit)) = run.units().next() else { return false };
-        let is_its = has_queue_offset(record.sys_flag) && *queue.topic() == *record.topic;
-        let max_offset = queue.max_offset();
+        let is_own_queue = has_queue_offset(record.sys_flag) && *queue.topic() == *record.topic;
+        if !is_own_queue {
+            return false;
+        }
+        let next_offset = queue.max_offset();
         // A queue without units may start anywhere.
-        is_its
-            && max_offset > 0
-            && pending_unit.queue_offset != max_offset
-            && !self.scan.losses.explain_gap(queue, pending_unit.queue_offset, record.physical_offset)
+        if next_offset <= 0 || pending_unit.queue_offset == next_offset {
+            return false;
+        }
+        !self.scan.losses.explain_gap(queue, pending_unit.queue_offset, record.physical_offset)
     }
 }

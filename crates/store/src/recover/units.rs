@@ -105,6 +105,17 @@ impl Run {
 }
 
 impl Units<'_> {
+    /// Whether a record was dispatched to a queue that no longer exists. Apache's broker leaves no other trace of a
+    /// topic's deletion.
+    fn was_queue_removed(&self, record: &MessageRecord<'_>) -> bool {
+        if self.dispatched_to < 0 {
+            return false;
+        }
+        // If the last dispatched record's topic was deleted, the last record in any queue is an earlier one.
+        let had_queue = record.physical_offset <= self.dispatched_to || record.queue_offset > 0;
+        had_queue && self.queues.find(&record.topic, record.queue_id).is_none()
+    }
+
     /// Adds the units of a record to those of the records before it.
     pub(crate) fn add(&self, record: &MessageRecord<'_>, run: &mut Run) -> Result<(), StoreError> {
         run.last = Progress { physical_offset: record.physical_offset, store_timestamp: record.store_timestamp };
@@ -124,9 +135,7 @@ impl Units<'_> {
         if self.deleted_topics.covers(&record.topic, record.physical_offset) {
             return Ok(());
         }
-        // If the last dispatched record's topic was deleted, the last record in any queue is an earlier one.
-        let had_queue = record.physical_offset <= self.dispatched_to || record.queue_offset > 0;
-        if self.dispatched_to >= 0 && had_queue && self.queues.find(&record.topic, record.queue_id).is_none() {
+        if self.was_queue_removed(record) {
             return Ok(());
         }
         let [tags, light] = properties::get_each(&record.properties, [properties::name::TAGS, light::QUEUES]);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::MessageStore;
 use crate::StoreError;
+use crate::queue::Queue;
 
 impl MessageStore {
     /// What is wrong with `config/deletedTopics.json`, if this store was opened with its previous version: a topic that was
@@ -45,8 +46,7 @@ impl MessageStore {
         }
         let mut queues = self.queues.of_topic(topic);
         queues.retain(|queue| queue.max_physical_offset() <= end);
-        self.commit_log
-            .exclusively(|_, offsets| queues.iter().for_each(|queue| offsets.set_closed(queue.slot(), true)));
+        self.close_to_puts(&queues);
         self.queues.destroy(topic, &queues)?;
         self.history.forget_deleted(topic)
     }
@@ -69,19 +69,30 @@ impl MessageStore {
         if topics.is_empty() {
             return Ok(0);
         }
-        // Under the append lock, so every record of these queues precedes the end and none can follow.
+        // The end is read and the queues are closed under one append lock. A put in between would be stored after the
+        // end, lose its queue, and come back with the next recovery as a message of a new topic.
         let (queues, closed, end) = self.commit_log.exclusively(|end, offsets| {
             let queues: Vec<_> = topics.iter().map(|topic| self.queues.of_topic(topic)).collect();
             let mut slots: Vec<_> = queues.iter().flatten().map(|queue| queue.slot()).collect();
             // Queues closed by an earlier, partly failed attempt stay closed whatever the outcome of this one.
             slots.retain(|slot| offsets.is_open(*slot));
-            slots.iter().for_each(|slot| offsets.set_closed(*slot, true));
+            for slot in &slots {
+                offsets.set_closed(*slot, true);
+            }
             (queues, slots, end)
         });
+        // The deletion is recorded before a file is removed. In the other order, recovery after a crash in between would
+        // rebuild the queues from the log, or leave the topic with only some of them.
         if let Err(error) = self.deleted_topics.add(&topics, end, self.history.start()) {
-            self.commit_log.exclusively(|_, offsets| closed.iter().for_each(|slot| offsets.set_closed(*slot, false)));
+            self.commit_log.exclusively(|_, offsets| {
+                for slot in &closed {
+                    offsets.set_closed(*slot, false);
+                }
+            });
             return Err(error);
         }
+        // Earlier puts may still wait for their units. They name their queue by its slot, which a new queue may get once
+        // this one is destroyed.
         self.dispatcher.drain();
         for (topic, queues) in topics.iter().zip(&queues) {
             self.queues.destroy(topic, queues)?;
@@ -101,20 +112,34 @@ impl MessageStore {
         for queue in self.queues.all() {
             let is_expired =
                 || queue.has_only_expired(log_start) && queue.archive_end() == 0 && !is_kept(queue.topic());
-            let closed = is_expired()
-                && self.commit_log.exclusively(|_, offsets| {
-                    // Messages that wait for their units are newer.
-                    let has_all_units = queue.max_offset() == offsets.next(queue.slot());
-                    has_all_units && is_expired() && {
-                        offsets.set_closed(queue.slot(), true);
-                        true
-                    }
-                });
-            if closed {
+            if is_expired() && self.close_if_idle(&queue, is_expired) {
                 self.queues.destroy(queue.topic(), &[Arc::clone(&queue)])?;
                 removed.insert(queue.topic().to_string());
             }
         }
         Ok(removed)
+    }
+
+    /// Closes a queue to puts if it still `is_expired` and no message is on its way to it. Returns whether it did.
+    fn close_if_idle(&self, queue: &Queue, is_expired: impl Fn() -> bool) -> bool {
+        self.commit_log.exclusively(|_, offsets| {
+            // A put may have been acknowledged since the caller looked, and its message would be destroyed with the
+            // queue. Either it still waits for its unit, or it has one and the queue is no longer expired.
+            let has_all_units = queue.max_offset() == offsets.next(queue.slot());
+            if !has_all_units || !is_expired() {
+                return false;
+            }
+            offsets.set_closed(queue.slot(), true);
+            true
+        })
+    }
+
+    /// From now on a put to one of these queues fails with [`StoreError::TopicDeleted`].
+    pub(super) fn close_to_puts(&self, queues: &[Arc<Queue>]) {
+        self.commit_log.exclusively(|_, offsets| {
+            for queue in queues {
+                offsets.set_closed(queue.slot(), true);
+            }
+        });
     }
 }

@@ -71,6 +71,7 @@ impl MessageStore {
         let root = config.root.as_path();
         make_root(&*fs, &config)?;
         let lock = lock(&*fs, root)?;
+        // Only the holder of the lock may ask: a store that is still closing has yet to remove its abort file.
         let was_clean = was_clean(&*fs, root)?;
         let (mut parts, checksums) = Parts::recover(&config, &fs, &*clock, was_clean, former_ends)?;
         let index_msg_timestamp = parts.checkpoint.values().index_msg_timestamp;
@@ -82,21 +83,30 @@ impl MessageStore {
         parts.strays.append(&mut index.strays);
         // The checkpoint is written again with the pending writes.
         ignore_disk_full(index.settle(&parts.checkpoint))?;
-        let (root, deleted_topics) = (config.root.clone(), Arc::clone(&parts.deleted_topics));
-        let (log, queues) = (parts.log.reader().clone(), Arc::clone(&parts.queues));
-        // Of the last file, what recovery has read is still in memory.
-        let in_memory = parts.recovered.scanned_from.max(log.end() - log.end() % config.commit_log_segment_bytes);
-        let from = in_memory.min(log.end().saturating_sub(FIRST_CHECKSUMS_BYTES)).max(log.start());
-        let checksums = checksums.resume(&log, from, &parts.losses.ranges)?;
-        let integrity = Integrity::new(log, checksums, DamageFile::load(&fs, &root)?, &config.message_delay_levels);
-        integrity.note_known_damage(parts.recovered.scanned_from, &parts.losses.ranges, parts.losses.unidentified())?;
-        let history = History::load(&fs, &root, integrity, queues, Arc::clone(&deleted_topics), &mut parts.strays)?;
-        let (history, recovered) = (Arc::new(history), parts.recovered);
-        let pending_writes =
-            PendingWrites { fs: Arc::clone(&fs), root, deleted_topics, history: Arc::clone(&history), recovered };
-        let written = pending_writes.write(parts.log.reader(), &parts.queues, &parts.checkpoint);
-        let pending_writes = written.as_ref().err().map(|error| (pending_writes, with_causes(error)));
-        ignore_disk_full(written)?;
+
+        // The history is loaded for the recovered log, because it lowers the cutoffs to the end of that.
+        let integrity = parts.resume_checks(&config, &fs, checksums)?;
+        let queues = Arc::clone(&parts.queues);
+        let deleted_topics = Arc::clone(&parts.deleted_topics);
+        let history = History::load(&fs, root, integrity, queues, Arc::clone(&deleted_topics), &mut parts.strays)?;
+        let history = Arc::new(history);
+
+        // What recovery has decided must be on disk before the first put. Suppose that a crash has taken the end of the
+        // log, and a topic's deletion or cutoff lies beyond the new end. If messages were stored there and the process
+        // crashed again before the lowered position was saved, the next start would count them as deleted.
+        let writes = PendingWrites {
+            fs: Arc::clone(&fs),
+            root: root.to_owned(),
+            deleted_topics,
+            history: Arc::clone(&history),
+            recovered: parts.recovered,
+        };
+        let pending_writes = match writes.write(parts.log.reader(), &parts.queues, &parts.checkpoint) {
+            Ok(()) => None,
+            // The store starts, so that retention can make room, and refuses puts until the writes have succeeded.
+            Err(error) if error.is_storage_full() => Some((writes, with_causes(&error))),
+            Err(error) => return Err(error),
+        };
         Self::start(config, fs, clock, parts, (index, history), pending_writes, lock)
     }
 
@@ -357,5 +367,24 @@ impl Parts {
         let parts =
             Self { log, queues, deleted_topics, checkpoint, recovered, losses, strays, has_lost_flushed_records };
         Ok((parts, checksums))
+    }
+
+    /// Continues the checksums for the recovered log, and notes the damage that is known in it.
+    fn resume_checks(
+        &self,
+        config: &StoreConfig,
+        fs: &Arc<dyn Fs>,
+        checksums: StoredChecksums,
+    ) -> Result<Integrity, StoreError> {
+        let log = self.log.reader().clone();
+        let scanned_from = self.recovered.scanned_from;
+        // Of the last file, what recovery has read is still in memory.
+        let in_memory = scanned_from.max(log.end() - log.end() % config.commit_log_segment_bytes);
+        let from = in_memory.min(log.end().saturating_sub(FIRST_CHECKSUMS_BYTES)).max(log.start());
+        let checksums = checksums.resume(&log, from, &self.losses.ranges)?;
+        let damage_file = DamageFile::load(fs, &config.root)?;
+        let integrity = Integrity::new(log, checksums, damage_file, &config.message_delay_levels);
+        integrity.note_known_damage(scanned_from, &self.losses.ranges, self.losses.unidentified())?;
+        Ok(integrity)
     }
 }

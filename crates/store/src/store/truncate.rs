@@ -22,6 +22,7 @@ impl MessageStore {
             return Ok(());
         }
         let end = self.record_boundary(position)?;
+        debug_assert!(end <= position, "no record that ends after the position may stay");
         self.while_quiet(|| self.cut(end))
     }
 
@@ -35,11 +36,10 @@ impl MessageStore {
             self.background.checkpoint.rewind(0, 0)?;
             self.dispatcher.rewind(0);
             self.history.integrity.cut(0, 0)?;
-            // First, because recovery clears the queues of a store without a log.
+            // The log goes before the queues. After a crash in between, recovery finds no log and clears the queues too.
             self.commit_log.cut(0)?;
             let queues = self.queues.all();
-            self.commit_log
-                .exclusively(|_, offsets| queues.iter().for_each(|queue| offsets.set_closed(queue.slot(), true)));
+            self.close_to_puts(&queues);
             for of_topic in queues.chunk_by(|a, b| a.topic() == b.topic()) {
                 self.queues.destroy(of_topic[0].topic(), of_topic)?;
             }
@@ -51,20 +51,26 @@ impl MessageStore {
 
     /// Runs `shorten` while everything is on disk and no background work runs.
     fn while_quiet(&self, shorten: impl FnOnce() -> Result<(), StoreError>) -> Result<(), StoreError> {
-        let (_no_deletion, health) = (self.deleting.lock(), &self.queues.health);
+        let _no_deletion = self.deleting.lock();
+        let health = &self.queues.health;
         health.ensure_running()?;
         let mut no_housekeeping = self.background.written_to.lock();
         self.dispatcher.drain();
         self.flush().map_err(|error| StoreError::Poisoned { reason: error.to_string() })?;
-        // A sync that is planned or in flight would move the checkpoint beyond the cut.
+        // A sync of the queues that is planned or in flight has noted a record of the old log. If it ended after the
+        // cut, it would move the checkpoint to that record. New records would be stored below it, and after a crash
+        // recovery would take their units for durable, though they may never have been written.
         *no_housekeeping = None;
         while self.background.syncer.is_busy() {
             thread::sleep(Duration::from_millis(1));
         }
-        self.background.flusher.while_paused(shorten).inspect_err(|error| {
+        let shortened = self.background.flusher.while_paused(shorten);
+        if let Err(error) = &shortened {
+            // Some parts are cut and others are not, and only recovery makes them agree again.
             health.require_recovery(error);
             health.end(End::Poisoned(with_causes(error)));
-        })
+        }
+        shortened
     }
 
     /// The last position up to `position` that is not inside a record or inside damage.
@@ -78,7 +84,10 @@ impl MessageStore {
     fn cut(&self, end: i64) -> Result<(), StoreError> {
         let last = self.record_before(end, 1)?;
         self.history.before_cut(end)?;
+        // The checkpoint goes back before the log does. In the other order, a crash in between would leave a log that
+        // ends before its flushed position, and the next start would report that flushed records are lost.
         self.background.checkpoint.rewind(last, end)?;
+        // Otherwise the next sync of the queues would move the checkpoint forward to a removed record again.
         self.dispatcher.rewind(last);
         self.history.integrity.cut(last, end)?;
         for queue in self.queues.all().iter().filter(|queue| queue.max_physical_offset() > end) {
@@ -87,6 +96,7 @@ impl MessageStore {
             self.commit_log.exclusively(|_, offsets| offsets.set(queue.slot(), queue.max_offset()));
         }
         self.commit_log.cut(end as u64)?;
+        // A deletion or a cutoff beyond the new end would cover the messages that are stored there next.
         self.deleted_topics.cap(end)?;
         self.history.after_cut()?;
         self.background.index.cut(end)
