@@ -101,8 +101,13 @@ impl Cutoffs {
     }
 
     /// Lowers all to the end of a log that has lost its tail. That must be saved before the log grows again.
+    /// Otherwise new messages are stored below the old cutoff, and a start after a crash counts them as expired.
     pub(crate) fn cap(&self, log_end: i64) {
-        self.all().iter().filter(|(_, position)| **position > log_end).for_each(|(topic, _)| self.set(topic, log_end));
+        for (topic, position) in self.all() {
+            if position > log_end {
+                self.set(&topic, log_end);
+            }
+        }
         let doubts = self.doubts.read().iter().map(|doubt| doubt.capped(log_end)).collect();
         self.set_doubts(doubts);
     }
@@ -110,6 +115,8 @@ impl Cutoffs {
     /// Writes the file, unless it is up to date.
     pub(crate) fn save(&self) -> Result<(), StoreError> {
         let file = self.file.lock();
+        // The flag is cleared before the content is read, so a change during the write sets it again. Clearing it
+        // afterwards would leave that change out of this file and of the next.
         if !self.is_unsaved.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
@@ -117,6 +124,9 @@ impl Cutoffs {
         let content = CutoffsFile { topic_table: self.all(), restored_ms: self.restored_ms(), doubts };
         let bytes = serde_json::to_vec_pretty(&content).map_err(io::Error::from);
         let written = bytes.and_then(|bytes| file.persist_with_copy(&bytes)).map_err(io_at("write", file.path()));
-        written.inspect_err(|_| self.is_unsaved.store(true, Ordering::Release))
+        if written.is_err() {
+            self.is_unsaved.store(true, Ordering::Release);
+        }
+        written
     }
 }

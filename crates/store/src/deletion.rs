@@ -70,7 +70,11 @@ impl DeletedTopics {
         if self.content.lock().topic_table.values().all(|deleted_to| *deleted_to <= end) {
             return Ok(());
         }
-        self.change(|table| table.values_mut().for_each(|deleted_to| *deleted_to = end.min(*deleted_to)))
+        self.change(|table| {
+            for deleted_to in table.values_mut() {
+                *deleted_to = end.min(*deleted_to);
+            }
+        })
     }
 
     /// Durably records that `topics` were deleted when the log ended at `end`. Drops entries with no records left:
@@ -88,6 +92,7 @@ impl DeletedTopics {
         change(&mut changed.topic_table);
         let bytes = serde_json::to_vec_pretty(&changed).map_err(io::Error::from);
         bytes.and_then(|bytes| self.file.persist_with_copy(&bytes)).map_err(io_at("write", self.file.path()))?;
+        // Only now, because a deletion whose write has failed leaves the topic as it was.
         *content = changed;
         Ok(())
     }

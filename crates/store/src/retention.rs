@@ -46,7 +46,7 @@ enum Work {
     /// Commit log files first.
     Log {
         /// Whether expired files are deleted.
-        expired: bool,
+        deletes_expired: bool,
         /// How many more files may be deleted for age or disk usage.
         files_left: usize,
     },
@@ -57,8 +57,14 @@ enum Work {
 impl Retention {
     /// Deletes nothing before a minute has passed.
     pub(crate) fn new(now: Duration) -> Self {
-        let (first_round_at, archiving) = (now + FIRST_ROUND_AFTER, Archiving::default());
-        Self { first_round_at, next_round_at: now, round: None, cleaned_to: 0, failure: None, archiving }
+        Self {
+            first_round_at: now + FIRST_ROUND_AFTER,
+            next_round_at: now,
+            round: None,
+            cleaned_to: 0,
+            failure: None,
+            archiving: Archiving::default(),
+        }
     }
 
     /// When there is something to do, on the clock's uptime.
@@ -73,7 +79,9 @@ impl Retention {
         }
         let outcome = match self.round.take() {
             None => self.begin(store, now),
-            Some((_, Work::Log { expired, files_left })) => self.delete_from_log(store, now, expired, files_left),
+            Some((_, Work::Log { deletes_expired, files_left })) => {
+                self.delete_from_log(store, now, deletes_expired, files_left)
+            }
             Some((_, Work::Queues { left, log_start })) => self.clean_queues(now, left, log_start),
         };
         if let Err(error) = outcome {
@@ -102,8 +110,8 @@ impl Retention {
         let manual = &store.manual_rounds;
         let is_manual = manual.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok();
         let max_used = u32::from(config.disk_max_used_space_ratio.clamp(10, 95));
-        let expired = is_manual || usage.percent() > max_used || is_hour_of(&config, store);
-        self.delete_from_log(store, now, expired, config.delete_file_batch_max)
+        let deletes_expired = is_manual || usage.percent() > max_used || is_hour_of(&config, store);
+        self.delete_from_log(store, now, deletes_expired, config.delete_file_batch_max)
     }
 
     /// Deletes one file if any is due, and schedules the next step.
@@ -111,24 +119,26 @@ impl Retention {
         &mut self,
         store: &Background,
         now: Duration,
-        expired: bool,
+        deletes_expired: bool,
         files_left: usize,
     ) -> Result<(), StoreError> {
         let usage = store.disk.check()?;
         let segment_bytes = store.commit_log.log.files().segment_bytes();
         if self.archiving.is_copying() {
             // If a truncation has ended the copy, the next round starts over.
-            return self.archive_first(store, now, &usage, None, Work::Log { expired, files_left }).map(drop);
+            self.archive_first(store, now, &usage, None, Work::Log { deletes_expired, files_left })?;
+            return Ok(());
         }
-        let reason = reason_to_delete_first(store, &usage, expired, files_left)?;
+        let reason = reason_to_delete_first(store, &usage, deletes_expired, files_left)?;
         let next_step_at = now + store.retention.read().delete_commit_log_files_interval;
         let files_left_then = if reason == Some(Reason::Bytes) { files_left } else { files_left.saturating_sub(1) };
-        let next_step = (next_step_at, Work::Log { expired, files_left: files_left_then });
+        let next_step = (next_step_at, Work::Log { deletes_expired, files_left: files_left_then });
         let of_log = store.retention.read().file_reserved_time;
         let mut shares = None;
         if let Some(shortage) = self.shortage(store, &usage, reason, files_left)? {
             shares = store.history.share_out(shortage, of_log)?;
             if shares.is_none() {
+                // The archive has made room, which may be enough to keep the file.
                 self.archiving.try_again();
                 self.round = Some(next_step);
                 return Ok(());
@@ -138,32 +148,27 @@ impl Retention {
             return self.begin_queues(store, now);
         }
         let end = store.commit_log.log.files().first_offset().unwrap_or_default() + segment_bytes;
-        if let Some(is_needed) = &*store.retention_guard.is_needed.read() {
-            let is_needed = is_needed(end as i64)?;
-            if is_needed {
-                let was_wanted = store.retention_guard.wanted_log_start.fetch_max(end as i64, Ordering::AcqRel);
-                // A replica may have to keep the file for long. Its writes must not be refused for all that time.
-                let needed = if was_wanted >= end as i64 { store.disk.bytes_until_writable()? } else { 0 };
-                let shortage = Shortage::OnlyArchiveLeft { needs: [0, needed] };
-                if needed > 0 && store.history.share_out(shortage, of_log)?.is_none() {
-                    self.round = Some(next_step);
-                    return Ok(());
-                }
-            }
-            // The copies that made the file's messages obsolete must be on disk before it is deleted.
-            if is_needed || store.flusher.wait_flushed(store.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_err() {
-                return self.begin_queues(store, now);
+        match ask_owner(store, end, of_log)? {
+            OwnerAnswer::Delete => {}
+            OwnerAnswer::Keep => return self.begin_queues(store, now),
+            OwnerAnswer::KeepAndMeasureAgain => {
+                self.round = Some(next_step);
+                return Ok(());
             }
         }
+        // The file waits until the queues are on disk. Suppose that it were deleted while the units of its records were
+        // only in memory, and the power failed. Recovery could not rebuild them, so a queue without later messages would
+        // assign their offsets again. A full disk is the exception, because only a deletion makes room for the units.
+        // Apache's store never waits.
         let synced = if end > store.safe_log_start() { store.sync_queues() } else { Ok(()) };
-        // Data that recovery needs is not on disk yet, so retry later. On a full disk, delete first to make space for
-        // it. Apache's store never waits for it.
         let is_out_of_space = synced.as_ref().is_err_and(StoreError::is_storage_full);
         ignore_disk_full(synced)?;
         if end > store.safe_log_start() && !is_out_of_space {
             return self.begin_queues(store, now);
         }
-        if !self.archive_first(store, now, &usage, shares.as_ref(), Work::Log { expired, files_left })? {
+        let is_archived =
+            self.archive_first(store, now, &usage, shares.as_ref(), Work::Log { deletes_expired, files_left })?;
+        if !is_archived {
             return Ok(());
         }
         let _move = rocketmq_env::event_loop::Move::begin();
@@ -188,7 +193,8 @@ impl Retention {
         reason: Option<Reason>,
         files_left: usize,
     ) -> Result<Option<Shortage>, StoreError> {
-        let (config, is_disk_full) = (store.retention.read().clone(), store.lacks_space(usage));
+        let config = store.retention.read().clone();
+        let is_disk_full = store.lacks_space(usage);
         if reason.is_none() {
             if !is_disk_full || files_left == 0 || !store.history.archive.has_objects() {
                 return Ok(None);
@@ -201,7 +207,10 @@ impl Retention {
             Some(max_bytes) if store.log_bytes() > max_bytes => Shortage::LogTooLarge { max_bytes },
             _ => return Ok(None),
         };
-        Ok((!is_first_old(store, &config)?).then_some(shortage))
+        if is_first_old(store, &config)? {
+            return Ok(None);
+        }
+        Ok(Some(shortage))
     }
 
     /// Takes a step in copying the messages that outlive the first file. Returns whether the file may be deleted now; if not, the
@@ -255,6 +264,39 @@ impl Retention {
     }
 }
 
+/// What the store's owner says to the deletion of the log's first file.
+#[derive(Debug, Clone, Copy)]
+enum OwnerAnswer {
+    Delete,
+    Keep,
+    /// The file stays, and the archive has made room instead.
+    KeepAndMeasureAgain,
+}
+
+/// Asks whether the log may be deleted up to `end`. `of_log` is the log's retention.
+fn ask_owner(store: &Background, end: u64, of_log: Duration) -> Result<OwnerAnswer, StoreError> {
+    let guard = store.retention_guard.is_needed.read();
+    let Some(is_needed) = &*guard else { return Ok(OwnerAnswer::Delete) };
+    if !is_needed(end as i64)? {
+        // The owner may have let go of the file because it has copied its waiting messages to the end of the log. If the
+        // file were deleted and the power failed before those copies were flushed, the messages would be in neither place.
+        let are_copies_durable = store.flusher.wait_flushed(store.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_ok();
+        return Ok(if are_copies_durable { OwnerAnswer::Delete } else { OwnerAnswer::Keep });
+    }
+    let wanted_before = store.retention_guard.wanted_log_start.fetch_max(end as i64, Ordering::AcqRel);
+    let is_first_refusal = wanted_before < end as i64;
+    if is_first_refusal {
+        return Ok(OwnerAnswer::Keep);
+    }
+    // A replica may have to keep the file for long. Its writes must not be refused for all that time.
+    let needed = store.disk.bytes_until_writable()?;
+    if needed == 0 {
+        return Ok(OwnerAnswer::Keep);
+    }
+    let has_made_room = store.history.share_out(Shortage::OnlyArchiveLeft { needs: [0, needed] }, of_log)?.is_none();
+    Ok(if has_made_room { OwnerAnswer::KeepAndMeasureAgain } else { OwnerAnswer::Keep })
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reason {
     /// `min_free_bytes` or `max_log_bytes`: as many files as it takes.
@@ -267,28 +309,34 @@ enum Reason {
 fn reason_to_delete_first(
     store: &Background,
     usage: &DiskUsage,
-    expired: bool,
+    deletes_expired: bool,
     files_left: usize,
 ) -> Result<Option<Reason>, StoreError> {
     let config = store.retention.read();
     let log_bytes = store.log_bytes();
-    if log_bytes <= store.commit_log.log.files().segment_bytes() {
+    let is_last_file = log_bytes <= store.commit_log.log.files().segment_bytes();
+    if is_last_file {
         return Ok(None);
     }
     let is_too_large = config.max_log_bytes.is_some_and(|max| log_bytes > max);
-    if is_too_large || config.min_free_bytes.is_some_and(|min| usage.available_bytes < min) {
+    let is_too_little_free = config.min_free_bytes.is_some_and(|min| usage.available_bytes < min);
+    if is_too_large || is_too_little_free {
         return Ok(Some(Reason::Bytes));
-    } else if files_left == 0 || config.min_log_bytes.is_some_and(|min| log_bytes <= min) {
-        return Ok(None);
-    } else if config.clean_file_forcibly_enable && store.disk.is_to_clean_forcibly(usage) {
-        return Ok(Some(Reason::AgeOrUse));
-    } else if !expired {
+    }
+    let is_at_min_size = config.min_log_bytes.is_some_and(|min| log_bytes <= min);
+    if files_left == 0 || is_at_min_size {
         return Ok(None);
     }
-    Ok(is_first_old(store, &config)?.then_some(Reason::AgeOrUse))
+    if config.clean_file_forcibly_enable && store.disk.is_to_clean_forcibly(usage) {
+        return Ok(Some(Reason::AgeOrUse));
+    }
+    if deletes_expired && is_first_old(store, &config)? {
+        return Ok(Some(Reason::AgeOrUse));
+    }
+    Ok(None)
 }
 
-/// Whether the log's first file has expired.
+/// Whether the log's first file has expired: by this machine's clock, and within the limits of the store's owner.
 fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, StoreError> {
     let Some(first) = store.commit_log.log.files().segments().into_iter().next() else { return Ok(false) };
     let reserved_ms = i64::try_from(config.file_reserved_time.as_millis()).unwrap_or(i64::MAX);
@@ -298,12 +346,19 @@ fn is_first_old(store: &Background, config: &RetentionConfig) -> Result<bool, St
     }
     let Expiry::Limited(ExpiryLimits { now_ms, log_end, log_start }) = store.history.expiry() else { return Ok(true) };
     let end = store.first_file_end();
-    let Some(now_ms) = now_ms.filter(|_| (log_start + 1..=log_end).contains(&end)) else { return Ok(end <= log_start) };
+    if end <= log_start {
+        return Ok(true);
+    }
+    let Some(now_ms) = now_ms else { return Ok(false) };
+    if end > log_end {
+        return Ok(false);
+    }
     // The time of the file comes from this machine's clock. The record that closed it has the master's.
     let next = store.history.integrity.checker().store_timestamp(end)?;
     let closed_ms = next.unwrap_or_else(|| store.commit_log.last_store_timestamp());
     let has_expired = closed_ms < store.history.kept_from_ms(now_ms, config.file_reserved_time);
-    Ok(has_expired || closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS))
+    let has_wrong_stamp = closed_ms > now_ms.saturating_add(MAX_STAMP_LEAD_MS);
+    Ok(has_expired || has_wrong_stamp)
 }
 
 /// Whether it is one of the hours of `delete_when` in local time. (`UtilAll#isItTimeToDo`)
@@ -328,10 +383,11 @@ impl Background {
     pub(crate) fn lacks_space(&self, usage: &DiskUsage) -> bool {
         let bytes = self.log_bytes() + self.history.archive.catalog().bytes;
         let config = self.retention.read();
-        config.min_free_bytes.is_some_and(|min| usage.available_bytes < min)
-            || config.clean_file_forcibly_enable
-                && self.disk.is_to_clean_forcibly(usage)
-                && config.min_log_bytes.is_none_or(|min| bytes > min)
+        if config.min_free_bytes.is_some_and(|min| usage.available_bytes < min) {
+            return true;
+        }
+        let is_above_min_size = config.min_log_bytes.is_none_or(|min| bytes > min);
+        config.clean_file_forcibly_enable && self.disk.is_to_clean_forcibly(usage) && is_above_min_size
     }
 
     /// The highest safe log start: a power cut must leave a file that starts with a record, and the units of all

@@ -12,8 +12,10 @@ use crate::light::is_light;
 /// What has been done about the log's first file.
 #[derive(Debug, Default)]
 pub(crate) struct Archiving {
-    /// Its start, and the number of truncations before.
-    of: (i64, u64),
+    /// Its start.
+    log_file: i64,
+    /// How often the log had been truncated when the work on it began.
+    truncations: u64,
     copy: Option<LogFileCopy>,
     /// Topics that need no further copy.
     done: BTreeSet<String>,
@@ -48,20 +50,27 @@ pub(crate) enum Progress {
 impl Archiving {
     /// Works on the log's first file. On a full disk it gives up what it cannot copy, unless that waits for a repair.
     pub(crate) fn step(&mut self, history: &History, deletion: Deletion<'_>) -> Result<Progress, StoreError> {
-        let of = (history.log_start(), history.state.lock().truncations);
-        if self.of != of {
+        let log_file = history.log_start();
+        let truncations = history.state.lock().truncations;
+        // A truncation between two steps may have replaced the file's records. Going on would archive the removed ones,
+        // or skip a topic as done whose new messages have no copy.
+        if self.log_file != log_file || self.truncations != truncations {
             self.abandon(history);
-            *self = Self { of, ..Self::default() };
+            *self = Self { log_file, truncations, ..Self::default() };
         }
         if self.copy.is_none() {
-            let mut wanted = self.choose(history, deletion)?;
-            if std::mem::take(&mut self.has_no_room) {
-                wanted.drain(..).for_each(|portion| self.give_up(portion));
+            let wanted = self.choose(history, deletion)?;
+            if self.has_no_room {
+                self.has_no_room = false;
+                for portion in wanted {
+                    self.give_up(portion);
+                }
+                return Ok(Progress::Done);
             }
             if wanted.is_empty() {
                 return Ok(Progress::Done);
             }
-            self.copy = Some(LogFileCopy::new(of.0, wanted));
+            self.copy = Some(LogFileCopy::new(log_file, wanted));
         }
         match self.copy_on(history) {
             // It is no lack of room, and one damaged record must not cost all topics that have yet to be copied.
@@ -90,7 +99,8 @@ impl Archiving {
             return Ok(());
         }
         copy.stop(&history.archive);
-        let (log_file, mut finished) = (copy.log_file, std::mem::take(&mut copy.finished));
+        let log_file = copy.log_file;
+        let mut finished = std::mem::take(&mut copy.finished);
         self.copy = None;
         // First, because it may free the space that the manifest needs.
         let tidied = history.archive.tidy();
@@ -110,7 +120,8 @@ impl Archiving {
     /// Returns what is to be copied, and notes what is lost with the file.
     fn choose(&mut self, history: &History, deletion: Deletion<'_>) -> Result<Vec<Portion>, StoreError> {
         let Deletion { now_ms, of_log, shares, .. } = deletion;
-        let (rules, mut wanted) = (history.rules(), Vec::new());
+        let rules = history.rules();
+        let mut wanted = Vec::new();
         let kept_from_ms =
             |topic: &str| history.kept_from_ms(now_ms, rules.get(topic).map_or(of_log, |keep| keep.time(of_log)));
         // What a finished copy has left out stays lost.
@@ -136,23 +147,27 @@ impl Archiving {
 
     /// A topic's messages in the file, unless they have a copy or were all stored before a time.
     fn portion(&self, history: &History, topic: &str, kept_from_ms: i64) -> Result<Option<Portion>, StoreError> {
-        let start = self.of.0;
+        let start = self.log_file;
         let end = start + history.log.files().segment_bytes() as i64;
         if is_light(topic) || self.done.contains(topic) || history.archive.catalog().object(topic, start).is_some() {
             return Ok(None);
         }
-        let (mut queues, mut is_kept) = (Vec::new(), false);
+        let mut queues = Vec::new();
+        let mut has_unexpired = false;
         for queue in history.queues.of_topic(topic).into_iter().filter(|queue| queue.max_physical_offset() > start) {
             let (min, max) = queue.offsets();
             let from = queue.first_at_or_behind(start, min.max(queue.readable().0), max)?;
             let to = queue.first_at_or_behind(end, from, max)?;
             if from < to {
-                is_kept = is_kept || history.offset_by_time(&queue, kept_from_ms, Boundary::Lower)? < to;
+                has_unexpired = has_unexpired || history.offset_by_time(&queue, kept_from_ms, Boundary::Lower)? < to;
                 queues.push((queue, from..to));
             }
         }
+        if !has_unexpired {
+            return Ok(None);
+        }
         queues.sort_by_key(|(queue, _)| queue.queue_id());
-        Ok(is_kept.then(|| Portion { topic: topic.to_owned(), queues }))
+        Ok(Some(Portion { topic: topic.to_owned(), queues }))
     }
 
     /// Whether a copy has begun and not ended.
@@ -161,17 +176,22 @@ impl Archiving {
     }
 
     fn abandon(&mut self, history: &History) {
-        if let Some(mut copy) = self.copy.take() {
-            copy.stop(&history.archive);
-            let objects = copy.finished.iter().filter_map(|(_, listed, _)| listed.as_ref());
-            objects.for_each(|listed| history.archive.discard(copy.log_file, listed.number));
+        let Some(mut copy) = self.copy.take() else { return };
+        copy.stop(&history.archive);
+        for listed in copy.finished.iter().filter_map(|(_, listed, _)| listed.as_ref()) {
+            history.archive.discard(copy.log_file, listed.number);
         }
     }
 
     /// Reports what went with the file.
     pub(crate) fn file_deleted(&mut self, history: &History) {
+        debug_assert!(!self.is_copying(), "a log file is deleted only once its copy has ended");
         let Self { damaged, given_up, .. } = std::mem::take(self);
-        damaged.iter().for_each(|(topic, count)| history.note_removal(topic, RemovalCause::Damaged, *count));
-        given_up.iter().for_each(|(topic, (cause, count))| history.note_removal(topic, *cause, *count));
+        for (topic, count) in damaged {
+            history.note_removal(&topic, RemovalCause::Damaged, count);
+        }
+        for (topic, (cause, count)) in given_up {
+            history.note_removal(&topic, cause, count);
+        }
     }
 }

@@ -54,7 +54,8 @@ impl History {
     /// that were stored [in doubt](crate::Doubt) at the latest possible time.
     pub(crate) fn kept_from_ms(&self, now_ms: i64, time: Duration) -> i64 {
         let from_ms = start_ms(now_ms, time);
-        if Some(from_ms) <= self.cutoffs.restored_ms() {
+        let is_restore_recent = self.cutoffs.restored_ms().is_some_and(|restored_ms| from_ms <= restored_ms);
+        if is_restore_recent {
             return i64::MIN;
         }
         self.cutoffs.doubts.read().iter().map(|doubt| doubt.stamped_before(from_ms)).min().unwrap_or(from_ms)
@@ -76,12 +77,14 @@ impl History {
         of_log: Duration,
         exists: impl Fn(&str) -> bool,
     ) -> Result<(), StoreError> {
-        let (rules, (now_ms, log_end)) = (self.rules(), expiry.time(clock));
+        let rules = self.rules();
+        let (now_ms, log_end) = expiry.time(clock);
         let exact = rules.iter().filter(|(_, keep)| matches!(keep, Keep::Exactly(_))).map(|(topic, _)| topic.clone());
         let topics: BTreeSet<_> = exact.chain(self.archived_topics().into_iter().filter(|it| exists(it))).collect();
         let mut outcome = Ok(());
         for topic in &topics {
             let keep = rules.get(topic).copied().unwrap_or(Keep::AtLeast(of_log));
+            // Without an exact retention, a message stays at least as long as its log file.
             let limit = if matches!(keep, Keep::Exactly(_)) { log_end } else { self.log_start().min(log_end) };
             // One topic's failure must not hold up the others.
             let expired =
@@ -90,19 +93,13 @@ impl History {
         }
         let mut state = self.state.lock();
         state.oldest_ms.retain(|topic, _| topics.contains(topic));
-        for (topic, position) in self.cutoffs.all() {
-            if position <= self.log_start()
-                && self.deleted_topics.covers(topic.trim_end_matches(COPIES_SUFFIX), position - 1)
-            {
-                self.cutoffs.set(&topic, 0);
-            }
-        }
+        self.forget_cutoffs_of_deleted_topics();
         let now = clock.uptime();
         // A clock that has jumped ahead is likely to be set back, and a start would then not drop the same messages.
-        let is_recent = state.saved.as_ref().is_some_and(|(at, at_ms, then)| {
-            now < *at + SAVE_INTERVAL
-                && start_ms(now_ms, SAVE_INTERVAL) <= at_ms.saturating_add(1)
-                && Arc::ptr_eq(then, &rules)
+        let is_recent = state.saved.as_ref().is_some_and(|(saved_at, saved_ms, saved_rules)| {
+            let is_due = now >= *saved_at + SAVE_INTERVAL;
+            let has_clock_jumped = start_ms(now_ms, SAVE_INTERVAL) > saved_ms.saturating_add(1);
+            !is_due && !has_clock_jumped && Arc::ptr_eq(saved_rules, &rules)
         });
         drop(state);
         outcome = outcome.and(self.archive.tidy());
@@ -111,6 +108,16 @@ impl History {
             self.state.lock().saved = Some((now, now_ms, rules));
         }
         outcome
+    }
+
+    /// Removes the cutoffs that cover nothing in the log, and nothing that their topic's deletion does not cover too.
+    fn forget_cutoffs_of_deleted_topics(&self) {
+        for (name, position) in self.cutoffs.all() {
+            let topic = name.trim_end_matches(COPIES_SUFFIX);
+            if position <= self.log_start() && self.deleted_topics.covers(topic, position - 1) {
+                self.cutoffs.set(&name, 0);
+            }
+        }
     }
 
     /// Drops the messages that were stored before a time and lie before the log position `limit`.

@@ -84,6 +84,7 @@ impl Claim {
 
     /// Returns what is copied of the topic's portion, and how many of the other messages are reported as removed.
     pub(super) fn divide(&self, portion: Portion, cause: RemovalCause) -> (Option<Portion>, i64) {
+        debug_assert_eq!(portion.topic, self.topic, "the read offsets are those of the portion's topic");
         let unread = portion.queues.iter().map(|(queue, all)| (queue.clone(), self.unread_of(queue.queue_id(), all)));
         let queues = unread.filter(|(_, offsets)| !offsets.is_empty()).collect();
         let unread = Portion { topic: portion.topic.clone(), queues };
@@ -126,27 +127,40 @@ impl History {
                 let used = self.log.end().saturating_sub(self.log.start());
                 let needed = self.unclaimed_in_log(&shares.claims)? + shares.sum(|claim| claim.unread_in_log);
                 // Messages that were read are copied too, but only if that frees at least as much as it copies.
-                if !has_refused_copy && needed + shares.sum(|claim| claim.read_in_log) <= used / 2 {
-                    shares.claims.iter_mut().for_each(|claim| claim.share = Share::All);
+                let is_worth_copying_all = needed + shares.sum(|claim| claim.read_in_log) <= used / 2;
+                if is_worth_copying_all && !has_refused_copy {
+                    for claim in &mut shares.claims {
+                        claim.share = Share::All;
+                    }
                     return Ok(Some(shares));
                 }
                 let excess = (needed + used / SMALL_PART).saturating_sub(used);
                 // After a refusal one object goes at a time, until the copy fits.
-                excess.max(has_refused_copy.into()).min(claimed.saturating_sub(spared))
+                let least = if has_refused_copy { 1 } else { 0 };
+                let most = claimed.saturating_sub(spared);
+                excess.max(least).min(most)
             }
             Shortage::OnlyArchiveLeft { needs } => {
-                shares.claims.iter_mut().for_each(|claim| claim.unread_in_log = 0);
+                for claim in &mut shares.claims {
+                    claim.unread_in_log = 0;
+                }
                 let archived = shares.sum(|claim| claim.archived);
                 // A small archive goes only if that helps: other programs may have filled the disk.
                 let helpful = needs.into_iter().filter(|bytes| *bytes <= archived);
-                let excess = helpful.fold(archived.saturating_sub((other_files + file_bytes) / SMALL_PART), u64::max);
+                let above_small = archived.saturating_sub((other_files + file_bytes) / SMALL_PART);
+                let excess = helpful.fold(above_small, u64::max);
                 if excess == 0 {
                     return Ok(Some(shares));
                 }
                 excess
             }
         };
-        if self.remove_read(&shares)? || self.take_from_largest(&mut shares, excess)? {
+        // Unread messages go only if no topic's oldest object can go that all its readers have finished.
+        let mut has_removed = self.remove_read(&shares)?;
+        if !has_removed {
+            has_removed = self.take_from_largest(&mut shares, excess)?;
+        }
+        if has_removed {
             self.archive.tidy()?;
             return Ok(None);
         }
@@ -259,7 +273,8 @@ impl History {
     ) -> Result<Option<u64>, StoreError> {
         let _changing = self.state.lock();
         let Some(oldest) = self.archive.catalog().objects_of(&claim.topic).next().cloned() else { return Ok(None) };
-        let (object, unread) = (&oldest.description, claim.unread_in(self, &oldest.description));
+        let object = &oldest.description;
+        let unread = claim.unread_in(self, object);
         if object.log_file >= self.log_start() || !may_go(unread) {
             return Ok(None);
         }
