@@ -157,9 +157,9 @@ impl Retention {
             }
         }
         // The file waits until the queues are on disk. Suppose that it were deleted while the units of its records were
-        // only in memory, and the power failed. Recovery could not rebuild them, so a queue without later messages would
-        // assign their offsets again. A full disk is the exception, because only a deletion makes room for the units.
-        // Apache's store never waits.
+        // only in memory, and the power failed. Recovery could not rebuild them, so a queue without later messages
+        // would assign their offsets again. A full disk is the exception, because only a deletion makes room for the
+        // units. Apache's store never waits.
         let synced = if end > store.safe_log_start() { store.sync_queues() } else { Ok(()) };
         let is_out_of_space = synced.as_ref().is_err_and(StoreError::is_storage_full);
         ignore_disk_full(synced)?;
@@ -213,8 +213,8 @@ impl Retention {
         Ok(Some(shortage))
     }
 
-    /// Takes a step in copying the messages that outlive the first file. Returns whether the file may be deleted now; if not, the
-    /// round continues with `work`, or with the queues after a failure.
+    /// Takes a step in copying the messages that outlive the first file. Returns whether the file may be deleted now;
+    /// if not, the round continues with `work`, or with the queues after a failure.
     fn archive_first(
         &mut self,
         store: &Background,
@@ -278,8 +278,9 @@ fn ask_owner(store: &Background, end: u64, of_log: Duration) -> Result<OwnerAnsw
     let guard = store.retention_guard.is_needed.read();
     let Some(is_needed) = &*guard else { return Ok(OwnerAnswer::Delete) };
     if !is_needed(end as i64)? {
-        // The owner may have let go of the file because it has copied its waiting messages to the end of the log. If the
-        // file were deleted and the power failed before those copies were flushed, the messages would be in neither place.
+        // The owner may have let go of the file because it has copied its waiting messages to the end of the log. If
+        // the file were deleted and the power failed before those copies were flushed, the messages would be in neither
+        // place.
         let are_copies_durable = store.flusher.wait_flushed(store.commit_log.log.end(), LOG_FLUSH_TIMEOUT).is_ok();
         return Ok(if are_copies_durable { OwnerAnswer::Delete } else { OwnerAnswer::Keep });
     }

@@ -8,8 +8,8 @@ use crate::StoreError;
 use crate::queue::Queue;
 
 impl MessageStore {
-    /// What is wrong with `config/deletedTopics.json`, if this store was opened with its previous version: a topic that was
-    /// deleted last may have queues again.
+    /// What is wrong with `config/deletedTopics.json`, if this store was opened with its previous version: a topic that
+    /// was deleted last may have queues again.
     pub fn deleted_topics_fallback(&self) -> Option<&str> {
         self.deleted_topics.fallback.as_deref()
     }
@@ -35,8 +35,8 @@ impl MessageStore {
         self.deleted_topics.all().topic_table
     }
 
-    /// Repeats on a replica the deletion of a topic at log position `end`. Queues with newer messages stay: they belong to a new topic
-    /// of the same name.
+    /// Repeats on a replica the deletion of a topic at log position `end`. Queues with newer messages stay: they belong
+    /// to a new topic of the same name.
     pub fn repeat_deletion(&self, topic: &str, end: i64) -> Result<(), StoreError> {
         let _guard = self.deleting.lock();
         self.queues.health.ensure_running()?;
@@ -51,8 +51,8 @@ impl MessageStore {
         self.history.forget_deleted(topic)
     }
 
-    /// Deletes the queues of topics with their files and archived messages, durably. A topic that is used again starts at offset 0. Returns how
-    /// many of the topics had queues.
+    /// Deletes the queues of topics with their files and archived messages, durably. A topic that is used again starts
+    /// at offset 0. Returns how many of the topics had queues.
     ///
     /// A put through a handle of a deleted queue fails as a whole with [`StoreError::TopicDeleted`];
     /// [`MessageStore::queue`] returns a handle to a new queue. Earlier messages are deleted with the topic, though
@@ -81,8 +81,8 @@ impl MessageStore {
             }
             (queues, slots, end)
         });
-        // The deletion is recorded before a file is removed. In the other order, recovery after a crash in between would
-        // rebuild the queues from the log, or leave the topic with only some of them.
+        // The deletion is recorded before a file is removed. In the other order, recovery after a crash in between
+        // would rebuild the queues from the log, or leave the topic with only some of them.
         if let Err(error) = self.deleted_topics.add(&topics, end, self.history.start()) {
             self.commit_log.exclusively(|_, offsets| {
                 for slot in &closed {
@@ -91,8 +91,8 @@ impl MessageStore {
             });
             return Err(error);
         }
-        // Earlier puts may still wait for their units. They name their queue by its slot, which a new queue may get once
-        // this one is destroyed.
+        // Earlier puts may still wait for their units. They name their queue by its slot, which a new queue may get
+        // once this one is destroyed.
         self.dispatcher.drain();
         for (topic, queues) in topics.iter().zip(&queues) {
             self.queues.destroy(topic, queues)?;
@@ -101,8 +101,8 @@ impl MessageStore {
         Ok(topics.len())
     }
 
-    /// Removes queues of which all messages are gone from the commit log and the archive, with their files; the next message gets offset 0.
-    /// Returns the topics that lost a queue. (`ConsumeQueueStore#cleanExpired`)
+    /// Removes queues of which all messages are gone from the commit log and the archive, with their files; the next
+    /// message gets offset 0. Returns the topics that lost a queue. (`ConsumeQueueStore#cleanExpired`)
     pub fn clean_expired_queues(&self, is_kept: impl Fn(&str) -> bool) -> Result<BTreeSet<String>, StoreError> {
         let _guard = self.deleting.lock();
         self.queues.health.ensure_running()?;

@@ -6,13 +6,15 @@ use crate::batch::PutBatch;
 use crate::message::PutMessage;
 
 impl PutBatch {
-    /// Encodes a message with its CRC and returns its index, for [`outcome`](PutBatch::outcome). On error nothing is added.
+    /// Encodes a message with its CRC and returns its index, for [`outcome`](PutBatch::outcome). On error nothing is
+    /// added.
     pub fn push(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
         store.hints.prefetch(message.queue.slot());
         self.encode(store.config(), message, false, store.limits().max_message_bytes())
     }
 
-    /// As [`push`](PutBatch::push), for a copy of a stored message: `maxMessageSize` may have been larger when that was accepted.
+    /// As [`push`](PutBatch::push), for a copy of a stored message: `maxMessageSize` may have been larger when that was
+    /// accepted.
     pub fn push_copy(&mut self, store: &MessageStore, message: &PutMessage<'_>) -> Result<usize, PutError> {
         store.hints.prefetch(message.queue.slot());
         self.encode(store.config(), message, false, message.body.len())

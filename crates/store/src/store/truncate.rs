@@ -26,7 +26,8 @@ impl MessageStore {
         self.while_quiet(|| self.cut(end))
     }
 
-    /// Durably removes all records, queues, keys and the archive, so that a copy can begin at any file. Others may read meanwhile, but not write.
+    /// Durably removes all records, queues, keys and the archive, so that a copy can begin at any file. Others may read
+    /// meanwhile, but not write.
     ///
     /// # Errors
     /// After a failure of the disk the store takes no more writes, and the next start recovers some first part of the log.
@@ -36,7 +37,8 @@ impl MessageStore {
             self.background.checkpoint.rewind(0, 0)?;
             self.dispatcher.rewind(0);
             self.history.integrity.cut(0, 0)?;
-            // The log goes before the queues. After a crash in between, recovery finds no log and clears the queues too.
+            // The log goes before the queues. After a crash in between, recovery finds no log and clears the queues
+            // too.
             self.commit_log.cut(0)?;
             let queues = self.queues.all();
             self.close_to_puts(&queues);

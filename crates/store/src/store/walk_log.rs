@@ -8,8 +8,8 @@ use crate::commit_log::MAPPED_READ_BYTES;
 use crate::walk::{CHUNK_BYTES, walk};
 
 impl MessageStore {
-    /// Shows `visit` the records of the commit log that start at or after `from`, until it returns false or about `max_bytes` are
-    /// passed. Returns where to continue.
+    /// Shows `visit` the records of the commit log that start at or after `from`, until it returns false or about
+    /// `max_bytes` are passed. Returns where to continue.
     pub fn walk_log(
         &self,
         from: i64,
@@ -32,7 +32,8 @@ impl MessageStore {
         self.while_open(|| integrity.with_record(&mut integrity.checker(), position, look))
     }
 
-    /// A position of the commit log before which all records were stored before `timestamp_ms`. No record needs to start there.
+    /// A position of the commit log before which all records were stored before `timestamp_ms`. No record needs to
+    /// start there.
     pub fn position_at_time(&self, timestamp_ms: i64) -> Result<i64, StoreError> {
         let (mut low, mut high) = (self.min_physical_offset(), self.max_physical_offset());
         if self.last_store_timestamp() < timestamp_ms {
