@@ -1,4 +1,18 @@
 //! What a master may acknowledge and show, and whom it wants in the in-sync set. No I/O, no lock and no clock.
+//!
+//! A *position* is a byte offset in the commit log. Each slave has a [`Link`], over which it reports the position up to
+//! which it has the log. A *term* lasts from a broker's promotion until it resigns.
+//!
+//! By default in controller mode ([`AckRule::InSyncSet`]), the rule is that every replica which the controller may
+//! elect has every acknowledged message:
+//!
+//! - A write is *copied* once every slave that the [`InSyncSet`] awaits has reported it. Only then is it acknowledged.
+//! - The *confirm offset* is the furthest that the log has been copied. Consumers read up to there.
+//! - A slave is proposed for the set only once it has everything that this master or an earlier one has confirmed.
+//! - Nothing new is confirmed while the set is too small, or while a replica outside it is *eligible*, which means that
+//!   the controller may still elect it.
+//!
+//! The other rules wait for a number of slaves or for none, and hide nothing from consumers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,6 +21,7 @@ use rocketmq_codec::body::SyncStateSet;
 
 use super::in_sync::InSyncSet;
 use super::link::Link;
+use super::pace::Pace;
 use crate::config::ReplicationConfig;
 use crate::config::replication::AckRule;
 
@@ -51,7 +66,8 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// In controller mode `set` has this broker's id and the in-sync set. The log is known to be confirmed up to `confirmed`.
+    /// In controller mode `set` has this broker's id and the in-sync set. The log is known to be confirmed up to
+    /// `confirmed`.
     pub fn new(config: &ReplicationConfig, set: Option<(i64, SyncStateSet)>, confirmed: i64, at: Moment) -> Self {
         Self {
             rule: config.ack_rule(),
@@ -78,7 +94,8 @@ impl Leadership {
 
     /// Whether the in-sync set is smaller than `minInSyncReplicas`.
     pub fn are_too_few(&self) -> bool {
-        self.set.as_ref().is_some_and(|set| set.agreed.sync_state_set.len() < self.min_in_sync) && !self.acks_alone()
+        let Some(set) = &self.set else { return false };
+        set.agreed.sync_state_set.len() < self.min_in_sync && !self.acks_alone()
     }
 
     /// Whether it still acknowledges as the single broker that it was. No other replica can be elected meanwhile.
@@ -94,97 +111,131 @@ impl Leadership {
     /// Adds a link, which replaces those of the same broker id.
     pub fn open_link(&mut self, key: u64, mut link: Link, at: Moment) {
         debug_assert!(!self.links.contains_key(&key), "the key of a link is not reused");
-        link.lag(at.end, at.now);
-        self.links.retain(|_, old| old.broker_id.is_none() || old.broker_id != link.broker_id);
-        if let Some((set, id)) = self.set.as_mut().zip(link.broker_id) {
-            set.expected.0.remove(&id);
-            set.joining.remove(&id);
+        link.note_lag(at.end, at.now);
+        if let Some(id) = link.broker_id {
+            // The slave may have restarted with a shorter log, so what it reported over an older link no longer counts.
+            self.links.retain(|_, old| old.broker_id != Some(id));
+            if let Some(set) = &mut self.set {
+                set.expected.ids.remove(&id);
+                set.joining.remove(&id);
+            }
         }
         self.links.insert(key, link);
     }
 
     /// Removes a link. Returns whether the in-sync set may have to change.
     pub fn close_link(&mut self, key: u64) -> bool {
-        let id = self.links.remove(&key).and_then(|link| link.broker_id);
-        self.set.as_mut().zip(id).map(|(set, id)| set.joining.remove(&id)).is_some()
+        let Some(link) = self.links.remove(&key) else { return false };
+        let (Some(set), Some(id)) = (&mut self.set, link.broker_id) else { return false };
+        set.joining.remove(&id);
+        true
     }
 
     /// Records that the log is being sent up to `position`. An error says why the link has to end.
     pub fn sending(&mut self, key: u64, position: i64, at: Moment) -> Result<(), &'static str> {
         let link = self.links.get_mut(&key).ok_or(REPLACED)?;
         link.advance(position, at.now);
-        link.lag(at.end, at.now);
+        link.note_lag(at.end, at.now);
         self.time_link(key, at);
         Ok(())
     }
 
-    /// A slave that is still copying old records has long steps without being slow, so timing begins when sends wait for it.
+    /// Times the steps of a member, and those of a slow slave, to see when it recovers. Any other slave may still be
+    /// copying old records, which makes its steps long although it is not slow.
     fn time_link(&mut self, key: u64, Moment { end, now }: Moment) {
-        let (Some(set), Some(link)) = (&self.set, self.links.get_mut(&key)) else { return };
+        let Some(set) = &self.set else { return };
+        let Some(link) = self.links.get_mut(&key) else { return };
         if link.broker_id.is_some_and(|id| set.contains(id)) || link.confirming.is_slow(now) {
             link.sending.observe(link.sent, end, now);
             link.confirming.observe(link.acked, link.sent, now);
         } else {
-            (link.sending, link.confirming) = Default::default();
+            link.sending = Pace::default();
+            link.confirming = Pace::default();
         }
+    }
+
+    fn is_member(&self, link: &Link) -> bool {
+        let (Some(set), Some(id)) = (&self.set, link.broker_id) else { return false };
+        set.contains(id)
     }
 
     /// The links of the in-sync set.
     fn members(&self) -> impl Iterator<Item = &Link> {
-        self.links
-            .values()
-            .filter(|link| self.set.as_ref().zip(link.broker_id).is_some_and(|(set, id)| set.contains(id)))
+        self.links.values().filter(|link| self.is_member(link))
     }
 
-    /// The slaves that are much slower than enough others, with the time of their steps. Sends do not wait for them.
+    /// The slaves that are much slower than enough others, with the time of their steps. They are dropped from the
+    /// in-sync set and kept out of it, so that sends do not wait for them.
     pub(super) fn left_behind(&self, now: Duration) -> impl Iterator<Item = (i64, Duration)> {
-        let needed = self.min_in_sync.saturating_sub(1).max(1);
-        let is_dispensable = move |slow: &&Link| {
-            let is_quick = |other: &&Link| other.confirming.is_much_quicker_than(&slow.confirming, now);
-            self.rule == AckRule::InSyncSet
-                && slow.confirming.is_slow(now)
-                && self.members().filter(is_quick).count() >= needed
-        };
-        self.links
-            .values()
-            .filter(is_dispensable)
-            .filter_map(move |link| Some((link.broker_id?, link.confirming.step(now))))
+        let links = self.links.values().filter(move |link| self.is_left_behind(link, now));
+        links.filter_map(move |link| Some((link.broker_id?, link.confirming.step(now))))
     }
 
-    /// How long this master takes to send what it has appended, if its slaves are much quicker and enough without it. A slave that
-    /// does not read delays only its own link, so all links have to show it.
+    fn is_left_behind(&self, link: &Link, now: Duration) -> bool {
+        if self.rule != AckRule::InSyncSet || !link.confirming.is_slow(now) {
+            return false;
+        }
+        let needed_slaves = self.min_in_sync.saturating_sub(1).max(1);
+        self.members_much_quicker_than(&link.confirming, now) >= needed_slaves
+    }
+
+    fn members_much_quicker_than(&self, pace: &Pace, now: Duration) -> usize {
+        self.members().filter(|member| member.confirming.is_much_quicker_than(pace, now)).count()
+    }
+
+    /// How long this master takes to send what it has appended, if its slaves are much quicker and enough without it.
     pub(super) fn own_slowness(&self, now: Duration) -> Option<Duration> {
+        // A slave that does not read delays only its own link, so the quickest link shows the master's own pace.
         let own = &self.members().min_by_key(|link| link.sending.step(now))?.sending;
-        let quick = self.members().filter(|link| link.confirming.is_much_quicker_than(own, now)).count();
-        ((own.is_slow(now) || own.hangs(now)) && quick >= self.min_in_sync.max(1)).then(|| own.step(now))
+        let is_slow = own.is_slow(now) || own.hangs(now);
+        let is_dispensable = self.members_much_quicker_than(own, now) >= self.min_in_sync.max(1);
+        (is_slow && is_dispensable).then(|| own.step(now))
     }
 
-    /// Records a slave's report that it has the log up to `position`. Returns whether it is about to join the in-sync set. An
-    /// error says why the link has to end.
-    pub fn acked(&mut self, key: u64, position: i64, Moment { end, now }: Moment) -> Result<bool, &'static str> {
+    /// Records a slave's report that it has the log up to `position`. Returns whether it is about to join the in-sync
+    /// set. An error says why the link has to end.
+    pub fn acked(&mut self, key: u64, position: i64, at: Moment) -> Result<bool, &'static str> {
         let link = self.links.get_mut(&key).ok_or(REPLACED)?;
         if position > link.sent {
             return Err("it acknowledged bytes that were not sent");
         }
-        link.acked = link.acked.max(position);
-        let reached = link.behind.take_if(|(lacked, _)| position >= *lacked);
-        let is_near =
-            position >= end || reached.is_some_and(|(_, since)| now - since <= MAX_JOINING_LAG.min(self.max_lag / 2));
-        link.lag(end, now);
-        let id = link.broker_id.filter(|_| is_near && !link.is_learner);
-        self.time_link(key, Moment { end, now });
-        let id = id.filter(|id| self.left_behind(now).all(|(slow, _)| slow != *id));
-        let candidate = self.set.as_mut().zip(id);
-        Ok(candidate.filter(|(set, id)| !set.contains(*id)).map(|(set, id)| set.joining.insert(id)).is_some())
+        let caught_up_in = link.record_report(position, at.now);
+        link.note_lag(at.end, at.now);
+        self.time_link(key, at);
+
+        // Under load a slave may never reach the end of the log, so it is enough that it is only a short time behind.
+        let joining_lag = MAX_JOINING_LAG.min(self.max_lag / 2);
+        let is_near = position >= at.end || caught_up_in.is_some_and(|lag| lag <= joining_lag);
+        if !is_near {
+            return Ok(false);
+        }
+        Ok(self.start_joining(key, at.now))
     }
 
-    /// Each link, and whether its slave is in sync.
+    /// Makes sends wait for the slave of this link, if it may join the in-sync set. Returns whether it may.
+    fn start_joining(&mut self, key: u64, now: Duration) -> bool {
+        let Some(link) = self.links.get(&key) else { return false };
+        if link.is_learner || self.is_member(link) || self.is_left_behind(link, now) {
+            return false;
+        }
+        let (Some(set), Some(id)) = (&mut self.set, link.broker_id) else { return false };
+        set.joining.insert(id);
+        true
+    }
+
+    /// Each link, and whether its slave is in sync. Without a controller that depends on its lag alone.
     pub(super) fn links(&mut self, at: Moment) -> Vec<(Link, bool)> {
-        let status = |link: &mut Link| match self.set.as_ref().zip(link.broker_id) {
-            Some((set, id)) => (link.clone(), set.contains(id)),
-            None => (link.clone(), link.lag(at.end, at.now) <= self.max_lag),
-        };
-        self.links.values_mut().map(status).collect()
+        let mut links = Vec::with_capacity(self.links.len());
+        for link in self.links.values_mut() {
+            let is_in_sync = if let (Some(set), Some(id)) = (&self.set, link.broker_id) {
+                set.contains(id)
+            } else {
+                link.note_lag(at.end, at.now);
+                link.lag(at.end, at.now) <= self.max_lag
+            };
+            links.push((link.clone(), is_in_sync));
+        }
+        links
     }
 
     /// The change to request, if any. Pass the outcome to [`update_set`](Self::update_set) or
@@ -192,30 +243,45 @@ impl Leadership {
     pub fn propose(&mut self, Moment { end, now }: Moment) -> Option<Proposal> {
         let is_enough = !self.are_too_few();
         let left_behind: BTreeSet<_> = self.left_behind(now).map(|(id, _)| id).collect();
-        let (set, links) = (self.set.as_mut()?, &mut self.links);
-        // A slow slave that is needed again has nothing new to report while sends are refused.
-        let has_all = links.values().filter(|link| link.confirming.is_slow(now) && link.acked >= end);
-        set.joining
-            .extend(has_all.filter_map(|link| link.broker_id).filter(|id| !set.agreed.sync_state_set.contains(id)));
-        if now > set.expected.1 + self.max_lag {
-            set.expected.0.clear();
+        let set = self.set.as_mut()?;
+        if now > set.expected.since + self.max_lag {
+            set.expected.ids.clear();
         }
-        let keeps_up = |link: &mut Link| link.broker_id.filter(|_| link.lag(end, now) <= self.max_lag);
-        let keeping_up = links.values_mut().filter_map(keeps_up).filter(|id| !left_behind.contains(id)).collect();
+
+        let mut keeping_up = BTreeSet::new();
+        for link in self.links.values_mut() {
+            let Some(id) = link.broker_id else { continue };
+            link.note_lag(end, now);
+            if link.lag(end, now) <= self.max_lag && !left_behind.contains(&id) {
+                keeping_up.insert(id);
+            }
+            // A slave normally starts to join with a report. A slow one that is needed again has nothing new to report,
+            // because sends are refused until it has joined.
+            if link.confirming.is_slow(now) && link.acked >= end && !set.contains(id) {
+                set.joining.insert(id);
+            }
+        }
+
+        // A newcomer needs all that this master has inherited, and not only what it knows to be confirmed. The former
+        // master may have acknowledged a message and failed before it sent the new confirm offset. If a slave without
+        // that message joined now, and this master failed too, the slave could be elected and the message be lost.
         let needed = self.confirmed.min(end).max(self.inherited);
-        let is_complete = |id| self.rule != AckRule::InSyncSet || acked_by(links, id) >= needed;
+        let is_complete = |id| self.rule != AckRule::InSyncSet || acked_by(&self.links, id) >= needed;
         let is_retry = set.proposed.is_some();
-        Some(Proposal { set: set.propose(&keeping_up, is_complete, is_enough)?, is_retry })
+        let proposed = set.propose(&keeping_up, is_complete, is_enough)?;
+        Some(Proposal { set: proposed, is_retry })
     }
 
-    /// Takes over the controller's set of the current master epoch; returns whether it is new. `is_requested` marks the response
-    /// to a proposal.
+    /// Takes over the controller's set of the current master epoch, and returns whether it is new. `is_requested` marks
+    /// the response to a proposal.
     pub fn update_set(&mut self, agreed: &SyncStateSet, is_requested: bool) -> bool {
         let Some(set) = &mut self.set else { return false };
         let is_new = set.update(agreed);
         if is_new && !is_requested {
-            // The controller changes the set when a replica has lost records. Its link may be from before that, since a power
-            // failure closes no connection.
+            // The controller changes the set by itself when a replica may have lost records. A slave reports a message,
+            // loses power, and restarts without that message. A power failure closes no connection, so its old link
+            // still shows the report. If the master believed that link, it would propose the slave again, and the slave
+            // could be elected without the message. So every slave outside the set has to connect and report again.
             self.links.retain(|_, link| link.is_learner || link.broker_id.is_none_or(|id| set.contains(id)));
             set.joining.clear();
         }
@@ -231,48 +297,73 @@ impl Leadership {
 
     /// Moves [`copied`](Self::copied) and [`confirmed`](Self::confirmed), given that the log ends at `end`.
     pub fn settle(&mut self, end: i64) {
-        self.copied = self.copied_under_rule();
+        self.copied = match self.rule {
+            AckRule::MasterOnly => i64::MAX,
+            AckRule::InSyncSet => self.copied_by_awaited().min(self.confirmable()),
+            AckRule::Slaves(count) => self.copied_by_any(count),
+        };
         let (Some(set), AckRule::InSyncSet) = (&self.set, self.rule) else {
             self.confirmed = i64::MAX;
             return;
         };
-        let SyncStateSet { eligible, unverified, .. } = &set.agreed;
-        if !eligible.is_empty() || self.are_too_few() {
-            // An eligible replica stays complete only while nothing more is confirmed. If no other can be elected, no election
-            // takes back what this master began with.
-            self.copied =
-                if eligible.is_empty() && unverified.is_empty() { self.copied.min(self.inherited) } else { 0 };
-        }
         debug_assert!(self.copied == i64::MAX || self.copied <= end, "only bytes of the log are confirmed: {self:?}");
-        self.confirmed = self.copied.max(self.confirmed.min(end));
+        // `copied` falls when a slave starts to join or a member's link ends, but what was confirmed stays so. After a
+        // time without slaves, in which the confirm offset was `i64::MAX`, that is the whole log.
+        let confirmed_before = self.confirmed.min(end);
+        self.confirmed = self.copied.max(confirmed_before);
+        debug_assert!(
+            self.confirmed == confirmed_before || set.awaited().all(|id| acked_by(&self.links, id) >= self.confirmed),
+            "the confirm offset moves only forward, over bytes that every awaited slave has reported: {self:?}"
+        );
+        debug_assert!(
+            set.agreed.eligible.is_empty() || self.confirmed <= confirmed_before.max(0),
+            "nothing is confirmed while a replica outside the set is eligible: {self:?}"
+        );
     }
 
-    fn copied_under_rule(&self) -> i64 {
-        match self.rule {
-            AckRule::MasterOnly => i64::MAX,
-            AckRule::InSyncSet => self
-                .set
-                .iter()
-                .flat_map(InSyncSet::awaited)
-                .map(|id| acked_by(&self.links, id))
-                .min()
-                .unwrap_or(i64::MAX),
-            AckRule::Slaves(count) => {
+    /// The position that every awaited slave has reported; `i64::MAX` if there is none.
+    fn copied_by_awaited(&self) -> i64 {
+        let Some(set) = &self.set else { return i64::MAX };
+        set.awaited().map(|id| acked_by(&self.links, id)).min().unwrap_or(i64::MAX)
+    }
+
+    /// How far the log may be confirmed, whatever the slaves report.
+    fn confirmable(&self) -> i64 {
+        let Some(set) = &self.set else { return i64::MAX };
+        // The master does not wait for an eligible replica. If it confirmed a message and then failed, the controller
+        // could elect that replica without the message. So it first has the controller give up the eligible replicas.
+        if !set.agreed.eligible.is_empty() {
+            return 0;
+        }
+        if !self.are_too_few() {
+            return i64::MAX;
+        }
+        // New records would have too few copies. Those that this master began with are safe from an election, unless
+        // an unverified replica could win one.
+        if set.agreed.unverified.is_empty() { self.inherited } else { 0 }
+    }
+
+    /// The position that at least `count` slaves have reported.
+    fn copied_by_any(&self, count: usize) -> i64 {
+        let mut votes = BTreeMap::new();
+        for link in self.links.values() {
+            let counts = match (&self.set, link.broker_id) {
+                (Some(set), Some(id)) => set.contains(id),
                 // Without epochs a first report is only a length, perhaps of another history.
-                let counts = |link: &&Link| {
-                    self.set.as_ref().zip(link.broker_id).map_or(link.acked > link.start, |(set, id)| set.contains(id))
-                };
-                // Of a voter's links the newest counts.
-                let votes: BTreeMap<_, _> =
-                    self.links.values().filter(counts).map(|link| (link.voter(), link.acked)).collect();
-                let mut positions: Vec<_> = votes.into_values().collect();
-                positions.sort_unstable();
-                positions.into_iter().nth_back(count - 1).unwrap_or(0)
+                _ => link.acked > link.start,
+            };
+            if counts {
+                // Keys increase, so the newest of a voter's links overwrites the others.
+                votes.insert(link.voter(), link.acked);
             }
         }
+        let mut positions: Vec<_> = votes.into_values().collect();
+        positions.sort_unstable();
+        positions.into_iter().nth_back(count - 1).unwrap_or(0)
     }
 }
 
+/// The position that slave `id` has reported. Without a link it is 0, so a member that is away holds up every send.
 fn acked_by(links: &BTreeMap<u64, Link>, id: i64) -> i64 {
     links.values().find(|link| link.broker_id == Some(id)).map_or(0, |link| link.acked)
 }

@@ -1,4 +1,8 @@
 //! What a master knows about one connected slave.
+//!
+//! The master *sends* the log, and the slave *reports* how far it has it. Both positions only grow, and the reported
+//! one never passes the sent one. A slave's *lag* is a time and not a number of bytes: the master notes where its log
+//! ends, and measures how long the slave takes to get there.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -27,20 +31,33 @@ pub struct Link {
     pub(super) is_learner: bool,
     /// Where the transfer began.
     pub(super) start: i64,
-    /// A position that the slave lacks, and the time at which that was noticed.
-    pub(super) behind: Option<(i64, Duration)>,
+    behind: Option<Behind>,
     /// From the master's append until it sends the bytes, which with `SYNC_FLUSH` includes its sync.
     pub(super) sending: Pace,
     /// From then until the slave's report.
     pub(super) confirming: Pace,
-    /// A second of the running time, and the bytes sent in it and in the one before.
-    rate: (u64, [i64; 2]),
+    rate: Rate,
+}
+
+/// A position that the slave lacks, and the time at which that was noticed.
+#[derive(Debug, Clone, Copy)]
+struct Behind {
+    position: i64,
+    since: Duration,
+}
+
+/// The bytes sent in one second of the running time, and in the second before it.
+#[derive(Debug, Clone, Default)]
+struct Rate {
+    second: u64,
+    bytes: i64,
+    bytes_before: i64,
 }
 
 impl Link {
     /// A link to a slave that has the log up to `acked`, and gets it from `start` on.
     pub fn new(peer: SocketAddr, broker_id: Option<i64>, is_learner: bool, acked: i64, start: i64) -> Self {
-        let (sending, confirming) = Default::default();
+        debug_assert!(acked <= start, "the transfer begins at {start}, before the reported position {acked}");
         Self {
             peer,
             broker_id,
@@ -49,9 +66,9 @@ impl Link {
             is_learner,
             start,
             behind: None,
-            sending,
-            confirming,
-            rate: (0, [0; 2]),
+            sending: Pace::default(),
+            confirming: Pace::default(),
+            rate: Rate::default(),
         }
     }
 
@@ -59,27 +76,48 @@ impl Link {
         self.broker_id.map_or(Voter::Host(self.peer.ip()), Voter::Broker)
     }
 
-    /// For how long the slave has been behind, given that the log ends at `end` now.
-    pub(super) fn lag(&mut self, end: i64, now: Duration) -> Duration {
-        if self.acked >= end {
-            return Duration::ZERO;
+    /// Starts to measure the lag if the slave lacks part of a log that ends at `end`, unless a measurement is running.
+    pub(super) fn note_lag(&mut self, end: i64, now: Duration) {
+        if self.acked < end && self.behind.is_none() {
+            self.behind = Some(Behind { position: end, since: now });
         }
-        now.saturating_sub(self.behind.get_or_insert((end, now)).1)
     }
 
-    pub(super) fn advance(&mut self, sent: i64, now: Duration) {
-        if self.rate.0 != now.as_secs() {
-            self.rate = (now.as_secs(), [0, self.bytes_per_second(now)]);
+    /// For how long the slave is [known](Self::note_lag) to have been behind, given that the log ends at `end`.
+    pub(super) fn lag(&self, end: i64, now: Duration) -> Duration {
+        match self.behind {
+            Some(behind) if self.acked < end => now.saturating_sub(behind.since),
+            _ => Duration::ZERO,
         }
-        self.rate.1[0] += sent - self.sent;
+    }
+
+    /// Records the slave's report. If that ends a measurement of the lag, returns the result.
+    pub(super) fn record_report(&mut self, position: i64, now: Duration) -> Option<Duration> {
+        self.acked = self.acked.max(position);
+        debug_assert!(self.acked <= self.sent, "a slave counts only for bytes that were sent to it: {self:?}");
+        let behind = self.behind?;
+        if position < behind.position {
+            return None;
+        }
+        self.behind = None;
+        Some(now.saturating_sub(behind.since))
+    }
+
+    /// Records that the log is being sent up to `sent`.
+    pub(super) fn advance(&mut self, sent: i64, now: Duration) {
+        debug_assert!(sent >= self.sent, "a link sends the log in order, but goes back to {sent}: {self:?}");
+        if self.rate.second != now.as_secs() {
+            self.rate = Rate { second: now.as_secs(), bytes: 0, bytes_before: self.bytes_per_second(now) };
+        }
+        self.rate.bytes += sent - self.sent;
         self.sent = sent;
     }
 
     /// The bytes sent in the last whole second before the running time `now`.
     pub fn bytes_per_second(&self, now: Duration) -> i64 {
-        match now.as_secs().saturating_sub(self.rate.0) {
-            0 => self.rate.1[1],
-            1 => self.rate.1[0],
+        match now.as_secs().saturating_sub(self.rate.second) {
+            0 => self.rate.bytes_before,
+            1 => self.rate.bytes,
             _ => 0,
         }
     }

@@ -1,4 +1,9 @@
-//! How far the other replicas have the log, and what may therefore be acknowledged and consumed (`GroupTransferService`).
+//! How far the other replicas have the log, and what may therefore be acknowledged and consumed
+//! (`GroupTransferService`).
+//!
+//! [`Leadership`] has the rules of a master and defines their terms, and [`Standing`] decides which role a broker
+//! takes. [`Replicas`] adds the lock, the clock and the acknowledgements that wait. An acknowledgement succeeds only in
+//! the term in which its write was made, once the write is copied, and while enough replicas are in sync.
 
 mod drain;
 mod fitness;
@@ -87,10 +92,16 @@ pub struct Replicas {
     /// Incremented whenever this broker stops being the master.
     term: AtomicU32,
     are_too_few: AtomicBool,
-    /// When the contact with the others began, and when they were last heard. Real time, because a jump of a virtual clock starts
-    /// retention and would also end the contact.
-    contact: Mutex<Option<(Instant, Instant)>>,
+    contact: Mutex<Option<Contact>>,
     state: Mutex<State>,
+}
+
+/// An unbroken contact with the other replicas. It is in real time, because a jump of a virtual clock starts retention
+/// and would also end the contact.
+#[derive(Clone, Copy)]
+struct Contact {
+    since: Instant,
+    last_heard: Instant,
 }
 
 #[derive(Default)]
@@ -112,16 +123,16 @@ impl Replicas {
         waiters: Arc<QueueWaiters>,
     ) -> Self {
         let fitness = Fitness::new(config, Arc::clone(&clock), Arc::clone(&store));
-        let (broker_name, events, config) =
-            (config.broker_name.clone(), config.events.clone(), config.replication.clone());
+        let broker_name = config.broker_name.clone();
+        let events = config.events.clone();
+        let config = config.replication.clone();
         if config.controller_mode {
             waiters.set_confirmed(0);
         }
-        let (changed, review, upstream, term, are_too_few, contact, state) = Default::default();
         Self {
-            changed,
-            review,
-            upstream,
+            changed: Notify::new(),
+            review: Notify::new(),
+            upstream: Mutex::default(),
             fitness,
             drain: Drain::new(Arc::clone(&clock)),
             membership: Mutex::new(Membership::new(&config)),
@@ -132,10 +143,10 @@ impl Replicas {
             clock,
             store,
             waiters,
-            term,
-            are_too_few,
-            contact,
-            state,
+            term: AtomicU32::new(0),
+            are_too_few: AtomicBool::new(false),
+            contact: Mutex::default(),
+            state: Mutex::default(),
         }
     }
 
@@ -144,6 +155,8 @@ impl Replicas {
         self.fitness.elected();
         self.drain.led();
         let mut state = self.state.lock();
+        debug_assert!(state.leadership.is_none(), "a term ends before the next one begins");
+        debug_assert!(state.waiting.is_empty(), "no acknowledgement waits from one term into the next");
         state.leadership = Some(Leadership::new(&self.config, set, self.confirm_offset(), self.moment()));
         self.settle(state);
     }
@@ -154,18 +167,27 @@ impl Replicas {
 
     /// Records that this master has heard from a slave, or this slave from the master whose tables it follows.
     pub fn note_contact(&self) {
-        let (mut contact, now) = (self.contact.lock(), Instant::now());
-        let unbroken = contact.filter(|(_, last)| now - *last <= self.config.max_lag);
-        *contact = Some((unbroken.map_or(now, |(since, _)| since), now));
+        let mut contact = self.contact.lock();
+        let now = Instant::now();
+        let since = match *contact {
+            Some(contact) if now - contact.last_heard <= self.config.max_lag => contact.since,
+            _ => now,
+        };
+        *contact = Some(Contact { since, last_heard: now });
     }
 
-    /// Whether it has had no contact for so long that the others may have confirmed changes without it. A new contact has to last
-    /// as long, because what arrives first after a partition may have been sent before it.
+    /// Whether it has had no contact for so long that the others may have confirmed changes without it. A new contact
+    /// has to last as long, because what arrives first after a partition may have been sent before it.
     pub(crate) fn is_cut_off(&self) -> bool {
-        let max_lag = self.config.max_lag;
-        self.config.controller_mode
-            && self.state.lock().leadership.as_ref().is_none_or(Leadership::may_be_replaced)
-            && self.contact.lock().is_none_or(|(since, last)| last.elapsed() > max_lag || last - since < max_lag)
+        if !self.config.controller_mode {
+            return false;
+        }
+        let others_may_lead = self.state.lock().leadership.as_ref().is_none_or(Leadership::may_be_replaced);
+        if !others_may_lead {
+            return false;
+        }
+        let Some(Contact { since, last_heard }) = *self.contact.lock() else { return true };
+        last_heard.elapsed() > self.config.max_lag || last_heard - since < self.config.max_lag
     }
 
     /// How long ago this replica last had all that its master had. It is exact to about a second. `None` if that was before its start.
@@ -193,10 +215,13 @@ impl Replicas {
         let last_link = state.last_link;
         let State { waiting, .. } = mem::replace(&mut *state, State { last_link, ..State::default() });
         if self.config.controller_mode {
+            // A master without slaves has shown everything. What it copies next stays hidden until it is confirmed.
             self.waiters.set_confirmed(self.confirm_offset());
         }
         drop(state);
-        waiting.into_iter().for_each(|(_, ack)| ack.complete(Err(self.not_master())));
+        for (_, ack) in waiting {
+            ack.complete(Err(self.not_master()));
+        }
         self.wake_links();
     }
 
@@ -220,9 +245,11 @@ impl Replicas {
 
     /// Reports the replicas that have become slow, this one included.
     fn review_pace(&self) {
-        let (mut state, now) = (self.state.lock(), self.clock.running_time());
+        let mut state = self.state.lock();
+        let now = self.clock.running_time();
         let Some(leadership) = &state.leadership else { return };
-        let (slow, own): (Vec<_>, _) = (leadership.left_behind(now).collect(), leadership.own_slowness(now));
+        let slow: Vec<_> = leadership.left_behind(now).collect();
+        let own = leadership.own_slowness(now);
         let known = mem::replace(&mut state.left_behind, slow.iter().map(|(id, _)| *id).collect());
         drop(state);
         for (id, step) in slow.into_iter().filter(|(id, _)| !known.contains(id)) {
@@ -271,14 +298,26 @@ impl Replicas {
         ))
     }
 
+    /// Completes `ack` once the slaves have the log up to `end`, which was written in `term`.
     pub(crate) fn complete_when_copied(&self, term: u32, end: i64, ack: Arc<PendingAck>) {
         let mut state = self.state.lock();
-        let current = state.leadership.as_ref().filter(|_| term == self.term.load(Ordering::Acquire));
-        let outcome = if current.is_some() { self.check_enough() } else { Err(self.not_master()) };
-        if outcome.is_err() || current.is_some_and(|leadership| end <= leadership.copied()) {
+        // A write may wait for the disk before it gets here. Meanwhile this broker can lose its role, truncate the
+        // write as a slave, and be elected again. Other records then fill the log up to `end`, and their copies would
+        // acknowledge a message that no replica has. So the term has to be the same.
+        let is_same_term = term == self.term.load(Ordering::Acquire);
+        let copied = match &state.leadership {
+            Some(leadership) if is_same_term => leadership.copied(),
+            _ => {
+                drop(state);
+                return ack.complete(Err(self.not_master()));
+            }
+        };
+        let outcome = self.check_enough();
+        if outcome.is_err() || end <= copied {
             drop(state);
             return ack.complete(outcome);
         }
+        // Those that have timed out would pile up while a slave is silent.
         while state.waiting.front().is_some_and(|(_, ack)| ack.is_complete()) {
             state.waiting.pop_front();
         }
@@ -296,7 +335,9 @@ impl Replicas {
 
     /// Each link, and whether its slave is in sync.
     pub fn links(&self) -> Vec<(Link, bool)> {
-        self.state.lock().leadership.as_mut().map(|leadership| leadership.links(self.moment())).unwrap_or_default()
+        let mut state = self.state.lock();
+        let Some(leadership) = &mut state.leadership else { return Vec::new() };
+        leadership.links(self.moment())
     }
 
     /// See [`Leadership::propose`].
@@ -320,26 +361,32 @@ impl Replicas {
         self.change(Leadership::proposal_refused);
     }
 
-    /// `None` unless this broker is the master.
+    /// Applies `change` and acts on its consequences. `None` unless this broker is the master.
     fn change<T>(&self, change: impl FnOnce(&mut Leadership) -> T) -> Option<T> {
         let mut state = self.state.lock();
-        let outcome = state.leadership.as_mut().map(change);
+        let outcome = change(state.leadership.as_mut()?);
         self.settle(state);
-        outcome
+        Some(outcome)
     }
 
     /// After a change, moves the confirm offset and completes acknowledgements.
     fn settle(&self, mut state: MutexGuard<'_, State>) {
         let Some(leadership) = &mut state.leadership else { return };
         leadership.settle(self.store.max_physical_offset());
-        let (copied, confirmed, are_too_few) = (leadership.copied(), leadership.confirmed(), leadership.are_too_few());
+        let copied = leadership.copied();
+        let confirmed = leadership.confirmed();
+        let are_too_few = leadership.are_too_few();
         self.are_too_few.store(are_too_few, Ordering::Release);
         let has_moved = confirmed != self.waiters.confirmed();
         self.waiters.set_confirmed(confirmed);
+        // With too few replicas every waiting write fails. The outcomes are fixed under the lock: once it is released,
+        // the set may grow again, and a write that was never copied would then pass the check.
         let count = state.waiting.partition_point(|(end, _)| are_too_few || *end <= copied);
         let done: Vec<_> = state.waiting.drain(..count).map(|(_, ack)| (ack, self.check_enough())).collect();
         drop(state);
-        done.into_iter().for_each(|(ack, outcome)| ack.complete(outcome));
+        for (ack, outcome) in done {
+            ack.complete(outcome);
+        }
         if has_moved {
             self.waiters.wake_confirmed();
             self.wake_links();
@@ -364,7 +411,9 @@ impl LinkHandle {
     pub fn acked(&self, position: i64) -> Result<(), &'static str> {
         let replicas = &*self.replicas;
         replicas.note_contact();
-        if replicas.change(|leadership| leadership.acked(self.key, position, replicas.moment())).ok_or(REPLACED)?? {
+        let outcome = replicas.change(|leadership| leadership.acked(self.key, position, replicas.moment()));
+        let is_joining = outcome.unwrap_or(Err(REPLACED))?;
+        if is_joining {
             replicas.review.notify_one();
         }
         Ok(())

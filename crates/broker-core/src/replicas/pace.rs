@@ -1,4 +1,10 @@
-//! How long one step of replication takes, and whether that is much longer than elsewhere. No I/O, no lock and no clock.
+//! How long one step of replication takes, and whether that is much longer than elsewhere. No I/O, no lock and no
+//! clock.
+//!
+//! A position runs after a target, as a slave's report runs after what was sent to it. A *step* begins when the
+//! position is behind, and ends when it reaches what the target was then. A *streak* is a row of slow steps. A long
+//! streak makes the pace *slow*, and it stays so for a while, so that a replica does not leave and join the in-sync set
+//! over and over.
 
 use std::time::Duration;
 
@@ -16,34 +22,58 @@ const IDLE_MEMORY: Duration = Duration::from_secs(30);
 /// Follows a position that runs after a target, one step at a time.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Pace {
-    /// The target of the step that is being timed, and when it began.
-    pending: Option<(i64, Duration)>,
+    /// The step that is being timed.
+    pending: Option<Step>,
     average: Duration,
-    /// The slow steps since the last quick one, and their time.
-    streak: (u32, Duration),
+    streak: Streak,
     /// When the last step of a long streak ended.
     slow_at: Option<Duration>,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct Step {
+    target: i64,
+    began: Duration,
+}
+
+/// The slow steps since the last quick one.
+#[derive(Debug, Clone, Default)]
+struct Streak {
+    steps: u32,
+    took: Duration,
+}
+
 impl Pace {
     pub(super) fn observe(&mut self, position: i64, target: i64, now: Duration) {
-        if let Some((_, began)) = self.pending.take_if(|(awaited, _)| position >= *awaited) {
-            let took = now.saturating_sub(began);
-            self.average = (self.average * 3 + took) / 4;
-            self.streak =
-                if took < SLOW { (0, Duration::ZERO) } else { (self.streak.0.saturating_add(1), self.streak.1 + took) };
-            if self.streak.0 >= STEPS && self.streak.1 >= PATIENCE {
-                self.slow_at = Some(now);
-            }
+        if let Some(step) = self.pending
+            && position >= step.target
+        {
+            self.pending = None;
+            self.record_step(now.saturating_sub(step.began), now);
         }
-        if position < target {
-            self.pending.get_or_insert((target, now));
+        if position < target && self.pending.is_none() {
+            self.pending = Some(Step { target, began: now });
         }
     }
 
-    /// Whether its steps have been slow for a while.
+    fn record_step(&mut self, took: Duration, now: Duration) {
+        self.average = (self.average * 3 + took) / 4;
+        if took < SLOW {
+            self.streak = Streak::default();
+            return;
+        }
+        self.streak.steps = self.streak.steps.saturating_add(1);
+        self.streak.took += took;
+        if self.streak.steps >= STEPS && self.streak.took >= PATIENCE {
+            self.slow_at = Some(now);
+        }
+    }
+
+    /// Whether it has had a long streak recently.
     pub(super) fn is_slow(&self, now: Duration) -> bool {
-        self.slow_at.is_some_and(|at| now < at + if self.streak.0 == 0 { MEMORY } else { IDLE_MEMORY })
+        let Some(slow_at) = self.slow_at else { return false };
+        let memory = if self.streak.steps == 0 { MEMORY } else { IDLE_MEMORY };
+        now < slow_at + memory
     }
 
     /// Whether one step has not ended for as long as a slow streak takes.
@@ -61,6 +91,6 @@ impl Pace {
     }
 
     fn waited(&self, now: Duration) -> Duration {
-        self.pending.map_or(Duration::ZERO, |(_, began)| now.saturating_sub(began))
+        self.pending.map_or(Duration::ZERO, |step| now.saturating_sub(step.began))
     }
 }

@@ -1,4 +1,10 @@
-//! Which role a broker takes on the controller's word, and what it tells the controller about itself. No I/O, no lock and no clock.
+//! Which role a broker takes on the controller's word, and what it tells the controller about itself. No I/O, no lock
+//! and no clock.
+//!
+//! The *master epoch* counts the elections of a replica group. A *run* is a random id that a broker takes at each start
+//! and whenever it cuts its log, and the controller's opinion of a log holds only for the run that it has recorded. So
+//! a broker takes a role only if the controller knows its current run, and never from an epoch before one that it has
+//! seen.
 
 use std::time::Duration;
 
@@ -46,13 +52,28 @@ pub struct Standing {
     poll_interval: Duration,
     /// The run that the controller has recorded.
     registered_run: Option<u64>,
-    /// The epoch and the master that this broker has acted on.
-    role: (i32, Option<(i64, String)>),
+    /// The master epoch that this broker has acted on.
+    epoch: i32,
+    /// Id and address of the master that this broker has acted on.
+    master: Option<(i64, String)>,
     idle_epoch: Option<i32>,
     last_response: Duration,
     has_failed_to_lead: bool,
-    /// From when, and until when, it counts as a master that too few slaves reach.
-    lacks_slaves: Option<(Duration, Duration)>,
+    shortage: Shortage,
+}
+
+/// Whether this broker counts as a master that too few slaves reach.
+#[derive(Debug, Clone, Copy)]
+enum Shortage {
+    None,
+    /// It leads a set that is too small, which counts against it from this time on.
+    Leading {
+        counts_from: Duration,
+    },
+    /// It has lost the role while that counted against it.
+    PassedOver {
+        until: Duration,
+    },
 }
 
 impl Standing {
@@ -64,17 +85,19 @@ impl Standing {
             timeout: config.heartbeat_timeout,
             poll_interval: config.role_poll_interval,
             registered_run: None,
-            role: (0, None),
+            epoch: 0,
+            master: None,
             idle_epoch: None,
             last_response: now,
             has_failed_to_lead: false,
-            lacks_slaves: None,
+            shortage: Shortage::None,
         }
     }
 
     /// The controller has recorded this run, or with `None` no longer knows the broker.
     pub fn registered(&mut self, run: Option<u64>, now: Duration) {
-        (self.registered_run, self.last_response) = (run, now);
+        self.registered_run = run;
+        self.last_response = now;
     }
 
     /// Whether the controller has recorded this run.
@@ -84,7 +107,7 @@ impl Standing {
 
     /// The master epoch that this broker has acted on.
     pub fn epoch(&self) -> i32 {
-        self.role.0
+        self.epoch
     }
 
     /// What replica `id`, in its run `run` and with a log that ends in `log_epoch`, has to do. Once that is done, call
@@ -93,24 +116,33 @@ impl Standing {
     /// # Errors
     /// If the controller has lost its state.
     pub fn decide(&self, id: i64, run: u64, log_epoch: i32, assigned: &Assignment) -> Result<RoleChange, String> {
-        let (epoch, known) = (assigned.epoch, self.role.0.max(log_epoch));
+        let epoch = assigned.epoch;
+        let known = self.epoch.max(log_epoch);
         if epoch < known {
             return Err(format!(
                 "the controller is at epoch {epoch}, but this broker has seen {known}; restore the controller's data"
             ));
         }
+        // The controller may elect this replica just as it empties its log for a new copy. If it led with that log, the
+        // acknowledged messages would be gone. Registering the new run first takes the role away from it again.
+        if !self.is_registered(run) {
+            return Ok(RoleChange::Register);
+        }
+        if epoch == self.epoch && assigned.master == self.master {
+            return Ok(RoleChange::Keep);
+        }
         Ok(match &assigned.master {
-            _ if !self.is_registered(run) => RoleChange::Register,
-            master if (epoch, master) == (self.role.0, &self.role.1) => RoleChange::Keep,
             Some((master, _)) if *master == id => RoleChange::Lead,
-            other => RoleChange::Follow(other.clone().map(|(_, address)| address)),
+            Some((_, address)) => RoleChange::Follow(Some(address.clone())),
+            None => RoleChange::Follow(None),
         })
     }
 
     /// Replica `id` has taken the assigned role.
     pub fn adopt(&mut self, id: i64, assigned: &Assignment, now: Duration) {
-        debug_assert!(assigned.epoch >= self.role.0, "epochs only increase: {assigned:?} after {self:?}");
-        self.role = (assigned.epoch, assigned.master.clone());
+        debug_assert!(assigned.epoch >= self.epoch, "epochs only increase: {assigned:?} after {self:?}");
+        self.epoch = assigned.epoch;
+        self.master.clone_from(&assigned.master);
         self.idle_epoch = assigned.master.is_none().then_some(assigned.set.sync_state_set_epoch);
         self.has_failed_to_lead = false;
         self.observe_set(id, &assigned.set, now);
@@ -118,21 +150,25 @@ impl Standing {
 
     /// It could not write what a master has to write first.
     pub fn failed_to_lead(&mut self, now: Duration) {
-        (self.has_failed_to_lead, self.idle_epoch, self.last_response) = (true, None, now);
+        self.has_failed_to_lead = true;
+        self.idle_epoch = None;
+        self.last_response = now;
     }
 
     /// The controller has responded to replica `id` with the current set.
     pub fn observe_set(&mut self, id: i64, set: &SyncStateSet, now: Duration) {
         self.last_response = now;
-        let is_master = self.role.1.as_ref().is_some_and(|(master, _)| *master == id);
-        self.lacks_slaves = match self.lacks_slaves {
-            _ if set.sync_state_set.len() >= self.min_in_sync || set.awaits_first_copy => None,
-            Some((from, Duration::MAX)) if !is_master => {
-                (from <= now).then(|| (from, now + self.timeout * PASSED_OVER))
-            }
-            Some((_, Duration::MAX)) => self.lacks_slaves,
-            _ if is_master => Some((now + self.timeout * SLAVE_PATIENCE, Duration::MAX)),
-            other => other,
+        if set.sync_state_set.len() >= self.min_in_sync || set.awaits_first_copy {
+            self.shortage = Shortage::None;
+            return;
+        }
+        let is_master = self.master.as_ref().is_some_and(|(master, _)| *master == id);
+        self.shortage = match self.shortage {
+            Shortage::Leading { .. } if is_master => self.shortage,
+            Shortage::Leading { counts_from } if now < counts_from => Shortage::None,
+            Shortage::Leading { .. } => Shortage::PassedOver { until: now + self.timeout * PASSED_OVER },
+            _ if is_master => Shortage::Leading { counts_from: now + self.timeout * SLAVE_PATIENCE },
+            _ => self.shortage,
         };
     }
 
@@ -149,12 +185,17 @@ impl Standing {
     /// For heartbeats: why it would be a poor master.
     pub fn impairment(&self, can_write: bool, now: Duration) -> Option<Impairment> {
         if now > self.last_response + self.poll_interval * 2 + self.timeout {
-            Some(Impairment::NoController)
-        } else if !can_write || self.has_failed_to_lead {
-            Some(Impairment::CannotWrite)
-        } else {
-            self.lacks_slaves.filter(|(from, until)| (*from..*until).contains(&now)).map(|_| Impairment::TooFewSlaves)
+            return Some(Impairment::NoController);
         }
+        if !can_write || self.has_failed_to_lead {
+            return Some(Impairment::CannotWrite);
+        }
+        let lacks_slaves = match self.shortage {
+            Shortage::None => false,
+            Shortage::Leading { counts_from } => now >= counts_from,
+            Shortage::PassedOver { until } => now < until,
+        };
+        lacks_slaves.then_some(Impairment::TooFewSlaves)
     }
 }
 
