@@ -1,5 +1,10 @@
-//! Becoming master or slave (`ReplicasManager#changeToMaster`, `#changeToSlave`). Each change blocks, and can be repeated after a
-//! failure. Nothing may copy the log meanwhile.
+//! Becoming master or slave (`ReplicasManager#changeToMaster`, `#changeToSlave`).
+//!
+//! A *promotion* keeps the whole log, records where the new epoch begins, and only then allows writes. A *demotion*
+//! stops writes and fails the sends that wait for slaves. It truncates nothing: the slave does that once it has
+//! compared its log with the new master's.
+//!
+//! Each change blocks, and can be repeated after a failure. Nothing may copy the log meanwhile.
 
 use rocketmq_codec::body::{MASTER_ID, SyncStateSet};
 use rocketmq_log::with_causes;
@@ -34,16 +39,22 @@ impl Runtime {
         self.set_writable(false)
     }
 
-    /// Makes this broker, replica `id`, the master of `epoch`. It keeps every record that it has, confirmed or not.
+    /// Makes this broker, replica `id`, the master of `epoch`.
+    ///
+    /// It keeps every record, also those past its confirm offset. The former master may have acknowledged a message and
+    /// failed before it sent the new confirm offset, so cutting the log there would lose that message.
     pub fn promote(&self, id: i64, epoch: i32, set: SyncStateSet) -> Result<(), BrokerError> {
         let Core { store, meta, writer, epochs, .. } = &*self.core;
         check_complete(store).map_err(BrokerError::Replication)?;
         self.resign()?;
         // A start with damage in the log has left this until after the repair.
         super::replay::catch_up(writer).map_err(|refusal| BrokerError::Replication(refusal.remark))?;
+        // The epoch is on disk before its first record. Otherwise a crash would leave new records in the former
+        // master's epoch, where that master may have other ones, and the epochs would not show where the two logs
+        // differ.
         if let Some(file) = epochs {
-            let epochs = begin_epoch(file.up_to(store.max_physical_offset()), epoch, store.max_physical_offset());
-            file.replace(&epochs)?;
+            let end = store.max_physical_offset();
+            file.replace(&begin_epoch(file.up_to(end), epoch, end))?;
         }
         self.driver.reconcile(Occasion::Promotion)?;
         writer.replicas.lead(Some((id, set)));

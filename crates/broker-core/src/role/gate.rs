@@ -1,12 +1,22 @@
-//! The one gate before a slave reports its position. It must not count as in sync, and be elected, while it lacks a state.
+//! The one gate before a slave reports its position.
+//!
+//! A report lets the master take the slave into the in-sync set, and a member may be elected at any moment. Having the
+//! log is not enough for that: the slave also needs each [state](super::states) that it cannot rebuild from its own
+//! log, such as the archive. Otherwise it would report, join, be elected when the master fails, and serve without
+//! messages that the master had. So while a state is incomplete, the slave goes on copying but reports no position with
+//! which it could join.
+//!
+//! Some states can be completed from a *snapshot*, which the master sends as a *part* of request 906. A snapshot
+//! describes the master's log up to some position, and is installed once the slave's log has reached that.
 
 use std::collections::BTreeMap;
 
 use rocketmq_log::with_causes;
 
 use super::driver::Driver;
-use super::states::{owner_of, states};
+use super::states::{Listed, owner_of, states};
 use super::{Runtime, fresh_copy};
+use crate::derived::DerivedState;
 use crate::error::Attempt;
 use crate::persist::checkpoint::Reach;
 use crate::persist::follower::Install;
@@ -45,7 +55,8 @@ impl<'a> Gate<'a> {
         if verdict != Verdict::Open || !core.store.is_copying_afresh() {
             return Ok(verdict);
         }
-        // Once it is in sync it may be elected, so it does not even join early when sends need it.
+        // A fresh copy needs the master's whole log and archive. Once it is in sync it may be elected, so it does not
+        // join early even when sends need it.
         let has_log = self.master_end.is_some_and(|end| end <= core.store.max_physical_offset());
         if !has_log || core.store.is_archive_incomplete() {
             return Ok(Verdict::Closed);
@@ -55,24 +66,44 @@ impl<'a> Gate<'a> {
     }
 
     fn verdict(&mut self) -> Attempt<Verdict> {
-        let (core, mut is_open) = (&self.driver.core, true);
-        let end = core.store.max_physical_offset();
-        for (listed, state) in states(core) {
-            match listed.part.and_then(|part| self.pending.remove_entry(part)) {
-                Some((_, (reach, install))) if reach.to <= end => self.driver.install(install)?,
-                Some((part, snapshot)) => {
-                    // A log that ends before what is confirmed cannot join the in-sync set.
-                    is_open &= end < snapshot.0.confirmed;
-                    self.pending.insert(part, snapshot);
-                }
-                None if state.is_complete(&core.writer)? => {}
-                None => match listed.part {
-                    Some(part) if self.has_snapshots => return Ok(Verdict::Fetch(part)),
-                    part => is_open &= part.is_some(),
-                },
+        let driver = self.driver;
+        let end = driver.core.store.max_physical_offset();
+        let mut verdict = Verdict::Open;
+        for (listed, state) in states(&driver.core) {
+            match self.verdict_of(listed, state, end)? {
+                Verdict::Open => {}
+                // The other states are still asked, so that their snapshots are fetched and installed meanwhile.
+                Verdict::Closed => verdict = Verdict::Closed,
+                Verdict::Fetch(part) => return Ok(Verdict::Fetch(part)),
             }
         }
-        Ok(if is_open { Verdict::Open } else { Verdict::Closed })
+        Ok(verdict)
+    }
+
+    /// The verdict of one state, for a log that ends at `end`.
+    fn verdict_of(&mut self, listed: &Listed, state: &dyn DerivedState, end: i64) -> Attempt<Verdict> {
+        if let Some(part) = listed.part
+            && let Some((reach, install)) = self.pending.remove(part)
+        {
+            if reach.to <= end {
+                self.driver.install(install)?;
+                return Ok(Verdict::Open);
+            }
+            // The master admits no slave whose log ends before the confirm offset, so until then a report is harmless.
+            let could_join = end >= reach.confirmed;
+            self.pending.insert(part, (reach, install));
+            return Ok(if could_join { Verdict::Closed } else { Verdict::Open });
+        }
+        if state.is_complete(&self.driver.core.writer)? {
+            return Ok(Verdict::Open);
+        }
+        let Some(part) = listed.part else { return Ok(Verdict::Closed) };
+        if self.has_snapshots {
+            return Ok(Verdict::Fetch(part));
+        }
+        // A master that has no snapshots, such as Apache's, will never send this one. Waiting for it would keep the
+        // slave out of the in-sync set for ever.
+        Ok(Verdict::Open)
     }
 
     /// Takes the snapshot that [`Verdict::Fetch`] has asked for.

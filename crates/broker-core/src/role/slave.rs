@@ -1,11 +1,15 @@
 //! What a slave copies from its master: the log, tables and progress (`SlaveSynchronize`). All calls block and must not
 //! run concurrently.
+//!
+//! A slave's log is a copy of the master's, byte for byte, and consumers see it up to the master's confirm offset.
+//! Before a slave shortens its log it begins a new *run*, from which the controller learns that this is no longer the
+//! log that it knows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rocketmq_codec::message::MessageRecord;
 use rocketmq_log::with_causes;
-use rocketmq_store::{Expiry, IncomingObject, MessageStore, RunFile, StoreError};
+use rocketmq_store::{Expiry, IncomingObject, MessageStore, StoreError};
 
 pub use super::replay::Named;
 use super::snapshot::Tables;
@@ -28,6 +32,7 @@ pub struct Copied {
 impl Runtime {
     /// See [`MessageStore::append_copy`](rocketmq_store::MessageStore::append_copy).
     pub fn append_copy(&self, position: i64, bytes: &[u8], copied: &mut Copied) -> Result<usize, StoreError> {
+        debug_assert!(!self.core.writer.replicas.is_leading(), "a master copies no records from another log");
         let (mut known, may_use_reserve) = ((String::new(), 0), self.may_use_reserve());
         let each = |record: &MessageRecord<'_>| {
             if record.topic == names::CHANGE_TOPIC {
@@ -69,7 +74,9 @@ impl Runtime {
     pub fn show_copied(&self, confirm_offset: Option<i64>) {
         let Core { waiters, store, .. } = &*self.core;
         if let Some(offset) = confirm_offset {
-            waiters.set_confirmed(offset.min(store.max_physical_offset()).max(waiters.confirmed()));
+            // A new master may know a lower confirm offset than this slave, but what was confirmed stays so.
+            let confirmed_here = offset.min(store.max_physical_offset());
+            waiters.set_confirmed(confirmed_here.max(waiters.confirmed()));
             waiters.wake_confirmed();
         }
         waiters.wake_arrived(&mut Vec::new());
@@ -86,6 +93,8 @@ impl Runtime {
     }
 
     /// Durably truncates the log at `position`, with everything that points past it.
+    ///
+    /// That may be before the confirm offset, if no complete replica was left and the controller has elected another.
     pub fn truncate(&self, position: i64) -> Result<(), String> {
         let bytes = self.core.store.max_physical_offset() - position;
         if bytes <= 0 {
@@ -94,9 +103,12 @@ impl Runtime {
         let text =
             format!("truncated the commit log at {position}: the master does not have the {bytes} bytes behind that");
         let end = self.core.store.record_boundary(position).map_err(|error| with_causes(&error))?;
-        // Its progress may count what is cut off, such as the delivery of a delayed message. So it must not be elected as a complete
-        // replica before it is in sync again, and has the master's.
-        if let Some(Err(error)) = self.core.runs.as_deref().map(RunFile::start_anew) {
+        // Its progress may count what is cut off, such as the delivery of a delayed message. If it were elected with
+        // that progress, it would never deliver the message. The new run keeps it from counting as complete until it is
+        // in sync again, and so has the master's progress.
+        if let Some(runs) = &self.core.runs
+            && let Err(error) = runs.start_anew()
+        {
             // It has taken effect in memory, which is what the controller gets.
             tracing::warn!(cause = %error, "cannot record that this replica is incomplete");
         }
@@ -115,12 +127,17 @@ impl Runtime {
     /// Durably empties the log, and reports `text`.
     pub(super) fn empty_log(&self, text: String) -> Result<(), String> {
         let Core { meta, runs, writer, .. } = &*self.core;
-        // The controller must not take the new copy for the log that it knows.
-        runs.as_deref().map_or(Ok(()), RunFile::start_anew).map_err(|error| with_causes(&error))?;
+        // The new run is on disk first. If the log were emptied first and the broker then crashed, it could continue
+        // its old run, still count as complete, and be elected with an empty log.
+        if let Some(runs) = runs {
+            runs.start_anew().map_err(|error| with_causes(&error))?;
+        }
         // The copy waits for the registration of the new run.
         writer.replicas.review.notify_one();
         let discarded = self.shorten_log(0, text, MessageStore::discard_log);
-        meta.topics.all().iter().for_each(|topic| meta.topics.forget_queues(topic.name()));
+        for topic in meta.topics.all() {
+            meta.topics.forget_queues(topic.name());
+        }
         discarded
     }
 

@@ -1,7 +1,12 @@
 //! Opens a link, and makes sure that the master's log continues this one.
 //!
-//! Lengths prove nothing, and epochs not always: Apache's broker does not record one that follows an empty one. So a
-//! slave requests its last records again, and compares them.
+//! After a failover this log may end in records that the new master never got. None of them was acknowledged, provided
+//! that the master was elected as a complete replica. The slave truncates them before it reports any position, because
+//! the master would take that report for a copy of its own records at those positions, and acknowledge them.
+//!
+//! An *epoch* is the part of the log that one master wrote, and two logs agree as far as both have the last epoch that
+//! they share. Lengths prove nothing, and epochs not always: Apache's broker does not record one that follows an empty
+//! one. So a slave also requests its last records again, and compares them.
 
 use rocketmq_broker_core::role::fresh_copy::Survivor;
 use rocketmq_remoting::ByteStream;
@@ -25,9 +30,12 @@ pub(super) async fn open_link<'n>(
     api: Option<&MasterApi>,
     snapshot: &Snapshot,
 ) -> Attempt<Receiver<'n>> {
-    let (store, mut distance) = (&node.core.store, COMPARED_BYTES);
+    let store = &node.core.store;
+    let mut distance = COMPARED_BYTES;
     let master = snapshot.progress.as_ref();
     let master_start = master.map_or(0, |master| master.log_start);
+    let is_native = api.is_some_and(|api| api.is_native);
+    // Whether the master's retention has deleted the records that follow this log.
     let is_passed = || (1..master_start).contains(&store.max_physical_offset());
     node.runtime.resume_fresh_copy()?;
     loop {
@@ -35,7 +43,7 @@ pub(super) async fn open_link<'n>(
             node.runtime.discard_log()?;
         }
         node.until_registered().await?;
-        let tls = node.outgoing_tls.as_ref().filter(|_| api.is_some_and(|api| api.is_native));
+        let tls = if is_native { node.outgoing_tls.as_ref() } else { None };
         let mut stream = node.in_time(async { Ok(ByteStream::connect(address, tls).await?) }).await?;
         if let Some(api) = api {
             api.greet(&mut stream.output, node.config.controller_mode)?;
@@ -44,7 +52,8 @@ pub(super) async fn open_link<'n>(
             Some(file) => node.in_time(truncate_by_epochs(node, id, file, &mut stream, snapshot)).await?,
             None => (Vec::new(), false),
         };
-        // A truncation has begun a new run.
+        // A truncation has begun a new run. The controller learns of it before the master gets a report, or else the
+        // registration would take this slave out of the in-sync set just after it has joined.
         node.until_registered().await?;
         let end = store.max_physical_offset();
         if is_passed() && shares_epoch {
@@ -52,8 +61,10 @@ pub(super) async fn open_link<'n>(
             continue;
         }
         // Apache's master sends nothing from before its first epoch.
-        let first_epoch =
-            epochs.first().filter(|_| api.is_none_or(|api| !api.is_native)).map_or(0, |first| first.start);
+        let first_epoch = match epochs.first() {
+            Some(first) if !is_native => first.start,
+            _ => 0,
+        };
         let lowest = master_start.max(first_epoch).max(store.min_physical_offset()).min(end);
         let from = store.record_before(end, distance)?.max(lowest);
         let mut receiver = Receiver::start(node, stream, address, epochs, from)?;
@@ -63,9 +74,11 @@ pub(super) async fn open_link<'n>(
         }
         let Err(failure) = receiver.compare().await else { return Ok(receiver) };
         match failure.downcast_ref() {
+            // The records before `position` are the same, so the logs part there.
             Some(&StoreError::Diverged { position }) if shares_epoch && position > from => {
                 cut(node, position, snapshot)?
             }
+            // Even the first record differs, so they may part earlier.
             Some(StoreError::Diverged { .. }) if shares_epoch && from > lowest => {
                 distance = distance.saturating_mul(16)
             }
@@ -91,7 +104,8 @@ async fn truncate_by_epochs(
     let MasterHandshake { epochs, log_end } = MasterHandshake::read(stream).await?;
     let end = node.core.store.max_physical_offset();
     let own = file.up_to(end);
-    if own.first().is_none_or(|first| first.start == end) {
+    let has_records_in_epochs = own.first().is_some_and(|first| first.start != end);
+    if !has_records_in_epochs {
         return Ok((epochs, false));
     }
     let common = common_end((&own, end), (&epochs, log_end));

@@ -69,11 +69,18 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
     let archive = ArchiveCopy::new(node, api.as_ref());
     let log = async {
         loop {
-            tables.follow(receiver.append()?).await?;
+            // The report comes last. The master may acknowledge a message as soon as it has the report, and then fail.
+            // This slave may be elected at once, so by then it needs the message's topic and every other state too.
+            let copied = receiver.append()?;
+            tables.follow(copied).await?;
             node.core.writer.replicas.note_contact();
             match gate.check()? {
-                Verdict::Open if receiver.report()? => retry.succeeded(),
-                Verdict::Open => {}
+                Verdict::Open => {
+                    let link_works = receiver.report()?;
+                    if link_works {
+                        retry.succeeded();
+                    }
+                }
                 Verdict::Closed => archive.wake_if_incomplete(),
                 Verdict::Fetch(part) => {
                     gate.receive(part, &api.as_ref().ok_or(NO_MASTER)?.snapshot_bytes(part, &[]).await?)?;

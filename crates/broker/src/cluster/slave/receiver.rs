@@ -1,4 +1,8 @@
 //! The slave's end of a link: receives the log, and reports its position (`DefaultHAClient`, `AutoSwitchHAClient`).
+//!
+//! A *report* tells the master that this slave has the log up to a position, and the master acknowledges sends on the
+//! strength of it. The first report also says where the transfer begins. Only [`Receiver::report`] moves the position
+//! on; the slave's heartbeats repeat it.
 
 use std::time::Duration;
 
@@ -28,6 +32,7 @@ pub(super) struct Receiver<'n> {
     confirm_offset: Option<i64>,
     /// The end of this log when the link opened.
     first_end: i64,
+    /// The position of the last report, which is behind the end of the log while the gate is closed.
     reported: i64,
     /// Heartbeats since the last bytes.
     heartbeats: u32,
@@ -146,14 +151,19 @@ impl<'n> Receiver<'n> {
 
     /// Appends the complete records that have arrived.
     pub(super) fn append(&mut self) -> Attempt<Copied> {
-        let (Node { core, runtime, .. }, mut copied) = (self.node, Copied::default());
-        // An epoch is on disk before its first byte.
+        let Node { core, runtime, .. } = self.node;
+        // An epoch is on disk before its first byte. Otherwise a crash would leave its records in the epoch before, and
+        // the next handshake would compare the logs by the wrong epochs.
         let reached = self.epochs.partition_point(|epoch| epoch.start <= self.position + self.pending.len() as i64);
-        if let Some(file) = core.epochs.as_ref().filter(|_| self.noted_epochs != Some(reached)) {
+        if let Some(file) = &core.epochs
+            && self.noted_epochs != Some(reached)
+        {
             file.replace(&self.epochs[..reached])?;
             self.noted_epochs = Some(reached);
         }
-        self.consume(runtime.append_copy(self.position, &self.pending, &mut copied)?);
+        let mut copied = Copied::default();
+        let appended = runtime.append_copy(self.position, &self.pending, &mut copied)?;
+        self.consume(appended);
         runtime.show_copied(self.confirm_offset);
         Ok(copied)
     }
@@ -163,15 +173,19 @@ impl<'n> Receiver<'n> {
         let core = &self.node.core;
         let end = core.store.max_physical_offset();
         if end > self.reported {
+            // With `SYNC_FLUSH` a replica still counts as complete after a power cut. If it reported first, the master
+            // could acknowledge a message that the power cut then takes from this log, and this replica be elected.
             if self.node.is_sync_flush() {
                 core.store.flush()?;
             }
             self.reported = end;
             self.write_report();
         }
-        Ok(end > self.first_end
-            || self.heartbeats > 0
-            || end > 0 && end >= core.writer.replicas.upstream.lock().log_end)
+        if end > self.first_end || self.heartbeats > 0 {
+            return Ok(true);
+        }
+        let has_masters_log = end > 0 && end >= core.writer.replicas.upstream.lock().log_end;
+        Ok(has_masters_log)
     }
 
     fn write_report(&mut self) {
