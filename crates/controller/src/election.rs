@@ -1,4 +1,16 @@
 //! The decisions that need both the state and the heartbeats: who is the master, and which changes are proposed.
+//!
+//! [`crate::state`] defines *complete* and *unverified* replicas. A *report* is what a replica's last heartbeat said,
+//! and its *position* is the last epoch and the end of its log. [`Election::winner`] applies three rules in this order:
+//!
+//! 1. A master that is not known to be dead stays, unless it is impaired and a complete replica would do better.
+//! 2. If any replica is complete, the fittest complete one wins. If all of those are down the group has no master,
+//!    because any other replica may lack acknowledged messages.
+//! 3. If none is complete, the longest log wins, once every unverified replica has reported its final position. Such
+//!    an election can lose messages.
+//!
+//! Under the first two rules heartbeats only choose among complete replicas. So a master that is wrongly taken for dead
+//! loses its role, but no acknowledged message is lost.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -93,18 +105,24 @@ impl Election<'_> {
     /// The replica that should be the master, which may be the current one.
     pub(crate) fn winner(&self) -> Result<i64, NoMaster> {
         let group = self.group;
-        if let Some(master) = group.master.filter(|master| self.status(*master) != Status::Dead) {
+        if let Some(master) = group.master
+            && self.status(master) != Status::Dead
+        {
             return Ok(self.better_than(master).unwrap_or(master));
         }
         if group.complete().next().is_none() {
             return self.longest_log();
         }
-        // A broker of Apache's stays in the set after a power cut, and the one with the longest log need not be back first.
-        none_of(group.in_sync.iter().copied().filter(|id| self.status(*id) == Status::Unknown), NoMaster::Listening)?;
+        // A broker of Apache's stays in the set after a power cut, even if its log has lost its end. If it were back
+        // first and elected at once, the others would truncate the messages that it has lost. So every member gets the
+        // time to report its position.
+        let unheard = group.in_sync.iter().copied().filter(|id| self.status(*id) == Status::Unknown);
+        wait_for(unheard, NoMaster::Listening)?;
         self.best_complete(|_, _| true).ok_or_else(|| NoMaster::CompleteAreDown(group.complete().collect()))
     }
 
-    /// Any of them loses nothing, so fitness comes before the order of `DefaultElectPolicy.java`.
+    /// The best of the complete replicas that are alive and wanted. Electing any of them loses nothing, so fitness
+    /// comes before the order of `DefaultElectPolicy.java`.
     fn best_complete(&self, is_wanted: impl Fn(i64, &Report) -> bool) -> Option<i64> {
         let rank = |&(id, report): &(i64, Report)| {
             let can_write = report.impairment != Some(Impairment::CannotWrite);
@@ -113,6 +131,7 @@ impl Election<'_> {
             // An operator may have moved the role away from the preferred replica in order to stop it.
             let is_welcome = is_preferred != (self.group.is_held == Some(true));
             let fitness = (is_listening(&report), can_write, is_responsive, is_on_time, !report.is_draining);
+            // Earlier fields count first, and the greatest wins.
             (fitness, position, priority, is_welcome, Reverse(id))
         };
         self.alive()
@@ -124,42 +143,63 @@ impl Election<'_> {
     /// With no replica known to be complete, the longest log of the latest epoch has whatever any other has.
     fn longest_log(&self) -> Result<i64, NoMaster> {
         let group = self.group;
-        // A position counts once the broker has stopped copying, and was reported after the last restart of any replica.
-        let is_final = |report: &Report| {
-            group.epochs.master == 0 || report.idle_epoch.is_none_or(|epoch| epoch >= group.epochs.in_sync)
-        };
+        let has_had_master = group.epochs.master > 0;
         let is_down = |id: &i64| self.status(*id) == Status::Dead;
-        none_of(group.unverified.iter().copied().filter(is_down), NoMaster::UnverifiedAreDown)?;
+        wait_for(group.unverified.iter().copied().filter(is_down), NoMaster::UnverifiedAreDown)?;
+
         // Once an operator has removed all that were in sync, as in a recovery, any of the rest may have the longest log.
         let may_be_longest = |id: &i64| group.unverified.is_empty() || group.unverified.contains(id);
         let is_awaited = |id: &i64| match self.status(*id) {
-            Status::Alive(report) => !is_final(&report) && (is_listening(&report) || may_be_longest(id)),
-            Status::Unknown => group.epochs.master > 0,
+            Status::Alive(report) if self.is_final(&report) => false,
+            // One that gets no responses from the controller may never learn that it has to stop copying.
+            Status::Alive(report) => is_listening(&report) || may_be_longest(id),
+            Status::Unknown => has_had_master,
             Status::Dead => false,
         };
-        none_of(group.replicas.keys().copied().filter(is_awaited), NoMaster::Listening)?;
+        wait_for(group.replicas.keys().copied().filter(is_awaited), NoMaster::Listening)?;
+
         let rank = |&(id, report): &(i64, Report)| {
             let fitness = (!report.is_standby, report.is_fit(), group.unverified.contains(&id));
             (report.position, fitness, report.priority, report.is_preferred, Reverse(id))
         };
         // A standby leads only if it has messages that the others have lost.
-        let may_lead = |report: &Report| is_final(report) && (!report.is_standby || group.epochs.master > 0);
+        let may_lead = |report: &Report| self.is_final(report) && (!report.is_standby || has_had_master);
         let longest = self.alive().filter(|(_, report)| may_lead(report)).max_by_key(rank);
         let (id, Report { position: (_, log_end), .. }) = longest.ok_or(NoMaster::NoneAlive)?;
-        if log_end == 0 && group.epochs.master > 0 {
+        // A replica on a new disk must not start the group afresh while one that may have messages is merely down.
+        if log_end == 0 && has_had_master {
             let down = group.replicas.keys().copied().filter(|id| is_down(id) && may_be_longest(id));
-            none_of(down, NoMaster::OnlyEmptyAreAlive)?;
+            wait_for(down, NoMaster::OnlyEmptyAreAlive)?;
         }
         Ok(id)
     }
 
-    /// A replica that could accept sends, if the master cannot. Both must have been so for a while: replicas notice a common
-    /// problem, and its end, at different moments, and a slave that has just started needs time to join.
+    /// Whether the position in `report` can be compared with others: the broker has stopped copying, and has reported
+    /// it after the last registration of a log that may be shorter. An earlier heartbeat may show a log that has grown
+    /// since, or that a power cut has shortened, and the replica that really has the most messages would lose.
+    fn is_final(&self, report: &Report) -> bool {
+        let epochs = self.group.epochs;
+        if epochs.master == 0 {
+            return true;
+        }
+        // Apache's brokers and those of the first release do not say when they have stopped.
+        let Some(idle_epoch) = report.idle_epoch else { return true };
+        idle_epoch >= epochs.in_sync
+    }
+
+    /// A replica that could accept sends, if the master cannot. Both must have been so for a while: replicas notice a
+    /// common problem, and its end, at different moments, and a slave that has just started needs time to join.
     fn better_than(&self, master: i64) -> Option<i64> {
-        let own = self.report(master).filter(|report| report.steady_for >= report.timeout / 2)?;
+        let own = self.report(master)?;
+        let impairment = own.impairment?;
+        if own.steady_for < own.timeout / 2 {
+            return None;
+        }
         // A slow master learns late that its slaves have joined.
         let has_slaves = own.min_in_sync.is_some_and(|min| self.group.in_sync.len() >= min);
-        own.impairment.filter(|impairment| *impairment != Impairment::TooFewSlaves || !has_slaves)?;
+        if impairment == Impairment::TooFewSlaves && has_slaves {
+            return None;
+        }
         let can_copy = |(_, report): &(i64, Report)| {
             !report.is_standby
                 && matches!(report.impairment, None | Some(Impairment::TooFewSlaves | Impairment::WrongClock))
@@ -172,7 +212,10 @@ impl Election<'_> {
 
     /// The winner of an election that replica `id` requests.
     pub(crate) fn requested_by(&self, id: i64) -> Result<i64, NoMaster> {
-        self.winner().or_else(|why| if self.is_founder(id) { Ok(id) } else { Err(why) })
+        match self.winner() {
+            Err(_) if self.is_founder(id) => Ok(id),
+            outcome => outcome,
+        }
     }
 
     /// A new group's first request may overtake its first heartbeat.
@@ -182,7 +225,11 @@ impl Election<'_> {
 
     /// The replica that should take over now, if any. A group's first election waits for a broker to request it.
     pub(crate) fn successor(&self) -> Option<i64> {
-        self.winner().ok().filter(|id| self.group.master != Some(*id) && self.group.epochs.master > 0)
+        if self.group.epochs.master == 0 {
+            return None;
+        }
+        let winner = self.winner().ok()?;
+        (self.group.master != Some(winner)).then_some(winner)
     }
 
     /// For how long no [`successor`](Self::successor) can become due, unless a connection closes or the group changes.
@@ -221,7 +268,7 @@ impl Election<'_> {
         }
         // A replica with a wrong clock keeps the right time. It ranks last, but is better than a master that stops.
         self.best_complete(|id, report| {
-            let can_lead = report.is_fit() || report.is_responsive && self.has_only_wrong_clock(id);
+            let can_lead = report.is_fit() || (report.is_responsive && self.has_only_wrong_clock(id));
             self.group.in_sync.contains(&id) && can_lead && !report.is_draining
         })
     }
@@ -245,8 +292,12 @@ impl Election<'_> {
     /// Whether an administrator may make `id` the master. Nobody is listed before the first election, and after the
     /// administrator has removed all that were.
     pub(crate) fn may_be_designated(&self, id: i64) -> bool {
+        if self.is_founder(id) {
+            return true;
+        }
+        let is_alive = self.report(id).is_some();
         let none_is_listed = self.group.complete().next().is_none() && self.group.unverified.is_empty();
-        self.is_founder(id) || self.report(id).is_some() && (self.group.is_complete(id) || none_is_listed)
+        is_alive && (self.group.is_complete(id) || none_is_listed)
     }
 
     /// A hand-over holds the role, also through failovers, until the preferred replica has it again.
@@ -293,20 +344,27 @@ impl Election<'_> {
         })
     }
 
-    /// A copy of a directory that was taken while the broker ran continues that run, but may end before what the run confirmed.
+    /// The change for a broker that has started, or has cut its log.
     pub(crate) fn register(&self, id: i64, address: String, mut runs: Vec<u64>, log_end: Option<i64>) -> Change {
-        if log_end.is_some_and(|end| end < self.liveness.confirm_offset(self.broker_name, id)) {
+        // A copy of a directory that was taken while the broker ran continues that run, but may end before what the run
+        // confirmed. Without its earlier runs it does not count as complete.
+        let lacks_confirmed = log_end.is_some_and(|end| end < self.liveness.confirm_offset(self.broker_name, id));
+        if lacks_confirmed {
             runs.drain(..runs.len().saturating_sub(1));
         }
         Change::Register { id, address, runs }
     }
 
+    /// The change for a master's request. The state checks the sender and the epochs when it applies it.
     pub(crate) fn alter(&self, request: Alteration) -> Result<Change, Rejection> {
-        let (Alteration { master, in_sync, based_on, min_in_sync, is_retry }, group) = (request, self.group);
+        let Alteration { master, in_sync, based_on, min_in_sync, is_retry } = request;
+        let group = self.group;
         // Only new members have to be alive: a master has to be able to drop two failed slaves one after the other.
         let is_dead = |id: &i64| group.replicas.contains_key(id) && self.report(*id).is_none();
         let adds_dead = group.epochs == based_on && in_sync.difference(&group.in_sync).any(is_dead);
-        // After this refusal the master no longer waits for the new member, so no earlier copy of the request may be on its way.
+        // A retry is never refused for this. After the refusal the master stops waiting for the new member, and
+        // acknowledges messages without it. The first copy of the request could still be applied after that, and the
+        // new member be elected without those messages.
         require(!adds_dead || is_retry, CONTROLLER_BROKER_NOT_ALIVE, "a new member sends no heartbeats")?;
         let is_too_small = min_in_sync.is_some_and(|min| in_sync.len() < usize::try_from(min).unwrap_or(0));
         Ok(Change::AlterInSync { master, in_sync, based_on, is_too_small })
@@ -317,7 +375,8 @@ fn is_listening(report: &Report) -> bool {
     report.impairment != Some(Impairment::NoController)
 }
 
-fn none_of(ids: impl Iterator<Item = i64>, cause: fn(Vec<i64>) -> NoMaster) -> Result<(), NoMaster> {
+/// Puts the election off for this `cause`, unless `ids` is empty.
+fn wait_for(ids: impl Iterator<Item = i64>, cause: fn(Vec<i64>) -> NoMaster) -> Result<(), NoMaster> {
     let ids: Vec<_> = ids.collect();
     if ids.is_empty() { Ok(()) } else { Err(cause(ids)) }
 }

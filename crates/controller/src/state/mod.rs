@@ -1,9 +1,18 @@
 //! The replicated state: replica groups with their masters and in-sync sets (`ReplicasInfoManager.java`).
 //!
-//! A change is validated when it is applied, so a decision that was based on an outdated state has no effect.
+//! As in Kafka's KIP-966, a group lists three kinds of replicas:
 //!
-//! The in-sync replicas and the eligible ones have every confirmed message, as in Kafka's KIP-966. A replica stays eligible from
-//! when it leaves the set until the master reports a set that is large enough, and the master confirms nothing meanwhile.
+//! - The *in-sync set* is the master and the slaves that it waits for. An election reduces it to the winner, and only
+//!   the master of the current epoch can add to it.
+//! - A replica is *eligible* from when it leaves the set until the master reports a set that is large enough. The
+//!   master confirms nothing meanwhile.
+//! - A replica of either kind becomes *unverified* when it registers with a log that may have lost its end.
+//!
+//! The first two kinds are *complete*: they have every confirmed message. While any replica is complete, no other is
+//! elected.
+//!
+//! Each election increments the *master epoch*, and each change of the lists the *in-sync epoch*. A change names the
+//! epochs that it is based on, and is validated when it is applied, so a decision on an outdated state has no effect.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -208,26 +217,56 @@ impl Group {
     }
 
     pub(crate) fn changed(mut self, change: Change) -> Outcome {
+        let epochs_before = self.epochs;
+        let master_before = self.master;
         match change {
             Change::GrantId { cluster, id, check_code } => self.grant_id(cluster, id, check_code)?,
             Change::Register { id, address, runs } => self.register(id, address, &runs)?,
             Change::Elect { id, based_on, keeps_eligible, is_held } => {
-                let is_current = based_on == self.epochs && self.replicas.contains_key(&id);
-                require(is_current, CONTROLLER_ELECT_MASTER_FAILED, "the group changed during the election")?;
-                debug_assert!(self.is_complete(id) || self.complete().next().is_none(), "{id} is complete: {self:?}");
-                self.master = Some(id);
-                self.epochs.master += 1;
-                // An earlier release that leads does not end a hold.
-                self.is_held = is_held.or(self.is_held.filter(|is_held| *is_held));
-                self.set_in_sync([id].into(), keeps_eligible);
+                self.elect(id, based_on, keeps_eligible, is_held)?;
             }
             Change::AlterInSync { master, in_sync, based_on, is_too_small } => {
                 self.alter_in_sync(master, in_sync, based_on, is_too_small)?;
             }
             Change::Remove { ids, based_on } => self.remove(&ids, based_on)?,
         }
+        debug_assert!(
+            self.epochs.master >= epochs_before.master && self.epochs.in_sync >= epochs_before.in_sync,
+            "epochs never decrease: {self:?} after {epochs_before:?}"
+        );
+        debug_assert!(
+            self.master.is_none() || self.master == master_before || self.epochs.master > epochs_before.master,
+            "an epoch has at most one master: {self:?} after {master_before:?}"
+        );
         self.check_invariants();
         Ok(self)
+    }
+
+    fn elect(
+        &mut self,
+        id: i64,
+        based_on: Epochs,
+        keeps_eligible: bool,
+        is_held: Option<bool>,
+    ) -> Result<(), Rejection> {
+        // The winner was chosen before this change went through Raft. Meanwhile the old master may have dropped it from
+        // the set and acknowledged a message without it. That has changed the epochs, so the election fails.
+        let is_current = based_on == self.epochs && self.replicas.contains_key(&id);
+        require(is_current, CONTROLLER_ELECT_MASTER_FAILED, "the group changed during the election")?;
+        debug_assert!(
+            self.is_complete(id) || self.complete().next().is_none(),
+            "{id} is elected although only others are complete: {self:?}"
+        );
+        self.master = Some(id);
+        self.epochs.master += 1;
+        self.is_held = match is_held {
+            Some(is_held) => Some(is_held),
+            // An earlier release that leads does not say who has chosen, and does not end a hold.
+            None if self.is_held == Some(true) => Some(true),
+            None => None,
+        };
+        self.set_in_sync([id].into(), keeps_eligible);
+        Ok(())
     }
 
     fn grant_id(&mut self, cluster: String, id: i64, check_code: String) -> Result<(), Rejection> {
@@ -257,17 +296,25 @@ impl Group {
             return require(false, CONTROLLER_BROKER_NEED_TO_BE_REGISTERED, "the broker id is unknown");
         };
         let is_intact = runs.is_empty() || runs.contains(&replica.run);
-        (replica.address, replica.run) = (address, runs.last().copied().unwrap_or(0));
+        replica.address = address;
+        replica.run = runs.last().copied().unwrap_or(0);
         // A restarted master may have lost the end of its log. If it continued its epoch, as it does under Apache's
         // controller, its slaves could not tell that their logs differ from it.
-        self.master.take_if(|master| *master == id);
-        if !is_intact {
-            if self.in_sync.remove(&id) || self.eligible.remove(&id) {
-                self.unverified.insert(id);
-            }
-            // Also for a replica outside the set: a request to add it may be on its way.
-            self.epochs.in_sync += 1;
+        if self.master == Some(id) {
+            self.master = None;
         }
+        if is_intact {
+            return Ok(());
+        }
+        if self.is_complete(id) {
+            self.in_sync.remove(&id);
+            self.eligible.remove(&id);
+            self.unverified.insert(id);
+        }
+        // The epoch changes even for a replica outside the set. The master may have asked to add it just before it lost
+        // the end of its log. If that request were applied now, the replica could be elected without messages that it
+        // had reported, and that were acknowledged.
+        self.epochs.in_sync += 1;
         Ok(())
     }
 
@@ -278,8 +325,11 @@ impl Group {
         based_on: Epochs,
         is_too_small: bool,
     ) -> Result<(), Rejection> {
+        // A master that has been replaced finds its successor silent, and asks to drop it. If that succeeded, it would
+        // go on to acknowledge messages that the successor lacks, and truncate them when it becomes a slave.
         require(self.master == Some(master), CONTROLLER_INVALID_MASTER, "the sender is not the master")?;
         require(based_on.master == self.epochs.master, CONTROLLER_FENCED_MASTER_EPOCH, "the master epoch is outdated")?;
+        // A delayed copy of an earlier request could add a slave that the master has since stopped waiting for.
         require(
             based_on == self.epochs,
             CONTROLLER_FENCED_SYNC_STATE_SET_EPOCH,
@@ -291,7 +341,8 @@ impl Group {
             "a replica is unknown",
         )?;
         require(in_sync.contains(&master), CONTROLLER_ALTER_SYNC_STATE_SET_FAILED, "the in-sync set lacks the master")?;
-        let releases_others = !(is_too_small || self.eligible.is_empty() && self.unverified.is_empty());
+        let lists_others = !self.eligible.is_empty() || !self.unverified.is_empty();
+        let releases_others = lists_others && !is_too_small;
         require(
             in_sync != self.in_sync || releases_others,
             CONTROLLER_ALTER_SYNC_STATE_SET_FAILED,
@@ -306,23 +357,32 @@ impl Group {
         require(self.exists() && ids.iter().all(|id| self.replicas.contains_key(id)), code, "no such replica")?;
         require(based_on == self.epochs, code, "the group changed meanwhile; try again")?;
         self.replicas.retain(|id, _| !ids.contains(id));
-        self.master.take_if(|master| ids.contains(master));
-        let sets = [&mut self.in_sync, &mut self.eligible, &mut self.unverified];
-        if sets.iter().any(|set| !set.is_disjoint(ids)) {
-            sets.into_iter().for_each(|set| set.retain(|id| !ids.contains(id)));
+        if self.master.is_some_and(|master| ids.contains(&master)) {
+            self.master = None;
+        }
+        let was_listed = ids.iter().any(|id| self.is_complete(*id) || self.unverified.contains(id));
+        if was_listed {
+            for list in [&mut self.in_sync, &mut self.eligible, &mut self.unverified] {
+                list.retain(|id| !ids.contains(id));
+            }
             self.epochs.in_sync += 1;
         }
         Ok(())
     }
 
+    /// `keeps_eligible` says that the master confirms nothing with this set, so those that leave it stay complete.
     fn set_in_sync(&mut self, in_sync: BTreeSet<i64>, keeps_eligible: bool) {
         if keeps_eligible {
             self.eligible = self.complete().filter(|id| !in_sync.contains(id)).collect();
             self.unverified.retain(|id| !in_sync.contains(id));
         } else {
-            (self.eligible, self.unverified) = Default::default();
+            self.eligible.clear();
+            self.unverified.clear();
         }
-        self.only_copy.take_if(|only| in_sync.iter().any(|id| id != only));
+        let has_second_copy = self.only_copy.is_some_and(|only| in_sync.iter().any(|id| *id != only));
+        if has_second_copy {
+            self.only_copy = None;
+        }
         self.in_sync = in_sync;
         self.epochs.in_sync += 1;
     }
