@@ -11,9 +11,6 @@ use crate::kernel::random::{millis, one_in};
 use crate::kernel::{self, Host};
 use crate::serving::expect_service;
 
-/// A replica learns with its next poll that its master has dropped it.
-const POLL_DELAY: Duration = Duration::from_millis(1_500);
-
 /// Restarts two nodes, each as soon as all say that they are in sync. The first may lose its disk.
 pub(crate) fn restart_in_turn(faults: &mut Faults<'_>, first: Host) {
     faults.heal();
@@ -31,13 +28,13 @@ pub(crate) fn restart_in_turn(faults: &mut Faults<'_>, first: Host) {
         }
         let back_at = kernel::now() + millis(0..3_000);
         while kernel::now() < back_at {
-            expect_in_sync(faults, &others);
+            expect_in_sync(&others);
             kernel::sleep(Duration::from_millis(100));
         }
         expect_service(faults.cluster, &others);
         faults.cluster.node(host).start();
         until(|| {
-            expect_in_sync(faults, &others);
+            expect_in_sync(&others);
             check_in_sync(host)
         });
         expect_to_count(faults, host);
@@ -48,11 +45,9 @@ fn check_in_sync(host: Host) -> Attempt {
     Connection::open(address(host, METRICS_PORT)).probe("/in-sync")
 }
 
-/// A master may drop a slow slave at any time. Nothing else excuses a node.
-fn expect_in_sync(faults: &mut Faults<'_>, hosts: &[Host]) {
-    for &host in hosts {
-        let Err(response) = check_in_sync(host) else { continue };
-        assert!(!until(|| faults.cluster.is_complete(host)), "node {host} fails its probe without cause: {response}");
+fn expect_in_sync(hosts: &[Host]) {
+    for host in hosts {
+        assert_eq!(check_in_sync(*host), Ok(()), "node {host} fails its probe because another node restarts");
     }
 }
 
@@ -60,8 +55,5 @@ fn expect_to_count(faults: &mut Faults<'_>, host: Host) {
     let status = until(|| Connection::open(address(host, NAME_SERVER_PORT)).call(CONTROLLER_GET_STATUS, &[], &[], &[]));
     let state = status.json()["state"].take();
     assert!(state == "leader" || state == "follower", "node {host} passes its probe, but its controller is {state}");
-    if !until(|| faults.cluster.is_complete(host)) {
-        kernel::sleep(POLL_DELAY);
-        assert!(check_in_sync(host).is_err(), "node {host} passes its probe, but lacks messages");
-    }
+    assert!(until(|| faults.cluster.is_complete(host)), "node {host} passes its probe, but lacks messages");
 }

@@ -175,6 +175,11 @@ impl Leadership {
         if self.rule != AckRule::InSyncSet || !link.confirming.is_slow(now) {
             return false;
         }
+        // A slave that has recovered is kept out for a while longer, but it is not dropped. It may have stayed a member
+        // through its slow steps because no quicker slave was there, and one that joins later is no reason to drop it.
+        if self.is_member(link) && link.confirming.has_recovered(now) {
+            return false;
+        }
         let needed_slaves = self.min_in_sync.saturating_sub(1).max(1);
         self.members_much_quicker_than(&link.confirming, now) >= needed_slaves
     }
@@ -449,6 +454,24 @@ mod tests {
         scene.leadership.close_link(2);
         scene.review();
         assert_eq!(scene.members, [1, 3]);
+    }
+
+    #[test]
+    fn a_member_that_has_recovered_stays_when_another_slave_joins() {
+        for (took, expected) in [(1, &[1, 2, 3][..]), (1_000, &[1, 3])] {
+            let mut scene = Scene::new();
+            scene.send(3, [1, 1_000, 1_000]);
+            scene.send(30, [1, took, took]);
+            scene.leadership.close_link(3);
+            scene.review();
+            assert_eq!(scene.members, [1, 2]);
+
+            let end = scene.at.end;
+            scene.leadership.open_link(4, Link::new(([127, 0, 0, 1], 1).into(), Some(3), false, end, end), scene.at);
+            scene.leadership.acked(4, end, scene.at).unwrap();
+            scene.review();
+            assert_eq!(scene.members, expected, "its last steps took {took} ms");
+        }
     }
 
     #[test]

@@ -76,6 +76,11 @@ impl Pace {
         now < slow_at + memory
     }
 
+    /// Whether its last step and its usual one are quick, even if it still [counts as slow](Self::is_slow).
+    pub(super) fn has_recovered(&self, now: Duration) -> bool {
+        self.streak.steps == 0 && self.step(now) < SLOW
+    }
+
     /// Whether one step has not ended for as long as a slow streak takes.
     pub(super) fn hangs(&self, now: Duration) -> bool {
         self.waited(now) >= PATIENCE
