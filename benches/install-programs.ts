@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
-import { repositoryRoot } from '../__test__/interop/helpers/repository.js'
+import { repositoryRoot } from '../__test__/support/repository.js'
 
 const run = promisify(execFile)
 
@@ -30,7 +30,7 @@ export function reasonOf(error: unknown): string {
 /** A Node.js of at least this major version: the one that is running, or else conda-forge's. */
 export async function nodeOfAtLeast(major: number): Promise<Program> {
   if (Number.parseInt(process.versions.node) >= major) return programAt(process.execPath)
-  const runtimes = pathToFileURL(join(repositoryRoot, '__test__', 'platforms', 'runtimes.mjs'))
+  const runtimes = pathToFileURL(join(repositoryRoot(), '__test__', 'platforms', 'runtimes.mjs'))
   const { nodeVersion } = (await import(runtimes.href)) as { nodeVersion(major: number): { command: [string] } }
   return programAt(nodeVersion(major).command[0])
 }
@@ -41,7 +41,7 @@ export async function nodeOfAtLeast(major: number): Promise<Program> {
  * @throws Error if there is neither
  */
 export async function natsServer(): Promise<Program> {
-  const directory = join(repositoryRoot, '.cache', `nats-server-${NATS_VERSION}`)
+  const directory = join(repositoryRoot(), '.cache', `nats-server-${NATS_VERSION}`)
   const command = join(directory, 'nats-server')
   try {
     if (!existsSync(command)) {

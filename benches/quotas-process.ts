@@ -1,6 +1,6 @@
 /** The broker or the flood of quotas.ts, in a process of its own. Arguments: serve, or flood NAME_SERVER. */
 import { once } from 'node:events'
-import { TemporaryDirectory } from '../__test__/interop/helpers/owned.js'
+import { TemporaryDirectory } from '../__test__/support/owned.js'
 import { Producer, startServer } from '../ts/index.js'
 
 export const BODY = Buffer.alloc(1024, 'x')

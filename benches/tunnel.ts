@@ -1,6 +1,6 @@
 /** What a tunnel costs: sends to one server, directly and through its name server's port. */
-import { Cli } from '../__test__/integration/helpers/cli.js'
-import { TemporaryDirectory } from '../__test__/interop/helpers/owned.js'
+import { Cli } from '../__test__/support/cli.js'
+import { TemporaryDirectory } from '../__test__/support/owned.js'
 import { Producer } from '../ts/index.js'
 import { sendAll } from './features/send-all.js'
 import { roundsOption } from './runner/options.js'

@@ -15,13 +15,14 @@ import {
   TransactionProducer
 } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
-import { Cli } from '../integration/helpers/cli.js'
-import { bodiesIn } from '../integration/helpers/stored.js'
+import { Cli } from '../support/cli.js'
+import { bodiesIn } from '../support/clients/stored.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { tlsFixture } from '../support/tls.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
 import { mqadmin, type User } from './helpers/secured-admin.js'
-import { tlsFixture, tlsFlags } from './helpers/secured-flags.js'
-import { until } from './helpers/until.js'
+import { tlsFlags } from './helpers/secured-flags.js'
 
 const AUTH = 'org.apache.rocketmq.auth'
 const ADMIN: User = { accessKey: 'rocketmq', secretKey: 'the-admin-secret' }

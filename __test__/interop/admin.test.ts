@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, Producer } from '../../ts/index.js'
-import { describeAdministration, describeRareAdministration } from './helpers/administration.js'
-import { describeAdminCommands } from './helpers/admin-commands.js'
+import { describeAdminCommands } from '../support/checks/admin-commands.js'
+import { describeAdministration, describeRareAdministration } from '../support/checks/administration.js'
+import { describeDeclarations } from '../support/checks/declarations.js'
+import { untilDispatched } from '../support/clients/topics.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { describeDeclarations } from './helpers/declarations.js'
 import { JavaClient } from './helpers/java-client.js'
-import { untilDispatched } from './helpers/topics.js'
 
 describe('an admin client', () => {
   let nameServer: ApacheNameServer

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { compareAllocations } from '../unit/helpers/allocations.js'
+import { compareAllocations } from '../support/allocations.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { repositoryRoot } from '../support/repository.js'
 import { javaOutput } from './helpers/java-program.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { repositoryRoot } from './helpers/repository.js'
 
 it("shares out queues as Apache's strategies do, whatever queues and members there are", async () => {
   using home = new TemporaryDirectory()
@@ -14,6 +14,6 @@ it("shares out queues as Apache's strategies do, whatever queues and members the
   await javaOutput('AllocationGolden', '1000', made)
   const golden = readFileSync(made, 'utf8')
   assert.ok(compareAllocations(golden) > 10_000)
-  const kept = readFileSync(join(repositoryRoot, '__test__', 'fixtures', 'allocations.jsonl'), 'utf8')
+  const kept = readFileSync(join(repositoryRoot(), '__test__', 'fixtures', 'allocations.jsonl'), 'utf8')
   assert.ok(golden.startsWith(kept), 'the golden file is the beginning of it')
 })

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { decodeOffsetMessageId, Producer, ResponseCode, SendError, type SendResult } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { bodyOf } from '../support/clients/bodies.js'
+import type { ReceivedRow } from '../support/clients/client.js'
+import { rawCommand } from '../support/clients/raw-command.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { bodyOf } from './helpers/bodies.js'
-import type { ReceivedRow } from './helpers/client.js'
 import { arrived } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
-import { rawCommand } from './helpers/raw-command.js'
-import { until } from './helpers/until.js'
 
 const BYTES = 100
 const BROKER_MAX_BYTES = 64_000

@@ -1,14 +1,14 @@
 /** What Apache's broker asks of our clients, set going by Apache's admin client, and what it knows of them. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { type ClientEvent, Producer, PushConsumer } from '../../ts/index.js'
 import { ClientRegistry } from '../../ts/client/client-registry.js'
+import { type ClientEvent, Producer, PushConsumer } from '../../ts/index.js'
 import { RemotingClient } from '../../ts/remoting/remoting-client.js'
+import { RequestCode } from '../../ts/remoting/request-code.js'
+import { rawCommand } from '../support/clients/raw-command.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
-import { rawCommand } from './helpers/raw-command.js'
-import { until } from './helpers/until.js'
-import { RequestCode } from '../../ts/remoting/request-code.js'
 
 const TOPIC = 'ClientRequests'
 const GROUP = 'asked'

@@ -1,8 +1,8 @@
 /** The console and the message commands on Apache's name server and broker. */
 import { after, before, describe } from 'node:test'
+import { describeConsole } from '../support/checks/console.js'
+import { describeMessageCommands } from '../support/checks/message-commands.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { describeConsole } from './helpers/console.js'
-import { describeMessageCommands } from './helpers/message-commands.js'
 
 describe('the console', () => {
   let nameServer: ApacheNameServer

@@ -1,5 +1,5 @@
 import { after, before, describe } from 'node:test'
-import { consumerGuarantees } from '../integration/helpers/consumer-guarantees.js'
+import { consumerGuarantees } from '../support/checks/consumer-guarantees.js'
 import { type SharedServer, sharedApache } from './helpers/shared-apache.js'
 
 describe("consumers on Apache's broker", () => {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { LitePullConsumer, Producer, PushConsumer } from '../../ts/index.js'
+import { updateTopic } from '../support/clients/topics.js'
+import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
+import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeNameServer, NativeServer } from './helpers/native-server.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
-import { updateTopic } from './helpers/topics.js'
-import { until } from './helpers/until.js'
 
 const COUNT = 20
 const KINDS = ['concurrent', 'orderly', 'pulling'] as const

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { BrokerError, type MessageInit, Producer, SendError } from '../../ts/index.js'
+import { TextConsumer } from '../support/clients/text-consumer.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { sharedApache } from './helpers/shared-apache.js'
-import { TextConsumer } from './helpers/text-consumer.js'
 
 /** Times of delivery are rounded down to this. */
 const PRECISION_MS = 100

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
+import { TemporaryDirectory } from '../support/owned.js'
+import { NativeServer } from '../support/servers/native-server.js'
 import { arrived } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeServer } from './helpers/native-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
 
 const CLUSTER = 'DefaultCluster'
 const COUNT = 10

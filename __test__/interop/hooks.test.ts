@@ -11,12 +11,12 @@ import {
   type SendMessageContext,
   TransactionProducer
 } from '../../ts/index.js'
-import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { runJava } from './helpers/java-program.js'
-import { storedRecord } from './helpers/raw-command.js'
 import { decodeProperties } from '../../ts/message/properties.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
-import { until } from './helpers/until.js'
+import { storedRecord } from '../support/clients/raw-command.js'
+import { until } from '../support/until.js'
+import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
+import { runJava } from './helpers/java-program.js'
 
 type Row = Readonly<Record<string, unknown>>
 /** By kind of send: what the hooks were told, in order. */

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, startCluster } from '../../ts/index.js'
+import { PATIENT_CLUSTER } from '../support/servers/patient-cluster.js'
+import { until } from '../support/until.js'
 import { JavaClient, type SteadyReport } from './helpers/java-client.js'
-import { until } from './helpers/until.js'
-import { PATIENT_CLUSTER } from './helpers/patient-cluster.js'
 
 const topic = 'Orders'
 

@@ -1,12 +1,12 @@
 /** Apache's client on our broker: messages that come later, again, to some, or when a transaction ends, and what mqadmin asks. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import type { ProduceRequest, ReceivedRow } from './helpers/client.js'
+import type { ProduceRequest, ReceivedRow } from '../support/clients/client.js'
+import { TextConsumer } from '../support/clients/text-consumer.js'
+import { NativeServer } from '../support/servers/native-server.js'
+import { until } from '../support/until.js'
 import { arrived } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeServer } from './helpers/native-server.js'
-import { TextConsumer } from './helpers/text-consumer.js'
-import { until } from './helpers/until.js'
 
 const PROPERTIES = {
   messageDelayLevel: '1s 2s 1s 1s 1s',

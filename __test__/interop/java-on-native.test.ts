@@ -1,9 +1,9 @@
 /** Apache's Java client on our name server and broker. */
 import { after, before, describe } from 'node:test'
+import { NativeClient } from '../support/clients/native-client.js'
+import { NativeServer } from '../support/servers/native-server.js'
 import { describeExchange } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeClient } from './helpers/native-client.js'
-import { NativeServer } from './helpers/native-server.js'
 
 describe("Apache's client on our name server and broker", () => {
   const ours = new NativeClient()

@@ -1,6 +1,6 @@
 import { after, before, describe } from 'node:test'
-import { liteConsumers } from '../integration/helpers/lite-consumers.js'
-import { sendingAndFollowing } from '../integration/helpers/lite-topics.js'
+import { liteConsumers } from '../support/checks/lite-consumers.js'
+import { sendingAndFollowing } from '../support/checks/lite-topics.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 
 describe("lite topics on Apache's broker", { concurrency: 3 }, () => {

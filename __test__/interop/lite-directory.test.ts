@@ -1,15 +1,15 @@
 /** A store directory with lite topics that changes hands between Apache's broker and ours. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { Admin } from '../../ts/index.js'
 import { storeIn } from '../../ts/data-directory/locate.js'
+import { Admin } from '../../ts/index.js'
 import { verifyStore, writeLiteQueues } from '../../ts/native.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { LITE_PARENT, createLiteGroup, liteMember, sendLite } from '../support/clients/lite.js'
+import { rawCommand } from '../support/clients/raw-command.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
 import { ApacheBroker } from './helpers/apache-server.js'
-import { LITE_PARENT, createLiteGroup, liteMember, sendLite } from './helpers/lite.js'
-import { NativeNameServer, NativeServer } from './helpers/native-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { rawCommand } from './helpers/raw-command.js'
 
 const PLAIN = { consumerGroup: 'plain', topic: 'Chats', queueId: '0' }
 const commit = (port: number, commitOffset: string) =>

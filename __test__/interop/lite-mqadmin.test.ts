@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { startServer } from '../../ts/index.js'
+import { liteMember, sendLite } from '../support/clients/lite.js'
 import { JavaClient } from './helpers/java-client.js'
-import { liteMember, sendLite } from './helpers/lite.js'
 
 it('mqadmin creates a parent and a lite group, and reports on them', async () => {
   await using server = await startServer()

@@ -6,12 +6,12 @@ import { after, before, describe, it } from 'node:test'
 import { Producer, PushConsumer, type SendResult } from '../../ts/index.js'
 import type { PubTraceContext } from '../../ts/trace/trace-context.js'
 import { decodeTraceData } from '../../ts/trace/trace-data-encoder.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { repositoryRoot } from '../support/repository.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { javaOutput } from './helpers/java-program.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { repositoryRoot } from './helpers/repository.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
-import { until } from './helpers/until.js'
 
 interface Received {
   readonly records: PubTraceContext[]
@@ -167,7 +167,7 @@ describe('message trace', () => {
   })
 
   it("is encoded in the golden file as Apache's TraceDataEncoder does", async () => {
-    const fixtures = join(repositoryRoot, '__test__', 'fixtures')
+    const fixtures = join(repositoryRoot(), '__test__', 'fixtures')
     const made = join(home.path, 'trace-data.jsonl')
     await javaOutput('TraceGolden', join(fixtures, 'trace-contexts.json'), made)
     assert.equal(readFileSync(made, 'utf8'), readFileSync(join(fixtures, 'trace-data.jsonl'), 'utf8'))

@@ -1,11 +1,11 @@
 /** Consumer groups with members in Java and TypeScript, on Apache's broker and on ours, while everything around them changes. */
 import { describe, it } from 'node:test'
+import { type GroupPlan, consumeThroughChanges } from '../support/checks/changing-group.js'
+import { MemberProcess } from '../support/clients/member-process.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { type GroupPlan, consumeThroughChanges } from './helpers/changing-group.js'
 import { JavaClient } from './helpers/java-client.js'
-import { MemberProcess } from './helpers/member-process.js'
-import { NativeNameServer, NativeServer } from './helpers/native-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
 
 const java = (): Promise<JavaClient> => JavaClient.start()
 const typescript = async (): Promise<MemberProcess> => MemberProcess.native()

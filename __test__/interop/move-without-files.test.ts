@@ -6,14 +6,14 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Admin, PushConsumer, type PushConsumerInit, TransactionProducer, startServer } from '../../ts/index.js'
-import { Cli } from '../integration/helpers/cli.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../integration/helpers/clients.js'
+import { Cli } from '../support/cli.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../support/clients/clients.js'
+import { freePort } from '../support/ports.js'
+import { repositoryRoot } from '../support/repository.js'
+import type { BrokerProperties } from '../support/servers/server-process.js'
+import { until } from '../support/until.js'
 import { PATIENT, QUICK_BROKER } from './deployments/messaging.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { freePort } from './helpers/ports.js'
-import { repositoryRoot } from './helpers/repository.js'
-import type { BrokerProperties } from './helpers/server-process.js'
-import { until } from './helpers/until.js'
 
 const EMPTY = 'lag 0, retries and delayed 0, timers 0'
 const SENDING = { ...PATIENT, sendMsgTimeout: 20_000 }
@@ -41,11 +41,11 @@ const STORES: Record<string, Store> = {
 
 /** What the manual's program prints for a group. */
 async function count(nameServer: string, group: string): Promise<string> {
-  const page = readFileSync(join(repositoryRoot, 'docs/operate/migration.md'), 'utf8')
+  const page = readFileSync(join(repositoryRoot(), 'docs/operate/migration.md'), 'utf8')
   const [, documented = ''] = /### When the old cluster is empty.*?```ts\n(.*?)```/s.exec(page) ?? []
   const program = documented.replace('127.0.0.1:9876', nameServer).replace("'billing'", `'${group}'`)
   const words = ['--input-type=module', '--eval', program]
-  return (await promisify(execFile)(process.execPath, words, { cwd: repositoryRoot })).stdout.trim()
+  return (await promisify(execFile)(process.execPath, words, { cwd: repositoryRoot() })).stdout.trim()
 }
 
 async function untilCounted(nameServer: string, group: string, expected: string): Promise<void> {

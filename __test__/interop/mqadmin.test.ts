@@ -4,12 +4,12 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { TransactionProducer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { freePort } from '../support/ports.js'
+import { NativeServer } from '../support/servers/native-server.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeServer } from './helpers/native-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { freePort } from './helpers/ports.js'
-import { until } from './helpers/until.js'
 
 /** A broker with its name server, and mqadmin for them. */
 interface Side {

@@ -7,10 +7,10 @@ import type { AddressInfo } from 'node:net'
 import { type TestContext, after, before, describe, it } from 'node:test'
 import { type ClientEvent, Producer, type ProducerOptions, type RPCHook, RouteError } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { brokerRegistered } from '../support/clients/raw-command.js'
+import { freePort } from '../support/ports.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { freePort } from './helpers/ports.js'
-import { brokerRegistered } from './helpers/raw-command.js'
-import { until } from './helpers/until.js'
 
 /** When the source of the name servers is asked: first, and then again and again (`MQClientInstance.java#startScheduledTask`). */
 const FIRST_MS = 10_000

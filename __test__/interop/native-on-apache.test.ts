@@ -1,8 +1,8 @@
 /** Our client on Apache's name server and broker. */
 import { after, before, describe } from 'node:test'
+import { NativeClient } from '../support/clients/native-client.js'
 import { describeExchange } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeClient } from './helpers/native-client.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
 
 describe("our client on Apache's name server and broker", () => {

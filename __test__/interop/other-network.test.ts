@@ -4,13 +4,13 @@ import { execFile } from 'node:child_process'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Admin, type Server } from '../../ts/index.js'
-import { main } from '../integration/helpers/cli.js'
+import { main } from '../support/cli.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { portOf, startPeerNodes } from '../support/servers/peer-nodes.js'
+import { tlsFixture } from '../support/tls.js'
+import { until } from '../support/until.js'
 import { runJavaIn } from './helpers/java-program.js'
 import { OtherNetwork, whyNoOtherNetwork } from './helpers/other-network.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { portOf, startPeerNodes } from './helpers/peer-nodes.js'
-import { tlsFixture } from './helpers/secured-flags.js'
-import { until } from './helpers/until.js'
 
 const ROOT = { accessKey: 'root', secretKey: 'root-secret' }
 const SHOP = { accessKey: 'shop', secretKey: 'shop-secret' }

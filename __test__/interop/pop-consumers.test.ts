@@ -1,6 +1,6 @@
 import { after, before, describe } from 'node:test'
-import { failureReasons } from '../integration/helpers/failure-reasons.js'
-import { popConsumers } from '../integration/helpers/pop-consumers.js'
+import { failureReasons } from '../support/checks/failure-reasons.js'
+import { popConsumers } from '../support/checks/pop-consumers.js'
 import { type SharedServer, sharedApache } from './helpers/shared-apache.js'
 
 describe("on Apache's broker", { concurrency: true }, () => {

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin } from '../../ts/index.js'
+import { rawCommand } from '../support/clients/raw-command.js'
+import { updateTopic } from '../support/clients/topics.js'
+import { NativeServer } from '../support/servers/native-server.js'
+import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeServer } from './helpers/native-server.js'
-import { rawCommand } from './helpers/raw-command.js'
-import { updateTopic } from './helpers/topics.js'
-import { until } from './helpers/until.js'
 
 const SET_MESSAGE_REQUEST_MODE = 401
 

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { GrpcProxy } from '../../benches/e2e/grpc-proxy.js'
 import { Admin } from '../../ts/index.js'
-import { NativeServer } from './helpers/native-server.js'
+import { NativeServer } from '../support/servers/native-server.js'
+import { until } from '../support/until.js'
 import { Sdk } from './helpers/sdks.js'
-import { until } from './helpers/until.js'
 
 describe("Apache's proxy in front of our broker", { concurrency: true }, () => {
   let server: NativeServer

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { LitePullConsumer } from '../../ts/index.js'
-import { crcOf } from './helpers/bodies.js'
-import type { GroupMember, ReceivedRow } from './helpers/client.js'
+import { crcOf } from '../support/clients/bodies.js'
+import type { GroupMember, ReceivedRow } from '../support/clients/client.js'
+import { NativeClient } from '../support/clients/native-client.js'
+import { untilDispatched } from '../support/clients/topics.js'
+import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeClient } from './helpers/native-client.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
-import { untilDispatched } from './helpers/topics.js'
-import { until } from './helpers/until.js'
 
 const BYTES = 100
 

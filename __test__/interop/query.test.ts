@@ -1,8 +1,8 @@
 /** What Apache's administrator finds on our broker by key, tag and unique key. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { NativeServer } from '../support/servers/native-server.js'
 import { type FindRequest, JavaClient } from './helpers/java-client.js'
-import { NativeServer } from './helpers/native-server.js'
 
 const COUNT = 20
 

@@ -9,9 +9,9 @@ import {
   RouteError,
   SendError
 } from '../../ts/index.js'
+import { updateTopic } from '../support/clients/topics.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { updateTopic } from './helpers/topics.js'
-import { until } from './helpers/until.js'
 
 const ResponseCode = { SYSTEM_ERROR: 1, SYSTEM_BUSY: 2, MESSAGE_ILLEGAL: 13, INVALID_PARAMETER: 29 }
 const MAX_MESSAGE_BYTES = 20_000

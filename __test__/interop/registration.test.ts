@@ -1,15 +1,15 @@
 /** Brokers at the other side's name server. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
+import { crcOf } from '../support/clients/bodies.js'
+import type { Client } from '../support/clients/client.js'
+import { NativeClient } from '../support/clients/native-client.js'
+import { brokerRegistered } from '../support/clients/raw-command.js'
+import { NativeNameServer, NativeServer } from '../support/servers/native-server.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { crcOf } from './helpers/bodies.js'
-import type { Client } from './helpers/client.js'
 import { arrived } from './helpers/exchange.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeClient } from './helpers/native-client.js'
-import { NativeNameServer, NativeServer } from './helpers/native-server.js'
-import { brokerRegistered } from './helpers/raw-command.js'
-import { until } from './helpers/until.js'
 
 const COUNT = 20
 const BYTES = 100

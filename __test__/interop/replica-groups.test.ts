@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Admin } from '../../ts/index.js'
-import { Cli } from '../integration/helpers/cli.js'
-import { brokersWith, onAll } from '../integration/helpers/replica-groups.js'
+import { Cli } from '../support/cli.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { brokersWith, onAll } from '../support/servers/replica-groups.js'
+import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { until } from './helpers/until.js'
 
 test("mqadmin changes topics once, and Java's client fails no send when a master is killed and moves back", async t => {
   const directory = new TemporaryDirectory()

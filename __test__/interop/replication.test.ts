@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { TransactionProducer } from '../../ts/index.js'
-import { rawCommand, storedRecord } from './helpers/raw-command.js'
+import { rawCommand, storedRecord } from '../support/clients/raw-command.js'
+import { until } from '../support/until.js'
 import { type Replica, ReplicaGroup, TOPIC, queueEnd, sendAcknowledged } from './helpers/replicas.js'
-import { until } from './helpers/until.js'
 
 const GET_TIMER_CHECK_POINT = 60
 

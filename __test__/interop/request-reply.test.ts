@@ -9,9 +9,9 @@ import {
   createReplyMessage,
   getReplyToClient
 } from '../../ts/index.js'
+import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
 import { sharedApache, type SharedServer } from './helpers/shared-apache.js'
-import { until } from './helpers/until.js'
 
 const echo = (request: MessageExt, replies: Producer) =>
   replies.send(createReplyMessage(request, `re: ${request.body.toString()}`))

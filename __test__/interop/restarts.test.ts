@@ -1,8 +1,8 @@
 /** Our producer on Apache's broker, which is killed and started again. */
 import { after, before, describe, it } from 'node:test'
+import { sendThroughRestarts } from '../support/checks/restarts.js'
+import { TemporaryDirectory } from '../support/owned.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { sendThroughRestarts } from './helpers/restarts.js'
 
 describe("a producer under load on Apache's broker", () => {
   let nameServer: ApacheNameServer

@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, Broker, NotSupportedError, VirtualClock } from '../../ts/index.js'
-import { startProducer } from '../integration/helpers/clients.js'
+import { startProducer } from '../support/clients/clients.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { NativeNameServer } from '../support/servers/native-server.js'
 import {
   DAY_MS,
   SHORT_LOG,
@@ -12,12 +14,10 @@ import {
   filesIn,
   fillLogFile,
   sendNamed
-} from '../integration/helpers/retention.js'
+} from '../support/servers/retention.js'
+import { until } from '../support/until.js'
 import { ApacheBroker } from './helpers/apache-server.js'
 import { JavaClient } from './helpers/java-client.js'
-import { NativeNameServer } from './helpers/native-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { until } from './helpers/until.js'
 
 const SHARED = {
   ...SMALL_FILES,

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Site, succeeds } from '../integration/helpers/site.js'
+import { Site, succeeds } from '../support/servers/site.js'
+import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
 import { Sdk } from './helpers/sdks.js'
-import { until } from './helpers/until.js'
 
 const topic = 'Orders'
 /** Several times the 3 s for which a send waits. */

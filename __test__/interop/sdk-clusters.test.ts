@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, startServer } from '../../ts/index.js'
-import { LITE_PARENT } from './helpers/lite.js'
+import { LITE_PARENT } from '../support/clients/lite.js'
+import { until } from '../support/until.js'
 import { ProcessCluster } from './helpers/process-cluster.js'
 import { SDK_LANGUAGES, Sdk, type SdkLanguage } from './helpers/sdks.js'
-import { until } from './helpers/until.js'
 
 /** SDKs refresh their routes every 30 s. */
 const BEFORE_A_REFRESH = { timeoutMs: 25_000 }

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../ts/index.js'
-import { LITE_PARENT, createLiteGroup } from './helpers/lite.js'
+import { LITE_PARENT, createLiteGroup } from '../support/clients/lite.js'
+import { until } from '../support/until.js'
 import { type LiteStart, type Received, SDK_LANGUAGES, Sdk } from './helpers/sdks.js'
-import { until } from './helpers/until.js'
 
 /** SDKs send all their names again after 30 s, which would hide a lost subscription. */
 const BEFORE_A_SYNC = { timeoutMs: 25_000 }

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Admin, Producer, type Server, startServer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { repositoryRoot } from '../support/repository.js'
+import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { repositoryRoot } from './helpers/repository.js'
 import { SDK_LANGUAGES, Sdk, pythonSdkPath } from './helpers/sdks.js'
-import { until } from './helpers/until.js'
 
 const ROOT = { accessKey: 'root', secretKey: 'root-secret' }
 const SHOP = { accessKey: 'shop', secretKey: 'shop-secret' }
@@ -188,7 +188,7 @@ from rocketmq.v5.util.misc import Misc
 Misc.get_local_ip = staticmethod(lambda: "127.0.0.1")
 runpy.run_path(sys.argv[1])`
   const env = { ...process.env, HOME: home.path, PYTHONPATH: await pythonSdkPath(), ENDPOINTS: server.grpcAddress }
-  const example = join(repositoryRoot, 'examples', 'python', 'main.py')
+  const example = join(repositoryRoot(), 'examples', 'python', 'main.py')
   const { stdout } = await promisify(execFile)('python3', ['-c', script, example], { env })
   assert.deepEqual(stdout.trim().split('\n').sort(), ['billed cocoa', 'billed coffee', 'billed tea'])
 })

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, type ServerTlsOptions, startServer } from '../../ts/index.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { tlsFixture } from '../support/tls.js'
 import { javaOutput, runJava } from './helpers/java-program.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { tlsFixture, tlsFlags } from './helpers/secured-flags.js'
+import { tlsFlags } from './helpers/secured-flags.js'
 
 const ROOT = { accessKey: 'root', secretKey: 'root-secret' }
 const AUTH = 'org.apache.rocketmq.auth'

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { BrokerApi } from '../../ts/client/broker-api.js'
-import { RemotingClient } from '../../ts/remoting/remoting-client.js'
 import type { ProducerOptions, RocketMQError, SendCallback, SendResult } from '../../ts/index.js'
 import {
   MessageQueue,
@@ -12,14 +11,15 @@ import {
   selectMessageQueueByHash,
   selectMessageQueueByRandom
 } from '../../ts/index.js'
-import { FakeCluster } from '../integration/helpers/fake-server.js'
+import { RemotingClient } from '../../ts/remoting/remoting-client.js'
+import { bodyOf, crcOf } from '../support/clients/bodies.js'
+import type { GroupMember, ReceivedRow } from '../support/clients/client.js'
+import { storedRecord } from '../support/clients/raw-command.js'
+import { FakeCluster } from '../support/fakes/fake-server.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { bodyOf, crcOf } from './helpers/bodies.js'
-import type { GroupMember, ReceivedRow } from './helpers/client.js'
 import { JavaClient } from './helpers/java-client.js'
 import { runJava } from './helpers/java-program.js'
-import { storedRecord } from './helpers/raw-command.js'
-import { until } from './helpers/until.js'
 
 const TOPIC = 'SendForms'
 const BYTES = 200

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { MessagePage } from '../../ts/console/types.js'
 import { Admin, type MessageExt, type MessageQueue, Producer, PushConsumer, type SendResult } from '../../ts/index.js'
+import { ask, startConsole } from '../support/checks/console.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { ask, startConsole } from './helpers/console.js'
 import { javaOutput } from './helpers/java-program.js'
-import { until } from './helpers/until.js'
 
 const TOPIC = 'Static'
 const QUEUES = 8

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { RequestCode } from '../../ts/remoting/request-code.js'
+import { rawCommand } from '../support/clients/raw-command.js'
+import { NativeServer } from '../support/servers/native-server.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { NativeServer } from './helpers/native-server.js'
-import { rawCommand } from './helpers/raw-command.js'
-import { until } from './helpers/until.js'
 
 const TOPIC = 'Counted'
 const GROUP = 'counting'

@@ -10,10 +10,11 @@ import {
   SendStatus,
   type TlsOptions
 } from '../../ts/index.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { tlsFixture } from '../support/tls.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { TemporaryDirectory } from './helpers/owned.js'
-import { tlsFixture, tlsFlags } from './helpers/secured-flags.js'
-import { until } from './helpers/until.js'
+import { tlsFlags } from './helpers/secured-flags.js'
 
 const CA = tlsFixture('ca.pem')
 const CLIENT = { ca: CA, cert: tlsFixture('client.pem'), key: tlsFixture('client.key') }

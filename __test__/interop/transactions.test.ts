@@ -8,12 +8,12 @@ import {
   TransactionProducer,
   type TransactionProducerOptions
 } from '../../ts/index.js'
+import { bodyOf } from '../support/clients/bodies.js'
+import { TextConsumer } from '../support/clients/text-consumer.js'
+import { OwnedProcess } from '../support/owned.js'
+import { until } from '../support/until.js'
 import { ApacheBroker, ApacheNameServer } from './helpers/apache-server.js'
-import { bodyOf } from './helpers/bodies.js'
 import { JavaClient } from './helpers/java-client.js'
-import { OwnedProcess } from './helpers/owned.js'
-import { TextConsumer } from './helpers/text-consumer.js'
-import { until } from './helpers/until.js'
 
 /**
  * Half messages are checked soon, and often; that one was ended is written down at once as a rule (3 s is the default), for what

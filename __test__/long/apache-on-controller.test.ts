@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, NameServer } from '../../ts/index.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../integration/helpers/clients.js'
 import { ApacheBroker } from '../interop/helpers/apache-server.js'
 import { JavaClient } from '../interop/helpers/java-client.js'
-import { TemporaryDirectory } from '../interop/helpers/owned.js'
-import { freePort } from '../interop/helpers/ports.js'
-import { until } from '../interop/helpers/until.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../support/clients/clients.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { freePort } from '../support/ports.js'
+import { until } from '../support/until.js'
 
 const [BROKER, TOPIC] = ['broker-apache', 'Orders']
 const onError = (): void => undefined

@@ -6,9 +6,9 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, after, before, describe, it } from 'node:test'
 import { parse } from 'yaml'
-import { TemporaryDirectory } from '../interop/helpers/owned.js'
-import { repositoryRoot } from '../interop/helpers/repository.js'
-import { until } from '../interop/helpers/until.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { repositoryRoot } from '../support/repository.js'
+import { until } from '../support/until.js'
 import { ControlPlane } from './chart/control-plane.js'
 import type { CronJob, Service, StatefulSet } from './chart/objects.js'
 import { PREVIOUS_RELEASE, PodRunner } from './chart/pod-runner.js'
@@ -92,7 +92,7 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
 
   it('passes helm lint, and has the version of the package', async () => {
     await plane.helm('lint', '--strict', CHART, '--set', 'image.repository=registry.example/rocketmq-native')
-    const { version } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8'))
+    const { version } = JSON.parse(readFileSync(join(repositoryRoot(), 'package.json'), 'utf8'))
     const chart = parse(chartFile('Chart.yaml'))
     assert.deepEqual([chart.version, chart.appVersion], [version, version])
   })

@@ -5,9 +5,9 @@ import { createInterface } from 'node:readline'
 import { it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { startServer } from '../../ts/index.js'
-import { startProducer } from '../integration/helpers/clients.js'
-import { TemporaryDirectory } from '../interop/helpers/owned.js'
-import { repositoryRoot } from '../interop/helpers/repository.js'
+import { startProducer } from '../support/clients/clients.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { repositoryRoot } from '../support/repository.js'
 
 const COUNT = 1_000_000
 const IN_FLIGHT = 1_024
@@ -46,7 +46,7 @@ it(
     await Promise.all(Array.from({ length: IN_FLIGHT }, sendAll))
 
     const service = spawn(process.execPath, ['-e', SERVICE, server.nameServerAddress], {
-      cwd: repositoryRoot,
+      cwd: repositoryRoot(),
       stdio: ['ignore', 'pipe', 'inherit']
     })
     t.after(() => service.kill())

@@ -8,13 +8,13 @@ import { promisify } from 'node:util'
 import { GrpcProxy } from '../../benches/e2e/grpc-proxy.js'
 import { Admin, startCluster, startServer } from '../../ts/index.js'
 import { PEER_JVM_FLAGS, ownClassPath } from '../interop/helpers/java-peer.js'
-import { TemporaryDirectory } from '../interop/helpers/owned.js'
-import { PATIENT_CLUSTER } from '../interop/helpers/patient-cluster.js'
-import { repositoryRoot } from '../interop/helpers/repository.js'
 import { Sdk } from '../interop/helpers/sdks.js'
-import { until } from '../interop/helpers/until.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { repositoryRoot } from '../support/repository.js'
+import { PATIENT_CLUSTER } from '../support/servers/patient-cluster.js'
+import { until } from '../support/until.js'
 
-const programs = join(repositoryRoot, '__test__', 'long', 'old-clients')
+const programs = join(repositoryRoot(), '__test__', 'long', 'old-clients')
 const ROOT = { accessKey: 'operator', secretKey: 'operator-secret' }
 const SHOP = { accessKey: 'shopapp', secretKey: 'shopapp-secret' }
 const PLAIN_ACL = `accounts:

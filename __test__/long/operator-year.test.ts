@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { Site, succeeds } from '../integration/helpers/site.js'
-import { bodiesIn } from '../integration/helpers/stored.js'
-import { until } from '../interop/helpers/until.js'
+import { bodiesIn } from '../support/clients/stored.js'
+import { Site, succeeds } from '../support/servers/site.js'
+import { until } from '../support/until.js'
 import { Load, TOPIC } from './failover/load.js'
 
 const previous = process.env['PREVIOUS_RELEASE']

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ProcessCluster } from '../interop/helpers/process-cluster.js'
 import { Sdk } from '../interop/helpers/sdks.js'
-import { until } from '../interop/helpers/until.js'
+import { until } from '../support/until.js'
 
 it('uses three replica groups through one address, during a hand-over and after a kill', async () => {
   await using sdk = await Sdk.start('Rust')

@@ -5,9 +5,9 @@ import { test } from 'node:test'
 import { Network } from '../../ts/cluster/network.js'
 import { Admin, type Server, startServer } from '../../ts/index.js'
 import { createSelfSigned } from '../../ts/native.js'
-import { TestConsumer, startProducer } from '../integration/helpers/clients.js'
-import { TemporaryDirectory } from '../interop/helpers/owned.js'
-import { until } from '../interop/helpers/until.js'
+import { TestConsumer, startProducer } from '../support/clients/clients.js'
+import { TemporaryDirectory } from '../support/owned.js'
+import { until } from '../support/until.js'
 
 test('a cluster with TLS and users survives the replacement of its master by an empty machine', async t => {
   const directory = new TemporaryDirectory()

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { startProducer } from '../integration/helpers/clients.js'
-import { fillFirstSet, fillSecondSet, settleDifferences } from '../integration/helpers/differing-sets.js'
-import { keyOf } from '../integration/helpers/secured-setup.js'
-import { SECURED, accepts, superUser } from '../integration/helpers/secured-site.js'
-import { Site } from '../integration/helpers/site.js'
+import { fillFirstSet, fillSecondSet, settleDifferences } from '../support/checks/differing-sets.js'
+import { startProducer } from '../support/clients/clients.js'
+import { keyOf } from '../support/servers/secured-setup.js'
+import { SECURED, accepts, superUser } from '../support/servers/secured-site.js'
+import { Site } from '../support/servers/site.js'
 
 const previous = process.env['PREVIOUS_RELEASE']
 const skip = process.platform === 'win32' || (previous === undefined && 'PREVIOUS_RELEASE is not set')

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { Project, manifest, packedDependencies, pathWithoutRust, root, tarballOf } from '../install/project.mjs'
 
 /** What the tests read from the repository. */
-const READ_BY_TESTS = ['__test__', 'Cargo.toml', 'crates', 'node_modules', 'ts']
+const READ_BY_TESTS = ['__test__', 'crates', 'node_modules', 'ts']
 
 /**
  * Installs for `platform`, such as `linux-arm64-musl`, and puts the compiled tests into the package, so that they run its

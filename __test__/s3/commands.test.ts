@@ -7,11 +7,11 @@ import { randomUUID } from 'node:crypto'
 import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { Commands, type Place, startSource, testBackupsIn } from '../integration/helpers/backup-table.js'
-import { Cli } from '../integration/helpers/cli.js'
-import { copyPackage } from '../integration/helpers/package-copy.js'
-import { freePort } from '../interop/helpers/ports.js'
-import { repositoryRoot } from '../interop/helpers/repository.js'
+import { Commands, type Place, startSource, testBackupsIn } from '../support/checks/backup-table.js'
+import { Cli } from '../support/cli.js'
+import { copyPackage } from '../support/package-copy.js'
+import { freePort } from '../support/ports.js'
+import { repositoryRoot } from '../support/repository.js'
 import { type Fault, S3Proxy, type S3Request, SLOW_DOWN } from './helpers/proxy.js'
 import { BUCKET, READER, Seaweed, WRITER, envOf } from './helpers/seaweed.js'
 
@@ -176,7 +176,7 @@ describe('a backup on S3', { concurrency: 2 }, () => {
       mkdirSync(join(copy, 'node_modules'), { recursive: true })
       copyPackage(copy)
       for (const name of ['cli-progress', 'commander', 'long', 'yaml'])
-        symlinkSync(join(repositoryRoot, 'node_modules', name), join(copy, 'node_modules', name))
+        symlinkSync(join(repositoryRoot(), 'node_modules', name), join(copy, 'node_modules', name))
       const list = (location: string) =>
         new Cli(['snapshots', location], place.env, 'pipe', join(copy, 'dist/cli/main.js'))
       await list(place.location).failsWith(/run "npm install @aws-sdk\/client-s3\S*", with --global if/)

@@ -5,7 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import { after, before, describe, it } from 'node:test'
 import { S3Storage } from '../../ts/backup/s3/storage.js'
 import { type Content, MissingFile, type Storage } from '../../ts/backup/storage.js'
-import { until } from '../interop/helpers/until.js'
+import { until } from '../support/until.js'
 import { type Fault, S3Proxy, type S3Request, SLOW_DOWN } from './helpers/proxy.js'
 import { BUCKET, Seaweed, envOf } from './helpers/seaweed.js'
 

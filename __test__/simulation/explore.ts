@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
-import { repositoryRoot } from '../interop/helpers/repository.js'
+import { repositoryRoot } from '../support/repository.js'
 import { Scenarios } from './generator.js'
 import { Violation } from './oracle/violation.js'
 import { type Outcome, PATIENCE_MS, type Scenario, run } from './scenario.js'
@@ -43,7 +43,7 @@ export async function explore(
 
 /** Saves the scenario and the trace of a failed run, and describes it. */
 export function report(name: string, { scenario, trace, error }: Outcome): string {
-  const directory = join(repositoryRoot, 'build', 'simulation-failures')
+  const directory = join(repositoryRoot(), 'build', 'simulation-failures')
   const path = join(directory, name.replaceAll(/\W+/g, '-'))
   mkdirSync(directory, { recursive: true })
   writeFileSync(`${path}.json`, JSON.stringify(scenario))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { repositoryRoot } from './helpers/repository.js'
+import { repositoryRoot } from '../support/repository.js'
 
 const directory = join(repositoryRoot(), 'crates', 'node', 'src')
 const sources = readdirSync(directory, { recursive: true, encoding: 'utf8' })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, readdirSync } from 'node:fs'
 import { dirname, join, relative, sep } from 'node:path'
 import { describe, it } from 'node:test'
-import { repositoryRoot } from './helpers/repository.js'
+import { repositoryRoot } from '../support/repository.js'
 import { type Edge, findCycles } from './helpers/cycles.js'
 
 /** Modules of ts/ from the top down; modules in one line may not know each other, but for the pairs below. */

@@ -11,7 +11,7 @@ import { WRITABLE_OPTIONS } from '../../ts/producer/writable.js'
 import { TLS_OPTIONS } from '../../ts/remoting/tls-settings.js'
 import { BROKER_OPTIONS, NAME_SERVER_OPTIONS, SERVER_OPTIONS } from '../../ts/server/options.js'
 import { STORE_OPTIONS } from '../../ts/store/options.js'
-import { repositoryRoot } from './helpers/repository.js'
+import { repositoryRoot } from '../support/repository.js'
 import { SIMPLE_CONSUMER_OPTIONS } from '../../ts/consumer/pop/options.js'
 
 const root = repositoryRoot()

@@ -4,14 +4,14 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Enum, type Field, Root, type Type } from 'protobufjs'
-import { PROTO_DIRECTORY, SERVICE_PROTO } from '../integration/helpers/grpc.js'
-import { repositoryRoot } from '../interop/helpers/repository.js'
+import { PROTO_DIRECTORY, SERVICE_PROTO } from '../support/clients/grpc.js'
+import { repositoryRoot } from '../support/repository.js'
 
 const root = new Root()
 root.resolvePath = (_origin, target) => join(PROTO_DIRECTORY, target)
 root.loadSync(SERVICE_PROTO, { keepCase: true }).resolveAll()
 
-const read = (file: string) => readFileSync(join(repositoryRoot, 'crates/broker/src/grpc', file), 'utf8')
+const read = (file: string) => readFileSync(join(repositoryRoot(), 'crates/broker/src/grpc', file), 'utf8')
 const rust = ['definition', 'enums', 'service'].map(name => read(`proto/${name}.rs`)).join('')
 const items = (kind: string) =>
   new Map([...rust.matchAll(new RegExp(`${kind} (\\w+) \\{([^}]*)\\}`, 'g'))].map(([, name, body]) => [name!, body!]))

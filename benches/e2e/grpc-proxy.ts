@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ownClassPath, PEER_JVM_FLAGS } from '../../__test__/interop/helpers/java-peer.js'
-import { OwnedProcess, TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
+import { OwnedProcess, TemporaryDirectory } from '../../__test__/support/owned.js'
+import { repositoryRoot } from '../../__test__/support/repository.js'
 import { installPackages } from '../install-packages.js'
 
 /** The directory of the package; npm installs it there on first use. */
@@ -40,7 +40,7 @@ export class GrpcProxy implements AsyncDisposable {
       })
     )
     const flags = ['-Xms1g', '-Xmx1g', `-Duser.home=${home.path}`, `-Dcom.rocketmq.proxy.configPath=${config}`]
-    const classPath = await ownClassPath(join(repositoryRoot, 'benches', 'e2e', 'proxy'))
+    const classPath = await ownClassPath(join(repositoryRoot(), 'benches', 'e2e', 'proxy'))
     const java = [...flags, ...PEER_JVM_FLAGS, '-cp', classPath, 'LoopbackProxy']
     let listens!: (port: string) => void
     const port = new Promise<string>(resolve => (listens = resolve))

@@ -1,9 +1,9 @@
 /** The load clients as the driver sees them. */
 import { join } from 'node:path'
 import { peerClassPath } from '../../__test__/interop/helpers/java-peer.js'
-import { LineProcess } from '../../__test__/interop/helpers/line-process.js'
-import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
+import { LineProcess } from '../../__test__/support/line-process.js'
+import { TemporaryDirectory } from '../../__test__/support/owned.js'
+import { repositoryRoot } from '../../__test__/support/repository.js'
 import { GrpcProxy, nodejsClient } from './grpc-proxy.js'
 import type { SendMeasure } from './measures.js'
 import type { RowRequest } from './real/messages.js'
@@ -101,7 +101,7 @@ export class Load implements AsyncDisposable {
   /** Apache's client: JavaLoad.java. */
   private static async apache(nameServer: string, topic: string, bodyBytes: number, keys: string[]): Promise<Load> {
     const home = new TemporaryDirectory()
-    const classPath = await peerClassPath(join(repositoryRoot, 'benches', 'e2e', 'java'))
+    const classPath = await peerClassPath(join(repositoryRoot(), 'benches', 'e2e', 'java'))
     const java = [
       `-Duser.home=${home.path}`,
       '-cp',

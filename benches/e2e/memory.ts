@@ -4,7 +4,7 @@
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { NativeServer } from '../../__test__/interop/helpers/native-server.js'
+import { NativeServer } from '../../__test__/support/servers/native-server.js'
 import { Producer } from '../../ts/index.js'
 import type { Run } from '../runner/run.js'
 import type { Scenario } from '../runner/scenario.js'

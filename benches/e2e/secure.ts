@@ -1,7 +1,8 @@
 /** Each maker's client on its own broker, plain and with TLS and signatures, interleaved. */
 import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/apache-server.js'
-import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import { tlsFixture, tlsFlags } from '../../__test__/interop/helpers/secured-flags.js'
+import { tlsFlags } from '../../__test__/interop/helpers/secured-flags.js'
+import { TemporaryDirectory } from '../../__test__/support/owned.js'
+import { tlsFixture } from '../../__test__/support/tls.js'
 import { Admin } from '../../ts/index.js'
 import type { Run } from '../runner/run.js'
 import type { Scenario, System } from '../runner/scenario.js'

@@ -1,9 +1,9 @@
 /** The two servers as the driver sees them, both with the settings they ship with. */
 import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/apache-server.js'
-import { NativeServer } from '../../__test__/interop/helpers/native-server.js'
-import { rawCommand, type RawAnswer } from '../../__test__/interop/helpers/raw-command.js'
-import type { BrokerProperties } from '../../__test__/interop/helpers/server-process.js'
-import { until } from '../../__test__/interop/helpers/until.js'
+import { rawCommand, type RawAnswer } from '../../__test__/support/clients/raw-command.js'
+import { NativeServer } from '../../__test__/support/servers/native-server.js'
+import type { BrokerProperties } from '../../__test__/support/servers/server-process.js'
+import { until } from '../../__test__/support/until.js'
 
 /** The maker of a client or server. */
 export type Side = 'ours' | 'apache'

@@ -1,8 +1,8 @@
 /** Consumers: ours on our broker, and Apache's on Apache's. */
-import { PushConsumer, allocateMessageQueueAveragely } from '../../ts/index.js'
+import { updateTopic } from '../../__test__/support/clients/topics.js'
+import { until } from '../../__test__/support/until.js'
 import { clientRegistry } from '../../ts/client/client-registry.js'
-import { updateTopic } from '../../__test__/interop/helpers/topics.js'
-import { until } from '../../__test__/interop/helpers/until.js'
+import { PushConsumer, allocateMessageQueueAveragely } from '../../ts/index.js'
 import { Load } from '../e2e/load.js'
 import type { Side } from '../e2e/servers.js'
 import type { Run } from '../runner/run.js'

@@ -1,8 +1,8 @@
 /** Brokers of both sides that can be stopped and started again on their directory, each with a name server that stays. */
 import { ApacheBroker, ApacheNameServer } from '../../__test__/interop/helpers/apache-server.js'
-import { NativeNameServer, NativeServer } from '../../__test__/interop/helpers/native-server.js'
-import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import type { BrokerProperties } from '../../__test__/interop/helpers/server-process.js'
+import { TemporaryDirectory } from '../../__test__/support/owned.js'
+import { NativeNameServer, NativeServer } from '../../__test__/support/servers/native-server.js'
+import type { BrokerProperties } from '../../__test__/support/servers/server-process.js'
 import { APACHE_BROKER_HEAP, type Side } from '../e2e/servers.js'
 
 /** A broker that is measured. */

@@ -1,12 +1,12 @@
 /** Messages that wait for their time: how fast they come in, what they cost while they wait, and how fast they go out. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '../../__test__/interop/helpers/until.js'
+import { until } from '../../__test__/support/until.js'
 import { type MessageQueue, Producer } from '../../ts/index.js'
 import { memoryOf } from '../e2e/process-usage.js'
+import type { Side } from '../e2e/servers.js'
 import type { Figures } from './figures.js'
 import { sendAll } from './send-all.js'
 import { MeasuredBroker } from './servers.js'
-import type { Side } from '../e2e/servers.js'
 
 const TOPIC = 'Waiting'
 const BODY = Buffer.alloc(128, 'x')

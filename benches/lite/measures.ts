@@ -1,7 +1,7 @@
 /** Each measure takes a server that was just started. */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
-import { until } from '../../__test__/interop/helpers/until.js'
+import { until } from '../../__test__/support/until.js'
 import { memoryOf } from '../e2e/process-usage.js'
 import type { Contender } from './contender.js'
 

@@ -1,7 +1,7 @@
 /** BullMQ on a local `redis-server`, with the append-only file that corresponds to a broker's asynchronous flush. */
 import { createRequire } from 'node:module'
-import { OwnedProcess, TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import { freePort } from '../../__test__/interop/helpers/ports.js'
+import { OwnedProcess, TemporaryDirectory } from '../../__test__/support/owned.js'
+import { freePort } from '../../__test__/support/ports.js'
 import { installPackages } from '../install-packages.js'
 import type { Contender, Workload } from './contender.js'
 import { stopwatch } from './contender.js'

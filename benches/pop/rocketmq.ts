@@ -3,9 +3,9 @@ import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { PEER_JVM_FLAGS, peerClassPath } from '../../__test__/interop/helpers/java-peer.js'
-import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import { rawCommand } from '../../__test__/interop/helpers/raw-command.js'
-import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
+import { rawCommand } from '../../__test__/support/clients/raw-command.js'
+import { TemporaryDirectory } from '../../__test__/support/owned.js'
+import { repositoryRoot } from '../../__test__/support/repository.js'
 import { Producer, PushConsumer } from '../../ts/index.js'
 import { RequestCode } from '../../ts/remoting/request-code.js'
 import type { BenchServer } from '../e2e/servers.js'
@@ -52,7 +52,7 @@ export async function javaPair(workload: Workload): Promise<Contender> {
   const server = await startApache()
   const namesrvAddr = await fill(server, workload)
   const home = new TemporaryDirectory()
-  const classPath = await peerClassPath(join(repositoryRoot, 'benches', 'pop', 'java'))
+  const classPath = await peerClassPath(join(repositoryRoot(), 'benches', 'pop', 'java'))
   const flags = ['-Xms1g', '-Xmx1g', ...PEER_JVM_FLAGS, `-Duser.home=${home.path}`, '-cp', classPath]
   // One JVM serves all rounds, so that it stays warm. It exits when its input closes.
   const java = spawn('java', [...flags, 'PopDrain', namesrvAddr, TOPIC, String(workload.workers)], {

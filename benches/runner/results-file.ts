@@ -1,12 +1,12 @@
 /** Saves the results of a run, and presents saved results. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
+import { repositoryRoot } from '../../__test__/support/repository.js'
 import type { Results, Scenario } from './scenario.js'
 
 /** Returns the path of the new file. */
 export function saveResults(results: Results<unknown>): string {
-  const directory = join(repositoryRoot, 'results')
+  const directory = join(repositoryRoot(), 'results')
   mkdirSync(directory, { recursive: true })
   const file = join(directory, `${results.scenario}-${results.startedAt.replaceAll(':', '-')}.json`)
   writeFileSync(file, `${JSON.stringify(results, null, 2)}\n`)

@@ -1,9 +1,9 @@
 /** `MessageStore` from JavaScript beside Apache's `DefaultMessageStore` from Java, each on one thread. */
 import { join } from 'node:path'
 import { PEER_JVM_FLAGS, PEER_VERSION, peerClassPath } from '../../__test__/interop/helpers/java-peer.js'
-import { LineProcess } from '../../__test__/interop/helpers/line-process.js'
-import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
+import { LineProcess } from '../../__test__/support/line-process.js'
+import { TemporaryDirectory } from '../../__test__/support/owned.js'
+import { repositoryRoot } from '../../__test__/support/repository.js'
 import { checkRoom } from '../e2e/disk.js'
 import { APACHE_BROKER_HEAP } from '../e2e/servers.js'
 import { roundsOption, secondsOption, warmupOption } from '../runner/options.js'
@@ -115,7 +115,7 @@ const ours: Launch = directory =>
   new LineProcess('our store', process.execPath, [join(__dirname, 'store-process.js'), directory])
 
 async function compareStores(run: Run): Promise<void> {
-  const classPath = await peerClassPath(join(repositoryRoot, 'benches', 'store', 'java'))
+  const classPath = await peerClassPath(join(repositoryRoot(), 'benches', 'store', 'java'))
   const apaches: Launch = directory => {
     const flags = [...APACHE_BROKER_HEAP, ...PEER_JVM_FLAGS, `-Duser.home=${directory}`]
     return new LineProcess("Apache's store", 'java', [...flags, '-cp', classPath, 'StoreProcess', directory])

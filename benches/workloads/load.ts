@@ -1,9 +1,9 @@
 /** A load process as the benchmark sees it. */
 import { join } from 'node:path'
 import { peerClassPath } from '../../__test__/interop/helpers/java-peer.js'
-import { LineProcess } from '../../__test__/interop/helpers/line-process.js'
-import { TemporaryDirectory } from '../../__test__/interop/helpers/owned.js'
-import { repositoryRoot } from '../../__test__/interop/helpers/repository.js'
+import { LineProcess } from '../../__test__/support/line-process.js'
+import { TemporaryDirectory } from '../../__test__/support/owned.js'
+import { repositoryRoot } from '../../__test__/support/repository.js'
 
 /** The outcome of sending at a fixed rate. Latencies run from the intended send time to the listener. */
 export interface Offered {
@@ -41,7 +41,7 @@ export class Load implements AsyncDisposable {
   /** Starts Apache's client. */
   static async java(nameServer: string): Promise<Load> {
     const home = new TemporaryDirectory()
-    const classPath = await peerClassPath(join(repositoryRoot, 'benches', 'workloads', 'java'))
+    const classPath = await peerClassPath(join(repositoryRoot(), 'benches', 'workloads', 'java'))
     const java = [`-Duser.home=${home.path}`, '-cp', classPath, 'WorkloadClient', nameServer]
     return new Load(new LineProcess('the Java load', 'java', java), home)
   }

@@ -5,11 +5,11 @@ import { examineGroup } from '../../../ts/doctor/group.js'
 import { Admin, type Producer, type Server, startServer } from '../../../ts/index.js'
 import { viewRecord } from '../../../ts/message/view-record.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { until } from '../../interop/helpers/until.js'
-import { recordsAt } from '../../unit/helpers/records.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../helpers/clients.js'
-import { FakeCluster, FakeServer, knows, reply } from '../helpers/fake-server.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { FakeCluster, FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
+import { recordsAt } from '../../support/fakes/records.js'
+import { until } from '../../support/until.js'
 
 describe('steering a cluster', () => {
   let server: Server

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
-import { describeAdministration, describeRareAdministration } from '../../interop/helpers/administration.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
+import { describeAdministration, describeRareAdministration } from '../../support/checks/administration.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 import { writeManyNames } from '../helpers/many-names.js'
 
 describe('an admin client', () => {

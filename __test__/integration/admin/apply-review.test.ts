@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Declaration, PolicyDeclaration } from '../../../ts/index.js'
-import { Cli } from '../helpers/cli.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { Cli } from '../../support/cli.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 
 type Setup = Awaited<ReturnType<typeof setUpSecured>>
 

@@ -4,12 +4,12 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Declaration, type Server, startCluster, startServer } from '../../../ts/index.js'
-import { describeDeclarations, summaryOf } from '../../interop/helpers/declarations.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { PATIENT_CLUSTER } from '../../interop/helpers/patient-cluster.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { describeDeclarations, summaryOf } from '../../support/checks/declarations.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+import { until } from '../../support/until.js'
 
 describe('on one broker', () => {
   let server: Server

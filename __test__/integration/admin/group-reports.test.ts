@@ -14,10 +14,10 @@ import {
 } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 
 const QUICK = { persistConsumerOffsetInterval: 100, onError: () => undefined }
 

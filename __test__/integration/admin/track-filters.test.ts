@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Admin, MessageSelector, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 for (const consumeMode of ['PULL', 'POP'] as const) {
   for (const expression of [MessageSelector.bySql('amount > 5'), MessageSelector.byTag('large')]) {

@@ -6,12 +6,20 @@ import { basename, join } from 'node:path'
 import { describe, it } from 'node:test'
 import { localTime } from '../../../ts/format.js'
 import { VirtualClock } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
+import { cli } from '../../support/cli.js'
+import { sendTexts } from '../../support/clients/clients.js'
+import {
+  DAY_MS,
+  HOUR_MS,
+  SHORT_LOG,
+  SMALL_FILES,
+  createTopic,
+  filesIn,
+  fillLogFile
+} from '../../support/servers/retention.js'
+import { succeeds } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 import { filesOf, open, paths, restoredBodies, snapshotsIn } from '../helpers/backups.js'
-import { cli } from '../helpers/cli.js'
-import { sendTexts } from '../helpers/clients.js'
-import { DAY_MS, HOUR_MS, SHORT_LOG, SMALL_FILES, createTopic, filesIn, fillLogFile } from '../helpers/retention.js'
-import { succeeds } from '../helpers/site.js'
 
 const topic = 'Orders'
 const config = { ...SMALL_FILES, brokerName: 'shop' }

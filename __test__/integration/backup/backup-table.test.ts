@@ -3,8 +3,8 @@ import { existsSync, readdirSync, statSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join, sep } from 'node:path'
 import { describe } from 'node:test'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { type Place, testBackupsIn } from '../helpers/backup-table.js'
+import { type Place, testBackupsIn } from '../../support/checks/backup-table.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 
 async function newDirectory(): Promise<Place> {
   const directory = new TemporaryDirectory()

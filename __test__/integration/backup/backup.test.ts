@@ -7,12 +7,10 @@ import { describe, it } from 'node:test'
 import { listBrokers } from '../../../ts/console/brokers.js'
 import { openFile } from '../../../ts/durable-files.js'
 import { type Admin, VirtualClock, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { filesOf, open, paths, restoredBodies } from '../helpers/backups.js'
-import { Cli, cli } from '../helpers/cli.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
-import { flipBit } from '../helpers/damage.js'
-import { bodies, take } from '../helpers/lite-topics.js'
+import { bodies, take } from '../../support/checks/lite-topics.js'
+import { Cli, cli } from '../../support/cli.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { bodiesIn } from '../../support/clients/stored.js'
 import {
   DAY_MS,
   HOUR_MS,
@@ -22,10 +20,12 @@ import {
   createTopic,
   filesIn,
   fillLogFile
-} from '../helpers/retention.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
-import { Site, succeeds } from '../helpers/site.js'
-import { bodiesIn } from '../helpers/stored.js'
+} from '../../support/servers/retention.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+import { Site, succeeds } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
+import { filesOf, open, paths, restoredBodies } from '../helpers/backups.js'
+import { flipBit } from '../helpers/damage.js'
 
 const topic = 'Orders'
 

@@ -15,15 +15,23 @@ import {
   startServer
 } from '../../../ts/index.js'
 import { userProperties } from '../../../ts/message/properties.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { numbered, sendTexts, startProducer } from '../helpers/clients.js'
+import { bodies, take } from '../../support/checks/lite-topics.js'
+import { cli } from '../../support/cli.js'
+import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import {
+  DAY_MS,
+  HOUR_MS,
+  SHORT_LOG,
+  bodiesOf,
+  createTopic,
+  filesIn,
+  fillLogFile
+} from '../../support/servers/retention.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+import { succeeds } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 import { flipBit } from '../helpers/damage.js'
-import { bodies, take } from '../helpers/lite-topics.js'
-import { DAY_MS, HOUR_MS, SHORT_LOG, bodiesOf, createTopic, filesIn, fillLogFile } from '../helpers/retention.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
-import { succeeds } from '../helpers/site.js'
 
 const topic = 'Orders'
 const TWO_QUEUES = { readQueueNums: 2, writeQueueNums: 2 }

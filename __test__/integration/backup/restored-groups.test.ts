@@ -4,12 +4,12 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { type Cli, cli } from '../helpers/cli.js'
-import { numbered, sendTexts, startProducer } from '../helpers/clients.js'
-import { Site, type SiteNode, succeeds } from '../helpers/site.js'
-import { bodiesIn } from '../helpers/stored.js'
+import { type Cli, cli } from '../../support/cli.js'
+import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { bodiesIn } from '../../support/clients/stored.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { Site, type SiteNode, succeeds } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const saved = numbered('m', 20)

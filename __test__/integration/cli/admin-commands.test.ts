@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startServer } from '../../../ts/index.js'
-import { describeAdminCommands } from '../../interop/helpers/admin-commands.js'
-import { cli } from '../helpers/cli.js'
-import { FakeServer, knows, reply } from '../helpers/fake-server.js'
+import { describeAdminCommands } from '../../support/checks/admin-commands.js'
+import { cli } from '../../support/cli.js'
+import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
 
 const SYSTEM_BUSY = 2
 

@@ -4,9 +4,9 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { DeclarationFile } from '../../../ts/cli/admin/declaration-file.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { Cli } from '../helpers/cli.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { Cli } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 
 describe('a declaration file', () => {
   let setup: Awaited<ReturnType<typeof setUpSecured>>

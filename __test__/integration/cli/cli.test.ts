@@ -4,8 +4,8 @@ import { closeSync, existsSync, openSync, readdirSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { Cli, cli } from '../helpers/cli.js'
+import { Cli, cli } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 
 const ANY_PORTS = ['--port', '0', '--name-server-port', '0']
 /** Both a pattern and a broker.conf take the backslashes of Windows for escapes. */

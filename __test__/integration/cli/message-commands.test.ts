@@ -4,10 +4,10 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Producer, type Server, VirtualClock, startServer } from '../../../ts/index.js'
-import { describeMessageCommands } from '../../interop/helpers/message-commands.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli, main } from '../helpers/cli.js'
-import { TestConsumer, sendTexts, startProducer } from '../helpers/clients.js'
+import { describeMessageCommands } from '../../support/checks/message-commands.js'
+import { cli, main } from '../../support/cli.js'
+import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 /** `script` of util-linux runs a command on a terminal. */
 const hasScript = process.platform === 'linux' && spawnSync('script', ['--version']).status === 0

@@ -4,8 +4,8 @@ import { exec } from 'node:child_process'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { cli, main } from '../helpers/cli.js'
+import { cli, main } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 
 const ANY_PORTS = ['--port', '0', '--name-server-port', '0']
 

@@ -6,8 +6,8 @@ import { open, readdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { MessageStore } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { cli, main } from '../helpers/cli.js'
+import { cli, main } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 
 /** Three queues with 100 messages each. */
 async function filled(directory: string): Promise<void> {

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import { after, before, describe, it } from 'node:test'
 import { Producer, PushConsumer, type Server, ServiceState, startServer } from '../../../ts/index.js'
-import { TestConsumer, gateway, sendTexts, startProducer } from '../helpers/clients.js'
+import { TestConsumer, gateway, sendTexts, startProducer } from '../../support/clients/clients.js'
 
 describe('a producer', () => {
   let server: Server

@@ -6,10 +6,10 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { Server, ServerOptions } from '../../../ts/index.js'
 import { MessageStore, Producer, PushConsumer, TransactionProducer, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
+import { startPullConsumer } from '../../support/clients/pulling.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 import { onLinux } from '../helpers/held-files.js'
-import { startPullConsumer } from '../helpers/pulling.js'
 
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void

@@ -5,11 +5,11 @@ import { type AddressInfo, type Server, type Socket, createServer } from 'node:n
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { pullOnce } from '../../../ts/client/pull-once.js'
 import { Producer } from '../../../ts/index.js'
-import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
-import { until } from '../../interop/helpers/until.js'
-import { routeBody } from '../../unit/helpers/fake-remoting.js'
+import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { routeBody } from '../../support/fakes/fake-remoting.js'
+import { until } from '../../support/until.js'
 
 const GO_AWAY = 1500
 const LONG = { timeoutMs: 10_000 }

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Producer, PushConsumer, startServer } from '../../../ts/index.js'
 import { decodeTraceData } from '../../../ts/trace/trace-data-encoder.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, numbered, startProducer } from '../helpers/clients.js'
-import { poll, startPullConsumer, topicWith } from '../helpers/pulling.js'
+import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
+import { poll, startPullConsumer, topicWith } from '../../support/clients/pulling.js'
+import { until } from '../../support/until.js'
 
 it('records of all messages sent are in the trace topic of our broker once the producer is shut down', async () => {
   await using server = await startServer()

@@ -12,7 +12,7 @@ import {
   type Server,
   startServer
 } from '../../../ts/index.js'
-import { freePorts } from '../../interop/helpers/ports.js'
+import { freePorts } from '../../support/ports.js'
 
 async function sendOne(options: Omit<ProducerOptions, 'producerGroup'>): Promise<string> {
   await using producer = new Producer({ producerGroup: 'finding', ...options })

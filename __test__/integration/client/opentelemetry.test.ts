@@ -13,8 +13,8 @@ import {
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { type MessageExt, Producer, PushConsumer, startServer } from '../../../ts/index.js'
 import { instrument } from '../../../ts/telemetry/opentelemetry.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, gateway, sendTexts, startProducer } from '../helpers/clients.js'
+import { TestConsumer, gateway, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 it('a consumer gets the context of the span that sent the message, alone and in a batch', async t => {
   propagation.setGlobalPropagator(new W3CTraceContextPropagator())

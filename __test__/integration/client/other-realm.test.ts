@@ -6,8 +6,8 @@ import { describe, it } from 'node:test'
 import { runInNewContext as foreign } from 'node:vm'
 import { quoted, toError } from '../../../ts/errors.js'
 import { Message, startServer } from '../../../ts/index.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { startProducer } from '../helpers/clients.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 describe('values from another realm', () => {
   it('keep the text of errors from Node.js, the addon and abort signals', async t => {
@@ -41,7 +41,7 @@ describe('values from another realm', () => {
   })
 
   it('never meet instanceof with a built-in class outside ts/realm.ts', () => {
-    const ts = join(repositoryRoot, 'ts')
+    const ts = join(repositoryRoot(), 'ts')
     // The command line always has a process of its own.
     const files = readdirSync(ts, { recursive: true, encoding: 'utf8' }).filter(file =>
       /^(?!cli\b|realm\.).*\.ts$/.test(file)

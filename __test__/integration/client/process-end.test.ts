@@ -6,12 +6,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { recordsAt } from '../../unit/helpers/records.js'
-import { FakeCluster, reply, stored } from '../helpers/fake-server.js'
+import { FakeCluster, reply, stored } from '../../support/fakes/fake-server.js'
+import { recordsAt } from '../../support/fakes/records.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 const PROLOGUE = `
-const { Producer, PushConsumer } = require(${JSON.stringify(join(repositoryRoot, 'dist', 'index.js'))})
+const { Producer, PushConsumer } = require(${JSON.stringify(join(repositoryRoot(), 'dist', 'index.js'))})
 const [namesrvAddr] = process.argv.slice(1)
 const message = { topic: 'T', body: 'b' }
 async function started(options) {

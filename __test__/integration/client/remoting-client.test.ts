@@ -4,9 +4,9 @@ import { test } from 'node:test'
 import { AbortedError } from '../../../ts/errors.js'
 import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
-import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
-import { FakeServer, reply } from '../helpers/fake-server.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { FakeServer, reply } from '../../support/fakes/fake-server.js'
+import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
 
 class Client extends RemotingClient {
   async [Symbol.asyncDispose](): Promise<void> {

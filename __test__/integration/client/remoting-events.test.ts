@@ -5,9 +5,9 @@ import { it } from 'node:test'
 import { ConnectionError, startServer } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import type { ConnectionClosedEvent, RequestEvent } from '../../../ts/remoting/remoting-events.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { until } from '../../interop/helpers/until.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { freePort } from '../../support/ports.js'
+import { until } from '../../support/until.js'
 
 it('requests are told with the code of their answer or what came instead, connections when they have ended', async t => {
   const said: string[] = []

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type HookedRequest, Message, Producer, type RPCHook, type Server, startServer } from '../../../ts/index.js'
 import { withProperties } from '../../../ts/message/message.js'
-import { TestConsumer, sendTexts } from '../helpers/clients.js'
-import { until } from '../../interop/helpers/until.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { TestConsumer, sendTexts } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 class Recorder implements RPCHook {
   readonly requests: [address: string, request: HookedRequest][] = []

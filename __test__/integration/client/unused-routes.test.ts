@@ -4,10 +4,10 @@ import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import type { ConsumerHealth } from '../../../ts/index.js'
 import { Admin, MessageQueue, PushConsumer, SimpleConsumer, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { until } from '../../interop/helpers/until.js'
-import { gateway, startProducer } from '../helpers/clients.js'
+import { gateway, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
+import { until } from '../../support/until.js'
 
 const LEGACY = new MessageQueue('Legacy', 'old', 0)
 

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Server, type ServerOptions, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { numbered, sendTexts, startProducer } from '../helpers/clients.js'
-import { handOverWhenInSync } from '../helpers/masters.js'
-import { GROUPS, brokersWith, messageCount, onAll } from '../helpers/replica-groups.js'
+import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { handOverWhenInSync } from '../../support/servers/masters.js'
+import { GROUPS, brokersWith, messageCount, onAll } from '../../support/servers/replica-groups.js'
+import { until } from '../../support/until.js'
 
 const onError = (): void => undefined
 const PATIENT = { timeoutMs: 30_000 }

@@ -1,11 +1,11 @@
 /** The clocks of a cluster drift apart, step together, or disagree without a majority. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { startProducer } from '../helpers/clients.js'
-import { HOUR_MS, bodiesOf, createTopic, sendNamed } from '../helpers/retention.js'
-import { Site } from '../helpers/site.js'
+import { cli } from '../../support/cli.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { HOUR_MS, bodiesOf, createTopic, sendNamed } from '../../support/servers/retention.js'
+import { Site } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 import { giveClocks, setAhead, skip } from '../helpers/wall-clocks.js'
 
 const PRODUCER = { onError: () => undefined, sendMsgTimeout: 20_000 }

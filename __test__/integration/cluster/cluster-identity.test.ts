@@ -7,8 +7,8 @@ import { type TestContext, describe, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, Broker, type ClusterNode, NameServer, startCluster, startServer } from '../../../ts/index.js'
 import { FAILOVER_DEFAULTS } from '../../../ts/server/peers.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const onError = (): void => undefined

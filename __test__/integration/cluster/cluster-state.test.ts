@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { it } from 'node:test'
 import { Admin } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { fillFirstSet, fillSecondSet, settleDifferences } from '../helpers/differing-sets.js'
-import { SECURED, accepts, env, superUser } from '../helpers/secured-site.js'
-import { Site, succeeds } from '../helpers/site.js'
+import { fillFirstSet, fillSecondSet, settleDifferences } from '../../support/checks/differing-sets.js'
+import { SECURED, accepts, env, superUser } from '../../support/servers/secured-site.js'
+import { Site, succeeds } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 
 const retentionAt = async (admin: Admin, address: string): Promise<string> => {
   const { fileReservedTime } = await admin.brokers.config(address)

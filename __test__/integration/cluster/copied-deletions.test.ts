@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Admin, Broker, NameServer, VirtualClock } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { until } from '../../interop/helpers/until.js'
-import { brokersWith, deleteTopic, messageCount, send } from '../helpers/replica-groups.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
+import { brokersWith, deleteTopic, messageCount, send } from '../../support/servers/replica-groups.js'
+import { until } from '../../support/until.js'
 
 test('a late deletion stays, and spares only the messages of a topic that was made again', async () => {
   using directory = new TemporaryDirectory()

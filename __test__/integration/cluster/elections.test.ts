@@ -3,8 +3,8 @@ import { closeSync, cpSync, mkdirSync, openSync, readFileSync, rmSync, writeFile
 import { join } from 'node:path'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, type ClusterNode, startCluster } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const FILE_BYTES = 1 << 20

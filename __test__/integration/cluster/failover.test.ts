@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, startCluster, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const onError = (): void => undefined

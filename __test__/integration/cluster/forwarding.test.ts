@@ -4,10 +4,10 @@ import { once } from 'node:events'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Cluster, MessageQueue, startCluster, startServer } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer } from '../helpers/clients.js'
-import { StaleClient, sendFields } from '../helpers/stale-client.js'
-import { PATIENT_CLUSTER } from '../../interop/helpers/patient-cluster.js'
+import { TestConsumer } from '../../support/clients/clients.js'
+import { StaleClient, sendFields } from '../../support/clients/stale-client.js'
+import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
+import { until } from '../../support/until.js'
 
 const FORWARD_FOR_CLIENT = 21_020
 const onError = (): void => undefined

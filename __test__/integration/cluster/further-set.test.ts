@@ -1,11 +1,11 @@
 /** Three more nodes join a secured cluster as further brokers. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
-import { keyOf } from '../helpers/secured-setup.js'
-import { SECURED, env } from '../helpers/secured-site.js'
-import { Site, succeeds } from '../helpers/site.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { keyOf } from '../../support/servers/secured-setup.js'
+import { SECURED, env } from '../../support/servers/secured-site.js'
+import { Site, succeeds } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const DECLARATION = {

@@ -7,9 +7,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { describe, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Server, type ServerOptions, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { type Cli, cli } from '../helpers/cli.js'
-import { startProducer } from '../helpers/clients.js'
+import { type Cli, cli } from '../../support/cli.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const onError = (): void => undefined

@@ -2,11 +2,19 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it, test } from 'node:test'
 import { Admin, type Cluster, MessageQueue, startCluster, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
-import { handOverWhenInSync } from '../helpers/masters.js'
-import { GROUPS, brokersWith, consumeModes, deleteTopic, messageCount, onAll, send } from '../helpers/replica-groups.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { handOverWhenInSync } from '../../support/servers/masters.js'
+import {
+  GROUPS,
+  brokersWith,
+  consumeModes,
+  deleteTopic,
+  messageCount,
+  onAll,
+  send
+} from '../../support/servers/replica-groups.js'
+import { until } from '../../support/until.js'
 
 const onError = (): void => undefined
 const on = (broker: string): { brokers: string[] } => ({ brokers: [broker] })

@@ -5,12 +5,20 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, type Cluster, type ClusterNode, startCluster } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { rawCommand } from '../../interop/helpers/raw-command.js'
-import { until } from '../../interop/helpers/until.js'
-import { numbered, startProducer } from '../helpers/clients.js'
+import { numbered, startProducer } from '../../support/clients/clients.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
+import { makeMaster } from '../../support/servers/masters.js'
+import {
+  DAY_MS,
+  SHORT_LOG,
+  bodiesOf,
+  createTopic,
+  filesIn,
+  fillLogFile,
+  sendNamed
+} from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 import { flipBit } from '../helpers/damage.js'
-import { makeMaster } from '../helpers/masters.js'
-import { DAY_MS, SHORT_LOG, bodiesOf, createTopic, filesIn, fillLogFile, sendNamed } from '../helpers/retention.js'
 
 const onError = (): void => undefined
 const hasDeletedLog = ({ dataDir }: ClusterNode): boolean => Number(filesIn(dataDir, 'commitlog')[0]) > 0

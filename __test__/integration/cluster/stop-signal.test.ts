@@ -1,11 +1,11 @@
 /** A node of a cluster hands over by itself when a signal stops it. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { until } from '../../interop/helpers/until.js'
-import type { Cli } from '../helpers/cli.js'
-import { keyOf } from '../helpers/secured-setup.js'
-import { Site, type SiteNode } from '../helpers/site.js'
-import { StaleClient } from '../helpers/stale-client.js'
+import type { Cli } from '../../support/cli.js'
+import { StaleClient } from '../../support/clients/stale-client.js'
+import { keyOf } from '../../support/servers/secured-setup.js'
+import { Site, type SiteNode } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const root = keyOf('root')

@@ -7,9 +7,9 @@ import { after, before, describe, it } from 'node:test'
 import { startConsole } from '../../../ts/cli/console.js'
 import { Console } from '../../../ts/console/console.js'
 import { type Server, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { tlsFixture } from '../../interop/helpers/secured-flags.js'
-import { Cli } from '../helpers/cli.js'
+import { Cli } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { tlsFixture } from '../../support/tls.js'
 
 function statusOf(url: string, auth?: string, method = 'GET'): Promise<number | undefined> {
   return new Promise((resolve, reject) => {

@@ -4,10 +4,10 @@ import { after, before, describe, it } from 'node:test'
 import { type Browser, type Page, chromium } from 'playwright-core'
 import type { Console } from '../../../ts/console/console.js'
 import { Admin, type Producer, type Server, startServer } from '../../../ts/index.js'
-import { startConsole } from '../../interop/helpers/console.js'
-import { until } from '../../interop/helpers/until.js'
+import { startConsole } from '../../support/checks/console.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 import { findChromium } from '../helpers/browser.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
 
 const executablePath = findChromium()
 const TOPIC = `PageOrders-${'long'.repeat(25)}`

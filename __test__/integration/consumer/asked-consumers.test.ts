@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { type RawAnswer, rawCommand } from '../../interop/helpers/raw-command.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { type RawAnswer, rawCommand } from '../../support/clients/raw-command.js'
+import { until } from '../../support/until.js'
 
 const COUNT = 8
 

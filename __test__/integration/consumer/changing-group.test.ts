@@ -1,9 +1,9 @@
 /** Groups of all kinds of consumers, in processes of their own, while everything around them changes. */
 import { it } from 'node:test'
-import { consumeThroughChanges } from '../../interop/helpers/changing-group.js'
-import { MemberProcess } from '../../interop/helpers/member-process.js'
-import { NativeNameServer, NativeServer } from '../../interop/helpers/native-server.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { consumeThroughChanges } from '../../support/checks/changing-group.js'
+import { MemberProcess } from '../../support/clients/member-process.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { NativeNameServer, NativeServer } from '../../support/servers/native-server.js'
 
 const member = async (): Promise<MemberProcess> => MemberProcess.native()
 

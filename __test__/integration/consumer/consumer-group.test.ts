@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../helpers/clients.js'
+import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 describe('a consumer group', () => {
   let server: Server

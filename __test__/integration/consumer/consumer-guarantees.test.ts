@@ -3,10 +3,10 @@ import { after, before, describe, it } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Producer, Server } from '../../../ts/index.js'
 import { Admin, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, gateway, startProducer } from '../helpers/clients.js'
-import { consumerGuarantees } from '../helpers/consumer-guarantees.js'
-import { LONG_MS, poll, startPullConsumer, topicWith, untilHeld } from '../helpers/pulling.js'
+import { consumerGuarantees } from '../../support/checks/consumer-guarantees.js'
+import { TestConsumer, gateway, startProducer } from '../../support/clients/clients.js'
+import { LONG_MS, poll, startPullConsumer, topicWith, untilHeld } from '../../support/clients/pulling.js'
+import { until } from '../../support/until.js'
 
 /** An `offsetStore` for one queue. */
 class Storage {

@@ -6,9 +6,9 @@ import { Admin, type MessageExt, type Server, startServer } from '../../../ts/in
 import { encodeProperty } from '../../../ts/message/properties.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
+import { cli } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 
 const UNUSUAL = {
   note: ' ',

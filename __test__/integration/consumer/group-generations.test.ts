@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue, startCluster } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { rawCommand } from '../../interop/helpers/raw-command.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, numbered, sendTexts } from '../helpers/clients.js'
-import { QUIET, portOf, setUp } from '../helpers/group-setup.js'
-import { newPullConsumer, poll, startPullConsumer } from '../helpers/pulling.js'
+import { TestConsumer, numbered, sendTexts } from '../../support/clients/clients.js'
+import { newPullConsumer, poll, startPullConsumer } from '../../support/clients/pulling.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { QUIET, portOf, setUp } from '../../support/servers/group-setup.js'
+import { until } from '../../support/until.js'
 
 const QUEUE = { consumerGroup: 'g', topic: 'T', queueId: '0' }
 

@@ -4,12 +4,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue, SimpleConsumer, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer } from '../helpers/clients.js'
-import { QUIET, next, setUp } from '../helpers/group-setup.js'
-import { GrpcClient } from '../helpers/grpc.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { TestConsumer } from '../../support/clients/clients.js'
+import { GrpcClient } from '../../support/clients/grpc.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { QUIET, next, setUp } from '../../support/servers/group-setup.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+import { until } from '../../support/until.js'
 
 const WAIT = { longPollingTimeout: { seconds: 15 } }
 

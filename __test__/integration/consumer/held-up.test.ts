@@ -4,9 +4,9 @@ import { after, before, describe, it } from 'node:test'
 import { examineGroup } from '../../../ts/doctor/group.js'
 import type { Producer, QueueHealth, Server } from '../../../ts/index.js'
 import { Admin, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import type { ConsumerOptions } from '../helpers/clients.js'
-import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../helpers/clients.js'
+import type { ConsumerOptions } from '../../support/clients/clients.js'
+import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const queuesOf = async ({ consumer }: TestConsumer): Promise<QueueHealth[]> =>
   (await consumer.health()).queues.filter(({ messageQueue }) => !messageQueue.topic.startsWith('%'))

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ProtocolError, PushConsumer, compressBody, decodeRecord, encodeRecord } from '../../../ts/index.js'
 import type { NativeFrame } from '../../../ts/native.js'
-import { recordsAt } from '../../unit/helpers/records.js'
-import { until } from '../../interop/helpers/until.js'
-import { FakeCluster, reply } from '../helpers/fake-server.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { FakeCluster, reply } from '../../support/fakes/fake-server.js'
+import { recordsAt } from '../../support/fakes/records.js'
+import { until } from '../../support/until.js'
 
 const FIRST_OFFSET = 100
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import type { MessageExt, Server } from '../../../ts/index.js'
 import * as rmq from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
+import { until } from '../../support/until.js'
 
 type Kind = 'pull' | 'orderly' | 'pop' | 'lite'
 type Signals = { signal: AbortSignal; timeoutSignal: AbortSignal }

@@ -10,10 +10,18 @@ import {
   type StoredOffset,
   startServer
 } from '../../../ts/index.js'
-import { deleteTopic } from '../../interop/helpers/topics.js'
-import { until } from '../../interop/helpers/until.js'
-import { numbered, startProducer } from '../helpers/clients.js'
-import { LONG_MS, newPullConsumer, poll, startPullConsumer, textsOf, topicWith, untilHeld } from '../helpers/pulling.js'
+import { numbered, startProducer } from '../../support/clients/clients.js'
+import {
+  LONG_MS,
+  newPullConsumer,
+  poll,
+  startPullConsumer,
+  textsOf,
+  topicWith,
+  untilHeld
+} from '../../support/clients/pulling.js'
+import { deleteTopic } from '../../support/clients/topics.js'
+import { until } from '../../support/until.js'
 
 function portOf(address: string): number {
   return Number(address.split(':').at(-1))

@@ -5,9 +5,9 @@ import { pipeline } from 'node:stream/promises'
 import { after, before, describe, it } from 'node:test'
 import type { LitePullConsumer, LitePullConsumerOptions, MessageExt, Producer, Server } from '../../../ts/index.js'
 import { startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { gateway, numbered, startProducer } from '../helpers/clients.js'
-import { startPullConsumer, take, textsOf, topicWith } from '../helpers/pulling.js'
+import { gateway, numbered, startProducer } from '../../support/clients/clients.js'
+import { startPullConsumer, take, textsOf, topicWith } from '../../support/clients/pulling.js'
+import { until } from '../../support/until.js'
 
 describe('a stream of messages', () => {
   let server: Server

@@ -4,9 +4,9 @@ import { describe, it } from 'node:test'
 import type { MessageExt, MessageListenerOrderly, OrderlyOptions, PushConsumerInit, Server } from '../../../ts/index.js'
 import { PushConsumer, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { rawCommand } from '../../interop/helpers/raw-command.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
+import { until } from '../../support/until.js'
 
 const FAST = { everyMs: 5 }
 

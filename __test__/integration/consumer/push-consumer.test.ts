@@ -12,8 +12,8 @@ import {
   allocateMessageQueueByConfig,
   startServer
 } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../helpers/clients.js'
+import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 describe('a push consumer', () => {
   let server: Server

@@ -10,9 +10,9 @@ import {
   jsonSerializer,
   startServer
 } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, sendTexts, startProducer } from '../helpers/clients.js'
-import { LONG_MS, startPullConsumer, topicWith } from '../helpers/pulling.js'
+import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { LONG_MS, startPullConsumer, topicWith } from '../../support/clients/pulling.js'
+import { until } from '../../support/until.js'
 import { RetryClock } from '../helpers/retry-clock.js'
 
 interface Order {

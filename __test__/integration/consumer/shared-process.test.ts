@@ -16,9 +16,9 @@ import {
   compressBody,
   startServer
 } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 import { type Backlog, CONCURRENCY, type Handler, LIMIT_MIB, WAYS } from '../helpers/ways-to-receive.js'
 
 const MIB = 1024 * 1024

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { MessageSelector, type Server, startServer } from '../../../ts/index.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 
 describe('a consumer with an SQL92 expression', () => {
   let server: Server

@@ -4,8 +4,8 @@ import { after, before, describe, it } from 'node:test'
 import { z } from 'zod'
 import type { MessageExt, Server, TypedMessage } from '../../../ts/index.js'
 import { Admin, PushConsumer, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const Resize = z.object({ width: z.coerce.number() })
 const Refund = z.object({ cents: z.number().default(5) })

@@ -12,8 +12,8 @@ import { z } from 'zod'
 import type { PushConsumerOptions, Server } from '../../../ts/index.js'
 import { Admin, ConsumeTimeoutError, PushConsumer, startServer } from '../../../ts/index.js'
 import { threadHandler } from '../../../ts/threads/threads.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const JOBS = `
 import { once } from 'node:events'

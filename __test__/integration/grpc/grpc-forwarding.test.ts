@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Admin, type Server, startCluster, startServer } from '../../../ts/index.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { tlsFixture } from '../../interop/helpers/secured-flags.js'
-import { until } from '../../interop/helpers/until.js'
-import { type Decoded, GrpcClient, message } from '../helpers/grpc.js'
-import { PATIENT_CLUSTER } from '../../interop/helpers/patient-cluster.js'
+import { type Decoded, GrpcClient, message } from '../../support/clients/grpc.js'
+import { freePort } from '../../support/ports.js'
+import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
+import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 
 const handleOf = (received: Decoded): string => received.systemProperties.receiptHandle
 const at = (topic: string, name: string) => ({ messageQueue: { topic: { name: topic }, broker: { name } } })

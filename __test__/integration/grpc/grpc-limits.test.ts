@@ -5,10 +5,10 @@ import { connect } from 'node:http2'
 import type { Readable } from 'node:stream'
 import { describe, it } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
-import { setUp } from '../helpers/group-setup.js'
-import { GrpcClient, framed, message } from '../helpers/grpc.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { GrpcClient, framed, message } from '../../support/clients/grpc.js'
+import { setUp } from '../../support/servers/group-setup.js'
+import { until } from '../../support/until.js'
 
 const MIB = 1024 * 1024
 /** After this time the broker ends a receive without messages, also one that waits for room. */

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
-import { LITE_PARENT, createLiteGroup } from '../../interop/helpers/lite.js'
-import { type Decoded, GrpcClient, message } from '../helpers/grpc.js'
+import { type Decoded, GrpcClient, message } from '../../support/clients/grpc.js'
+import { LITE_PARENT, createLiteGroup } from '../../support/clients/lite.js'
 
 const portOf = ({ brokerAddress }: Server) => Number(brokerAddress.split(':')[1])
 const handleOf = (received: Decoded): string => received.systemProperties.receiptHandle

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { GrpcClient, message } from '../helpers/grpc.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { GrpcClient, message } from '../../support/clients/grpc.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 
 const target = { topic: { name: 'T' }, group: { name: 'g' } }
 const CONSUME = ['Sub Topic:T', 'Sub Group:g']
@@ -36,7 +36,7 @@ const RIGHTS: readonly (readonly [string, readonly string[], Request?])[] = [
 ]
 
 it('every gRPC method needs exactly its rights', async () => {
-  const table = readFileSync(join(repositoryRoot, 'crates/broker/src/grpc/service.rs'), 'utf8')
+  const table = readFileSync(join(repositoryRoot(), 'crates/broker/src/grpc/service.rs'), 'utf8')
   const served = [...table.matchAll(/\(\s*"(\w+)",\s*Class::/g)].map(([, method]) => method)
   assert.deepEqual(new Set(RIGHTS.map(([method]) => method)), new Set(served))
 

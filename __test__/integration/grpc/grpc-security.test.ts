@@ -6,9 +6,9 @@ import { connect } from 'node:net'
 import { describe, it } from 'node:test'
 import { credentials, status } from '@grpc/grpc-js'
 import { Admin, startServer } from '../../../ts/index.js'
-import { tlsFixture } from '../../interop/helpers/secured-flags.js'
-import { until } from '../../interop/helpers/until.js'
-import { GrpcClient, message } from '../helpers/grpc.js'
+import { GrpcClient, message } from '../../support/clients/grpc.js'
+import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 
 const ROOT = { accessKey: 'root', secretKey: 'root-secret' }
 const SHOP = { accessKey: 'shop', secretKey: 'shop-secret' }

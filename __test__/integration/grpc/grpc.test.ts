@@ -6,9 +6,9 @@ import { gzipSync } from 'node:zlib'
 import { status } from '@grpc/grpc-js'
 import { Admin, Broker, Producer, type Server, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { rawCommand } from '../../interop/helpers/raw-command.js'
-import { until } from '../../interop/helpers/until.js'
-import { type Decoded, GrpcClient, message } from '../helpers/grpc.js'
+import { type Decoded, GrpcClient, message } from '../../support/clients/grpc.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
+import { until } from '../../support/until.js'
 
 const handleOf = (received: Decoded): string => received.systemProperties.receiptHandle
 const portsOf = (route: Decoded): number[] => [

@@ -1,10 +1,10 @@
 /** The pages of the manual, and what their pieces of programs take for granted. */
 import { readFileSync, readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 export function pagesOfManual(): { page: string; text: string }[] {
-  const docs = join(repositoryRoot, 'docs')
+  const docs = join(repositoryRoot(), 'docs')
   return readdirSync(docs, { recursive: true, encoding: 'utf8' })
     .filter(name => name.endsWith('.md'))
     .map(name => ({ page: basename(name, '.md'), text: readFileSync(join(docs, name), 'utf8') }))

@@ -1,7 +1,7 @@
 /** Moves a virtual clock through the delays of a consumer's retries. */
 import type { RPCHook, Server } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { until } from '../../interop/helpers/until.js'
+import { until } from '../../support/until.js'
 
 /**
  * The clock stands still until the broker has scheduled a retry, and again from a second after the retry is due. So the time

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
 import { type TLSSocket, connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
-import { tlsFixture } from '../../interop/helpers/secured-flags.js'
+import { tlsFixture } from '../../support/tls.js'
 
 const pem = (name: string): Buffer => readFileSync(tlsFixture(name))
 

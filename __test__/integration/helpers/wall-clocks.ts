@@ -1,7 +1,7 @@
 /** Wall clocks for node processes that a test can step. */
 import { execFileSync } from 'node:child_process'
 import { truncateSync, writeFileSync } from 'node:fs'
-import type { Site, SiteNode } from './site.js'
+import type { Site, SiteNode } from '../../support/servers/site.js'
 
 /** For the options of a test. */
 export const skip = (process.platform !== 'linux' || process.arch !== 'x64') && 'preloads a library'

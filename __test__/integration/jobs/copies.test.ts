@@ -10,12 +10,12 @@ import {
   follow,
   startServer
 } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { DAY_MS, HOUR_MS, bodiesOf } from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 import { LossyProxy } from '../helpers/lossy-proxy.js'
-import { DAY_MS, HOUR_MS, bodiesOf } from '../helpers/retention.js'
 
 const topic = 'Jobs'
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 }

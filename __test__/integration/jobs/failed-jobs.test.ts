@@ -4,8 +4,8 @@ import { after, before, describe, it } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { MessageExt, PushConsumerOptions, Server } from '../../../ts/index.js'
 import { Admin, ConsumeTimeoutError, Message, PushConsumer, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { gateway, startProducer } from '../helpers/clients.js'
+import { gateway, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 describe('a failed job', () => {
   let server: Server

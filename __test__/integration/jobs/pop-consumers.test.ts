@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { Server } from '../../../ts/index.js'
 import { SimpleConsumer, startServer } from '../../../ts/index.js'
-import { failureReasons } from '../helpers/failure-reasons.js'
-import { popConsumers } from '../helpers/pop-consumers.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { startProducer } from '../helpers/clients.js'
-import { LONG_MS, topicWith } from '../helpers/pulling.js'
+import { failureReasons } from '../../support/checks/failure-reasons.js'
+import { popConsumers } from '../../support/checks/pop-consumers.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { LONG_MS, topicWith } from '../../support/clients/pulling.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 
 describe('on our broker', { concurrency: true }, () => {
   let server: Server

@@ -12,10 +12,10 @@ import {
   VirtualClock,
   startServer
 } from '../../../ts/index.js'
-import { ask, startConsole } from '../../interop/helpers/console.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, sendTexts, startProducer } from '../helpers/clients.js'
+import { ask, startConsole } from '../../support/checks/console.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 const HOUR_MS = 3_600_000
 

@@ -5,8 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Cluster, MessageExt, Producer, PushConsumerOptions, RPCHook } from '../../../ts/index.js'
 import { Admin, Message, PushConsumer, SimpleConsumer, startCluster } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 describe('jobs on two brokers', () => {
   let cluster: Cluster

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { MessageExt, MessageInit, Producer, ProducerOptions, Server } from '../../../ts/index.js'
 import { Admin, Message, PushConsumer, selectMessageQueueByHash, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { Cli, cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
-import { FakeServer } from '../helpers/fake-server.js'
+import { Cli, cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { FakeServer } from '../../support/fakes/fake-server.js'
+import { until } from '../../support/until.js'
 
 describe('a priority', () => {
   let server: Server

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, type MessageExt, NonRetryableError } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer } from '../helpers/clients.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { TestConsumer } from '../../support/clients/clients.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+import { until } from '../../support/until.js'
 
 const topic = 'Reports'
 const SEND = 310

@@ -13,15 +13,15 @@ import {
   startCluster,
   startServer
 } from '../../../ts/index.js'
-import { ask, startConsole, tokenOf } from '../../interop/helpers/console.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer } from '../helpers/clients.js'
-import { FakeServer, knows, reply } from '../helpers/fake-server.js'
-import { makeMaster } from '../helpers/masters.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { ask, startConsole, tokenOf } from '../../support/checks/console.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer } from '../../support/clients/clients.js'
+import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
+import { makeMaster } from '../../support/servers/masters.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+import { until } from '../../support/until.js'
 
 const START = Date.parse('2027-03-27T00:00Z')
 const HOUR = 3_600_000

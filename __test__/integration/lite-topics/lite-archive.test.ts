@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, startCluster } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { rawCommand } from '../../interop/helpers/raw-command.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
-import { bodies, take } from '../helpers/lite-topics.js'
-import { makeMaster } from '../helpers/masters.js'
-import { DAY_MS, SHORT_LOG, filesIn, fillLogFile } from '../helpers/retention.js'
+import { bodies, take } from '../../support/checks/lite-topics.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
+import { makeMaster } from '../../support/servers/masters.js'
+import { DAY_MS, SHORT_LOG, filesIn, fillLogFile } from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 
 const onError = (): void => undefined
 const logStart = (dataDir: string): number => Number(filesIn(dataDir, 'commitlog')[0])

@@ -7,9 +7,9 @@ import { after, before, describe, it } from 'node:test'
 import type { RPCHook, Server } from '../../../ts/index.js'
 import { startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { until } from '../../interop/helpers/until.js'
-import { startConsumer } from '../helpers/lite-consumers.js'
-import { bodies, numbers, setUp, take } from '../helpers/lite-topics.js'
+import { startConsumer } from '../../support/checks/lite-consumers.js'
+import { bodies, numbers, setUp, take } from '../../support/checks/lite-topics.js'
+import { until } from '../../support/until.js'
 
 const WILDCARD = { 'lite.sub.wildcard': 'true' }
 

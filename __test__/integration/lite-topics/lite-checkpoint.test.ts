@@ -4,10 +4,10 @@ import { readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { Admin, LiteTopicConsumer, type Server, VirtualClock, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
-import { DAY_MS, SHORT_LOG, filesIn, fillLogFile } from '../helpers/retention.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { DAY_MS, SHORT_LOG, filesIn, fillLogFile } from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 
 /** Sends a message, and returns what the group gets up to that one. */
 async function consumeUpTo(server: Server, body: string): Promise<string[]> {

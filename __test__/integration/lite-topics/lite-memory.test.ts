@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import type { Server } from '../../../ts/index.js'
 import { BusyError, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { startConsumer } from '../helpers/lite-consumers.js'
-import { numbers, setUp } from '../helpers/lite-topics.js'
+import { startConsumer } from '../../support/checks/lite-consumers.js'
+import { numbers, setUp } from '../../support/checks/lite-topics.js'
+import { until } from '../../support/until.js'
 
 const MIB = 1024 * 1024
 const LARGE = 'x'.repeat(MIB)

@@ -2,8 +2,8 @@
 import { readdirSync } from 'node:fs'
 import { it } from 'node:test'
 import { LiteTopicConsumer, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 import { onLinux } from '../helpers/held-files.js'
 
 it('the broker closes the sockets of lite consumers that have left', onLinux, async () => {

@@ -1,15 +1,15 @@
 /** `Admin` and the command line on lite topics, with two brokers. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { Admin, type MessageExt, MessageQueue, type Producer, type Server, startServer } from '../../../ts/index.js'
 import { examineGroup } from '../../../ts/doctor/group.js'
+import { Admin, type MessageExt, MessageQueue, type Producer, type Server, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { NativeServer } from '../../interop/helpers/native-server.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
-import { request } from '../helpers/replica-groups.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { NativeServer } from '../../support/servers/native-server.js'
+import { request } from '../../support/servers/replica-groups.js'
+import { until } from '../../support/until.js'
 
 const LITE = { attributes: { 'message.type': 'LITE' } }
 

@@ -2,16 +2,16 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
+import { jsonOf, parseMessageLine } from '../../../ts/cli/message-json.js'
 import type { RPCHook, Server } from '../../../ts/index.js'
 import { Admin, Message, MessagesExpiredError, Producer, follow, startCluster, startServer } from '../../../ts/index.js'
-import { jsonOf, parseMessageLine } from '../../../ts/cli/message-json.js'
 import { messageFromStored } from '../../../ts/message/message.js'
 import { consistentHash } from '../../../ts/route/lite-topic.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { startProducer } from '../helpers/clients.js'
-import { liteConsumers, startConsumer } from '../helpers/lite-consumers.js'
-import { until } from '../../interop/helpers/until.js'
-import { bodies, numbers, sendingAndFollowing, setUp, take } from '../helpers/lite-topics.js'
+import { liteConsumers, startConsumer } from '../../support/checks/lite-consumers.js'
+import { bodies, numbers, sendingAndFollowing, setUp, take } from '../../support/checks/lite-topics.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 
 describe('lite topics', () => {
   let server: Server
@@ -186,7 +186,7 @@ describe('lite topics', () => {
     const program = `const signal = AbortSignal.timeout(300)
       require('./dist/index.js').follow({ ...${JSON.stringify(t.at)}, signal }).next().then(({ done }) => console.log(done))`
     const { stdout } = await promisify(execFile)(process.execPath, ['-e', program], {
-      cwd: repositoryRoot,
+      cwd: repositoryRoot(),
       timeout: 10_000
     })
     assert.match(stdout, /true/)

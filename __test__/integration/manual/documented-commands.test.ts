@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Admin, Producer, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { main } from '../helpers/cli.js'
+import { main } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { pagesOfManual } from '../helpers/documented-scene.js'
 
 const run = promisify(execFile)

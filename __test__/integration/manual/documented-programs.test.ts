@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import * as rocketmq from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
 import { SCENE, endOfPiece, pagesOfManual } from '../helpers/documented-scene.js'
 
 const run = promisify(execFile)
@@ -55,13 +55,13 @@ describe('the programs in the documentation', { concurrency: 2 }, () => {
   before(async () => {
     const modules = join(project, 'node_modules')
     mkdirSync(modules)
-    symlinkSync(repositoryRoot, join(modules, 'rocketmq-native'), 'junction')
-    for (const name of readdirSync(join(repositoryRoot, 'node_modules')).filter(each => !each.startsWith('.'))) {
-      symlinkSync(join(repositoryRoot, 'node_modules', name), join(modules, name), 'junction')
+    symlinkSync(repositoryRoot(), join(modules, 'rocketmq-native'), 'junction')
+    for (const name of readdirSync(join(repositoryRoot(), 'node_modules')).filter(each => !each.startsWith('.'))) {
+      symlinkSync(join(repositoryRoot(), 'node_modules', name), join(modules, name), 'junction')
     }
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(TSCONFIG))
     for (const { name, file, code } of blocks) writeFileSync(join(project, file ?? `${name}.mts`), code)
-    const tsc = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc')
+    const tsc = join(repositoryRoot(), 'node_modules', 'typescript', 'bin', 'tsc')
     await run(process.execPath, [tsc, '-p', project]).catch((error: { stdout: string }) => assert.fail(error.stdout))
   })
   after(() => directory[Symbol.dispose]())

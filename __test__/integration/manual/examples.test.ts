@@ -7,19 +7,19 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { startServer } from '../../../ts/index.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { TestConsumer } from '../helpers/clients.js'
+import { TestConsumer } from '../../support/clients/clients.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 /** A command, and the output behind it, if the page shows that. */
 const COMMAND = /```sh\n(npx [^\n]+)\n```(?:\n\n```text\n(.*?)```)?/gs
 
-const pages = readdirSync(join(repositoryRoot, 'examples'), { recursive: true, encoding: 'utf8' })
+const pages = readdirSync(join(repositoryRoot(), 'examples'), { recursive: true, encoding: 'utf8' })
   .filter(name => name.endsWith('README.md'))
-  .map(name => readFileSync(join(repositoryRoot, 'examples', name), 'utf8'))
+  .map(name => readFileSync(join(repositoryRoot(), 'examples', name), 'utf8'))
 
 /** Runs a command as a reader does. Without its context a runner of tests knows that it is not a test itself. */
 async function run(command: string, env: NodeJS.ProcessEnv = {}): Promise<string> {
-  const options = { cwd: repositoryRoot, env: { ...process.env, NODE_TEST_CONTEXT: undefined, ...env } }
+  const options = { cwd: repositoryRoot(), env: { ...process.env, NODE_TEST_CONTEXT: undefined, ...env } }
   return (await promisify(exec)(command, options)).stdout
 }
 
@@ -55,7 +55,7 @@ describe('the examples', { concurrency: 2 }, () => {
     await using server = await startServer({ clock: 'virtual' }) // the next attempt never comes
     const env = { ...process.env, NAMESRV_ADDR: server.nameServerAddress }
     const service = spawn(process.execPath, ['--import', 'tsx', 'examples/order-service/main.mts'], {
-      cwd: repositoryRoot,
+      cwd: repositoryRoot(),
       env
     })
     let printed = ''

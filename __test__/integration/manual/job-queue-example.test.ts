@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { it } from 'node:test'
 import { ProcessCluster } from '../../interop/helpers/process-cluster.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 
 const USERS = 200
 
@@ -13,7 +13,7 @@ it('the job queue example does every job, and its schedule fires once for each t
   const { admin } = cluster
   const master = await cluster.master()
   const example = spawn(process.execPath, ['--import', 'tsx', 'examples/job-queue/main.mts', String(USERS)], {
-    cwd: repositoryRoot,
+    cwd: repositoryRoot(),
     env: { ...process.env, NAMESRV_ADDR: cluster.network.nameServerAddress }
   })
   using _ = { [Symbol.dispose]: () => void example.kill('SIGKILL') }

@@ -4,10 +4,10 @@ import { once } from 'node:events'
 import { it } from 'node:test'
 import { chromium } from 'playwright-core'
 import { startServer } from '../../../ts/index.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { freePort } from '../../support/ports.js'
+import { repositoryRoot } from '../../support/repository.js'
 import { findChromium } from '../helpers/browser.js'
-import { startProducer } from '../helpers/clients.js'
 
 const executablePath = findChromium()
 const skip = executablePath === undefined && 'there is no Chromium here'
@@ -20,7 +20,7 @@ it(
     await using producer = await startProducer(server)
     async function startWeb(port: string) {
       const web = spawn(process.execPath, ['--import', 'tsx', 'examples/token-stream/web.mts'], {
-        cwd: repositoryRoot,
+        cwd: repositoryRoot(),
         env: { ...process.env, NAMESRV_ADDR: server.nameServerAddress, PORT: port },
         stdio: ['ignore', 'pipe', 'ignore']
       })

@@ -4,10 +4,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, MessageSelector, type Server, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 import { promtool } from '../helpers/promtool.js'
 
 const [topic, consumerGroup] = ['Jobs', 'workers']
@@ -121,7 +121,7 @@ describe('a group that declares its topics', { concurrency: true }, () => {
       const ofSlave = scraped.map(line => line.replace(/^(rocketmq_broker_id.*) 0$/, '$1 1'))
       const input_series = [...seriesOf(scraped, 'mq-0'), ...('brokerRole' in config ? seriesOf(ofSlave, 'mq-1') : [])]
       const expr = /^ +query: >-\n((?: {10}.*\n)+)/m.exec(
-        readFileSync(join(repositoryRoot, 'docs/operate/kubernetes.md'), 'utf8')
+        readFileSync(join(repositoryRoot(), 'docs/operate/kubernetes.md'), 'utf8')
       )![1]
       using directory = new TemporaryDirectory()
       const file = join(directory.path, 'query.yaml')

@@ -4,10 +4,10 @@ import { test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { showFailover } from '../../../ts/console/brokers.js'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { startProducer } from '../helpers/clients.js'
+import { cli } from '../../support/cli.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 
 const onError = (): void => undefined
 

@@ -1,9 +1,9 @@
 /** What `doctor` says of servers that are not well; they are played here. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { freePort } from '../../interop/helpers/ports.js'
-import { cli } from '../helpers/cli.js'
-import { FakeServer, knows, reply } from '../helpers/fake-server.js'
+import { cli } from '../../support/cli.js'
+import { FakeServer, knows, reply } from '../../support/fakes/fake-server.js'
+import { freePort } from '../../support/ports.js'
 
 const RUNTIME_INFO = 28
 const BROKER_CONFIG = 26

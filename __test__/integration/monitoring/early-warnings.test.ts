@@ -8,11 +8,11 @@ import { VERSION } from '../../../ts/cli/version.js'
 import { examineBrokers } from '../../../ts/doctor/servers.js'
 import { certificateOf, mixedVersions, versionOf } from '../../../ts/doctor/upkeep.js'
 import { Admin, type Server, startCluster, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { PATIENT_CLUSTER } from '../../interop/helpers/patient-cluster.js'
-import { tlsFixture } from '../../interop/helpers/secured-flags.js'
-import { until } from '../../interop/helpers/until.js'
-import { succeeds } from '../helpers/site.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
+import { succeeds } from '../../support/servers/site.js'
+import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 
 const DAY_MS = 86_400_000
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
-import { StaleClient } from '../helpers/stale-client.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { StaleClient } from '../../support/clients/stale-client.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 
 test('clients, a slave and its forwarded sends reach an authenticating master by its host name', async () => {
   const credentials = { accessKey: 'root', secretKey: 'root-secret' }

@@ -11,12 +11,12 @@ import { Relay } from '../../../ts/cluster/relay.js'
 import { Admin, ConfigError, NameServer, ResponseCode, type Server, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { PORT_STRIDE } from '../../../ts/server/replica-groups.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { portOf, startPeerNodes } from '../../interop/helpers/peer-nodes.js'
-import { rawCommand } from '../../interop/helpers/raw-command.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { portOf, startPeerNodes } from '../../support/servers/peer-nodes.js'
+import { until } from '../../support/until.js'
 
 const REGISTER_BROKER = 103
 const UNREGISTER_BROKER = 104

@@ -2,23 +2,21 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
-import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Admin, NameServer, SimpleConsumer, TransactionProducer, startServer } from '../../../ts/index.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
+import { bodies, take } from '../../support/checks/lite-topics.js'
+import { Cli, cli } from '../../support/cli.js'
+import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
+import { QUIET, next } from '../../support/servers/group-setup.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
+import { env } from '../../support/servers/secured-site.js'
+import { Site, succeeds } from '../../support/servers/site.js'
+import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 import { BALANCER_HOST, Balancer } from '../helpers/balancer.js'
-import { Cli, cli } from '../helpers/cli.js'
-import { TestConsumer, numbered, startProducer } from '../helpers/clients.js'
-import { QUIET, next } from '../helpers/group-setup.js'
 import { onLinux } from '../helpers/held-files.js'
-import { bodies, take } from '../helpers/lite-topics.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
-import { env } from '../helpers/secured-site.js'
-import { Site, succeeds } from '../helpers/site.js'
 
-const tlsFile = (name: string): string => join(repositoryRoot, '__test__', 'fixtures', 'tls', name)
-const ca = tlsFile('ca.pem')
+const ca = tlsFixture('ca.pem')
 const MESSAGE = { topic: 'Orders', body: 'paid' }
 const ONCE = { onError: () => undefined, retryTimesWhenSendFailed: 0, sendMsgTimeout: 1_000 }
 /** The server listens on 127.0.0.1 alone, as a container advertises an address that only its own network has. */
@@ -98,7 +96,7 @@ describe('a tunnel to a single server', onLinux, () => {
 
 describe('tunnels through a balancer, with TLS and a user', onLinux, () => {
   it('serve every kind of client and the commands, through the loss of a master that is also the entry', async () => {
-    const certificate = ['--tls-cert', tlsFile('server.pem'), '--tls-key', tlsFile('server.key')]
+    const certificate = ['--tls-cert', tlsFixture('server.pem'), '--tls-key', tlsFixture('server.key')]
     await using site = await Site.plan({
       groups: 2,
       flags: ['--auth', '--allow-tunnels', '--tls-mode', 'enforcing', '--name-server-ca', ca, ...certificate],

@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { type BuildOptions, build } from 'esbuild'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { USER_ENV, copyPackage } from '../helpers/package-copy.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { USER_ENV, copyPackage } from '../../support/package-copy.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 const APPLICATION = `
 import { Producer, startServer } from 'rocketmq-native'
@@ -26,7 +26,7 @@ describe('an application bundled by esbuild', () => {
   before(() => {
     const copy = join(directory.path, 'node_modules', 'rocketmq-native')
     copyPackage(copy)
-    symlinkSync(join(repositoryRoot, 'node_modules'), join(copy, 'node_modules'), 'junction')
+    symlinkSync(join(repositoryRoot(), 'node_modules'), join(copy, 'node_modules'), 'junction')
     writeFileSync(join(directory.path, 'app.mjs'), APPLICATION)
   })
   after(() => directory[Symbol.dispose]())

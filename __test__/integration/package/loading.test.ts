@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 /** Built-in modules that Node.js has loaded before a program starts, or that take a fraction of a millisecond. */
 const CHEAP_BUILT_INS = new Set(
@@ -36,7 +36,7 @@ interface Budget {
 }
 
 async function run(program: string): Promise<string> {
-  return (await promisify(execFile)(process.execPath, ['-e', program], { cwd: repositoryRoot })).stdout
+  return (await promisify(execFile)(process.execPath, ['-e', program], { cwd: repositoryRoot() })).stdout
 }
 
 async function assertLoadsWithin(program: string, budget: Budget): Promise<Record<'files' | 'modules', string[]>> {

@@ -5,12 +5,12 @@ import { cpSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSyn
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { USER_ENV, copyPackage } from '../helpers/package-copy.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { USER_ENV, copyPackage } from '../../support/package-copy.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 const run = promisify(execFile)
-const tsc = join(repositoryRoot, 'node_modules', 'typescript', 'bin', 'tsc')
+const tsc = join(repositoryRoot(), 'node_modules', 'typescript', 'bin', 'tsc')
 
 interface Manifest {
   readonly version: string
@@ -53,14 +53,14 @@ function installPackage(project: string, tarball: string, manifest: Manifest): P
   const installed = join(modules, 'rocketmq-native')
   mkdirSync(installed, { recursive: true })
   for (const name of [...Object.keys(manifest.dependencies), '@types', 'undici-types']) {
-    symlinkSync(join(repositoryRoot, 'node_modules', name), join(modules, name), 'junction')
+    symlinkSync(join(repositoryRoot(), 'node_modules', name), join(modules, name), 'junction')
   }
   return run('tar', ['-xzf', tarball, '-C', installed, '--strip-components', '1'])
 }
 
 /** The program that follows the `example` marker in a README. */
 function readmeExample(name: string): string {
-  const readme = readFileSync(join(repositoryRoot, name), 'utf8')
+  const readme = readFileSync(join(repositoryRoot(), name), 'utf8')
   const code = /<!-- example -->\s*```ts\n(.*?)```/s.exec(readme)?.[1]
   assert.ok(code, `${name} has an example`)
   return code
@@ -69,7 +69,7 @@ function readmeExample(name: string): string {
 describe('the packed package', () => {
   const directory = new TemporaryDirectory()
   const project = directory.path
-  const manifest = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as Manifest
+  const manifest = JSON.parse(readFileSync(join(repositoryRoot(), 'package.json'), 'utf8')) as Manifest
   const node = async (...commandArguments: string[]): Promise<string> =>
     (await run(process.execPath, commandArguments, { cwd: project, env: USER_ENV })).stdout
 
@@ -77,7 +77,7 @@ describe('the packed package', () => {
     using clone = new TemporaryDirectory()
     copyPackage(clone.path)
     // npm 10 runs `prepare` in spite of --ignore-scripts.
-    cpSync(join(repositoryRoot, 'scripts'), join(clone.path, 'scripts'), { recursive: true })
+    cpSync(join(repositoryRoot(), 'scripts'), join(clone.path, 'scripts'), { recursive: true })
     const options = { cwd: clone.path, shell: process.platform === 'win32' }
     await run('npm', ['pack', '--ignore-scripts', '--pack-destination', project], options)
     await installPackage(project, join(project, `rocketmq-native-${manifest.version}.tgz`), manifest)
@@ -120,7 +120,7 @@ describe('the packed package', () => {
       /Cannot find module '@opentelemetry\/api'/
     )
     const modules = join(project, 'node_modules')
-    symlinkSync(join(repositoryRoot, 'node_modules', '@opentelemetry'), join(modules, '@opentelemetry'), 'junction')
+    symlinkSync(join(repositoryRoot(), 'node_modules', '@opentelemetry'), join(modules, '@opentelemetry'), 'junction')
     const use = `const instrumentation: Instrumentation = instrument({ tracerProvider: undefined })\ninstrumentation.disable()\n`
     const names = '{ instrument, type Instrumentation }'
     writeFileSync(join(project, 'otel.mts'), `import ${names} from 'rocketmq-native/opentelemetry'\n${use}`)
@@ -134,7 +134,7 @@ describe('the packed package', () => {
 
   it('gives thread handlers to who has piscina, and needs it of nobody else', async () => {
     await assert.rejects(node('-e', `require('rocketmq-native/threads')`), /Cannot find module 'piscina'/)
-    symlinkSync(join(repositoryRoot, 'node_modules', 'piscina'), join(project, 'node_modules', 'piscina'), 'junction')
+    symlinkSync(join(repositoryRoot(), 'node_modules', 'piscina'), join(project, 'node_modules', 'piscina'), 'junction')
     writeFileSync(join(project, 'job.cjs'), 'module.exports = message => message.body.toString()')
     const program = `
       import { Producer, PushConsumer, startServer } from 'rocketmq-native'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startCluster, startServer } from '../../../ts/index.js'
-import { TestConsumer, numbered, startProducer } from '../helpers/clients.js'
+import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 
 describe('automatic batching through the embedded server', () => {
   let server: Server

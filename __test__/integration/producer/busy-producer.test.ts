@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import type { RocketMQError } from '../../../ts/index.js'
 import { startServer } from '../../../ts/index.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 
 const COUNT = 20_000
 const WINDOW = 4_096

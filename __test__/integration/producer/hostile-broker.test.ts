@@ -5,9 +5,9 @@ import { describe, it } from 'node:test'
 import type { ProducerOptions, SendResult } from '../../../ts/index.js'
 import { Producer, SendError, TimeoutError } from '../../../ts/index.js'
 import type { NativeFrame } from '../../../ts/native.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
-import { FakeCluster, reply, stored } from '../helpers/fake-server.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { FakeCluster, reply, stored } from '../../support/fakes/fake-server.js'
+import { until } from '../../support/until.js'
 
 const MESSAGE = { topic: 'T', body: 'body' }
 

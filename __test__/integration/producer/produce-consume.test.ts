@@ -13,8 +13,8 @@ import {
   type Server,
   startServer
 } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, numbered, repetitive, sendTexts, startProducer } from '../helpers/clients.js'
+import { TestConsumer, numbered, repetitive, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 /** What the commit log has of a message: its size and its system flag, in the first and tenth field of the record. */
 async function storedRecord(server: Server, message: MessageExt): Promise<{ bytes: number; sysFlag: number }> {

@@ -1,8 +1,8 @@
 /** A producer whose broker and name server are killed and come back elsewhere. */
 import { describe, it } from 'node:test'
-import { NativeServer } from '../../interop/helpers/native-server.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { sendThroughRestarts } from '../../interop/helpers/restarts.js'
+import { sendThroughRestarts } from '../../support/checks/restarts.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { NativeServer } from '../../support/servers/native-server.js'
 
 describe('a producer under load', () => {
   for (const autoBatch of [false, true]) {

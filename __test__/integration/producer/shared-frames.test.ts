@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue, type Producer, type SendError, startServer } from '../../../ts/index.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
-import { until } from '../../interop/helpers/until.js'
-import { numbered, startProducer } from '../helpers/clients.js'
+import { numbered, startProducer } from '../../support/clients/clients.js'
+import { bodiesIn, storedIn } from '../../support/clients/stored.js'
+import { setUpTeams } from '../../support/servers/quotas.js'
+import { until } from '../../support/until.js'
 import { entriesOf } from '../helpers/entries.js'
-import { setUpTeams } from '../helpers/quotas.js'
-import { bodiesIn, storedIn } from '../helpers/stored.js'
 
 const SEND_MESSAGES = 21023
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type MessageInit, type Server, startServer } from '../../../ts/index.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 
 describe('a message with a time of delivery', () => {
   let server: Server

@@ -4,8 +4,8 @@ import { describe, it } from 'node:test'
 import { TransactionProducer } from '../../../ts/index.js'
 import type { Message } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { until } from '../../interop/helpers/until.js'
-import { FakeCluster, stored } from '../helpers/fake-server.js'
+import { FakeCluster, stored } from '../../support/fakes/fake-server.js'
+import { until } from '../../support/until.js'
 
 const MESSAGE = { topic: 'T', body: 'body' }
 

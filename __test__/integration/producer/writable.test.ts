@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { pipeline } from 'node:stream/promises'
 import { after, before, describe, it } from 'node:test'
 import { type Server, startServer, WriteError } from '../../../ts/index.js'
-import { TestConsumer, numbered, startProducer } from '../helpers/clients.js'
+import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 
 describe('a stream of messages through the embedded server', () => {
   let server: Server

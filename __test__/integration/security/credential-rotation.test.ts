@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type NodeCredentials, type Server, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 
 const ADMIN = { accessKey: 'admin', secretKey: 'of the administrator' }
 const [OLD, NEW] = [

@@ -7,8 +7,8 @@ import { Relay } from '../../../ts/cluster/relay.js'
 import { examineClusterState } from '../../../ts/doctor/cluster-state.js'
 import { Admin, PushConsumer, type Server, startServer } from '../../../ts/index.js'
 import { PORT_STRIDE } from '../../../ts/server/replica-groups.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 
 const ADMIN = { accessKey: 'admin', secretKey: 'of the administrator' }
 const NODES = { accessKey: 'nodes', secretKey: 'of the nodes' }

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
-import { tlsFixture } from '../../interop/helpers/secured-flags.js'
-import { itManagesAccess } from '../helpers/access-commands.js'
-import { Cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { itManagesAccess } from '../../support/checks/access-commands.js'
+import { Cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { tlsFixture } from '../../support/tls.js'
 
 const credentials = { accessKey: 'root', secretKey: 'the-secret-of-root' }
 const tls = { ca: tlsFixture('ca.pem'), cert: tlsFixture('client.pem'), key: tlsFixture('client.key') }

@@ -3,23 +3,18 @@ import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
-import { join } from 'node:path'
 import { describe, it, test } from 'node:test'
 import { createServer as createTlsServer } from 'node:tls'
 import { ConnectionError } from '../../../ts/errors.js'
 import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { SessionCredentials } from '../../../ts/remoting/session-credentials.js'
 import { TlsSettings } from '../../../ts/remoting/tls-settings.js'
+import { tlsFixture } from '../../support/tls.js'
 import { HEADER, entriesOf, sendEntries } from '../helpers/entries.js'
-import { repositoryRoot } from '../../unit/helpers/repository.js'
-import { RequestCode } from '../../../ts/remoting/request-code.js'
 
 const LONG = { timeoutMs: 20_000 }
-
-function file(name: string): string {
-  return join(repositoryRoot(), '__test__/fixtures/tls', name)
-}
 
 /** Answers every request with its own body, and keeps what came. */
 class EchoServer {
@@ -160,24 +155,24 @@ test('what is submitted after new keys were given is signed with them', async ()
 })
 
 test('a client speaks TLS with a server of node:tls, signed and mutual, and refuses it when it should', async () => {
-  const own = { key: readFileSync(file('server.key')), cert: readFileSync(file('server.pem')) }
-  const tlsServer = createTlsServer({ ...own, ca: readFileSync(file('ca.pem')), requestCert: true })
+  const own = { key: readFileSync(tlsFixture('server.key')), cert: readFileSync(tlsFixture('server.pem')) }
+  const tlsServer = createTlsServer({ ...own, ca: readFileSync(tlsFixture('ca.pem')), requestCert: true })
   await using server = await EchoServer.start(tlsServer, 'secureConnection')
   const credentials = new SessionCredentials({ accessKey: 'alice', secretKey: 'secret' })
-  const mutual = { ca: file('ca.pem'), cert: file('client.pem'), key: file('client.key') }
+  const mutual = { ca: tlsFixture('ca.pem'), cert: tlsFixture('client.pem'), key: tlsFixture('client.key') }
   await using client = new Client({ credentials, tls: new TlsSettings(mutual) })
   for (const bytes of [1, 5_000_000]) {
     const body = Buffer.alloc(bytes, 7)
     assert.ok((await client.invoke(server.address, { code: 1, body }, LONG)).body.equals(body))
   }
   assert.equal(server.frames[0]!.extFields['Signature'], signatureOf(server.frames[0]!, 'secret'))
-  await using wary = new Client({ tls: new TlsSettings({ ca: file('other-ca.pem') }) })
+  await using wary = new Client({ tls: new TlsSettings({ ca: tlsFixture('other-ca.pem') }) })
   await assert.rejects(
     wary.invoke(server.address, { code: 1 }, LONG),
     (error: unknown) =>
       error instanceof ConnectionError && error.address === server.address && /tls\.ca/.test(error.message)
   )
-  await using anonymous = new Client({ tls: new TlsSettings({ ca: file('ca.pem') }) })
+  await using anonymous = new Client({ tls: new TlsSettings({ ca: tlsFixture('ca.pem') }) })
   await assert.rejects(anonymous.invoke(server.address, { code: 1 }, LONG), /tls\.cert and tls\.key/)
 })
 

@@ -14,10 +14,10 @@ import {
   SimpleConsumer,
   startServer
 } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { tlsFixture } from '../../interop/helpers/secured-flags.js'
-import { until } from '../../interop/helpers/until.js'
-import { Cli } from '../helpers/cli.js'
+import { Cli } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 
 const ROOT = { accessKey: 'root', secretKey: 'root-secret "with\\ ü' }
 const SHOP = { accessKey: 'shop', secretKey: 'shop-secret' }

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { readRecord, updateRecord } from '../../../ts/data-directory/record.js'
 import { startServer } from '../../../ts/index.js'
-import { keyOf } from '../helpers/secured-setup.js'
-import { Site, succeeds } from '../helpers/site.js'
+import { keyOf } from '../../support/servers/secured-setup.js'
+import { Site, succeeds } from '../../support/servers/site.js'
 
 const SECURED = {
   groups: 2,

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { GrpcClient, message } from '../helpers/grpc.js'
-import { keyOf, setUpSecured } from '../helpers/secured-setup.js'
+import { GrpcClient, message } from '../../support/clients/grpc.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 
 type Setup = Awaited<ReturnType<typeof setUpSecured>>
 type Properties = Record<string, unknown>
@@ -30,7 +30,7 @@ function send({ signed }: Setup, user: string, code: number, topic: string, prop
 
 /** The properties in the rows of the manual's table that begin with `setter`. */
 function documented(setter: string): string[] {
-  const rows = readFileSync(join(repositoryRoot, 'internals/protocol.md'), 'utf8').split('\n')
+  const rows = readFileSync(join(repositoryRoot(), 'internals/protocol.md'), 'utf8').split('\n')
   const cells = rows.filter(row => row.startsWith(`| ${setter} `)).map(row => row.split('|')[2]!)
   return cells.flatMap(cell => [...cell.matchAll(/`(.+?)`/g)].map(([, name]) => name!))
 }

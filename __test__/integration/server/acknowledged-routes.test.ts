@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, NameServer, SimpleConsumer, startCluster, startServer } from '../../../ts/index.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
-import { GrpcClient } from '../helpers/grpc.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { GrpcClient } from '../../support/clients/grpc.js'
+import { until } from '../../support/until.js'
 
 const DISTANCE_MS = 50
 

@@ -11,15 +11,15 @@ import { MessageStore, NameServer, type ServerOptions, startCluster, startServer
 import { compressAsync } from '../../../ts/native.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
-import { Cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
-import { FakeCluster, FakeServer, reply } from '../helpers/fake-server.js'
-import { GrpcClient, message } from '../helpers/grpc.js'
+import { Cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { GrpcClient, message } from '../../support/clients/grpc.js'
+import { FakeCluster, FakeServer, reply } from '../../support/fakes/fake-server.js'
+import { freePort } from '../../support/ports.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 
-const ADDON = join(repositoryRoot, 'loader', 'binding.js')
+const ADDON = join(repositoryRoot(), 'loader', 'binding.js')
 const REQUIRE_ADDON = `require(${JSON.stringify(ADDON)})`
 const { injectPanic } = createRequire(ADDON)(ADDON) as { injectPanic?: (place: string) => void }
 const skip =

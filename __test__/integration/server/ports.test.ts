@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { PORT_BLOCK, PORT_RANGE } from '../../../ts/cluster/ports.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { freePort } from '../../support/ports.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 it('clusters and single servers never get the same port, though none of them listens', async t => {
   const ports: number[] = []
@@ -19,7 +19,7 @@ it('clusters and single servers never get the same port, though none of them lis
 })
 
 it('the Rust tests reserve ports in the same blocks', () => {
-  const source = readFileSync(join(repositoryRoot, 'crates/testkit/shared/ports.rs'), 'utf8')
+  const source = readFileSync(join(repositoryRoot(), 'crates/testkit/shared/ports.rs'), 'utf8')
   const constants = [...source.matchAll(/^const PORT_.* = (.+);$/gm)].map(([, value]) => value!.replaceAll('_', ''))
   assert.deepEqual(constants, [PORT_RANGE.join('..'), String(PORT_BLOCK)])
 })

@@ -1,17 +1,17 @@
 /** The quotas that are no rates, who may set quotas, and where they last. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type SendError, Admin, startCluster, startServer } from '../../../ts/index.js'
 import { Network } from '../../../ts/cluster/network.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
-import { GrpcClient, message } from '../helpers/grpc.js'
-import { setUpTeams, usageOf } from '../helpers/quotas.js'
-import { send } from '../helpers/replica-groups.js'
-import { keyOf } from '../helpers/secured-setup.js'
-import { bodiesIn } from '../helpers/stored.js'
+import { type SendError, Admin, startCluster, startServer } from '../../../ts/index.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { GrpcClient, message } from '../../support/clients/grpc.js'
+import { bodiesIn } from '../../support/clients/stored.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { setUpTeams, usageOf } from '../../support/servers/quotas.js'
+import { send } from '../../support/servers/replica-groups.js'
+import { keyOf } from '../../support/servers/secured-setup.js'
+import { until } from '../../support/until.js'
 
 const onError = () => undefined
 const padded = (count: number) => numbered('m', count).map(text => text.padEnd(1_000))

@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { Admin } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { keyOf } from '../helpers/secured-setup.js'
-import { Site } from '../helpers/site.js'
+import { cli } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { keyOf } from '../../support/servers/secured-setup.js'
+import { Site } from '../../support/servers/site.js'
+import { until } from '../../support/until.js'
 
 const data = mkdtempSync(join(tmpdir(), 'rocketmq-log-'))
 after(() => rmSync(data, { recursive: true, force: true }))

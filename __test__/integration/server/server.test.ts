@@ -7,13 +7,13 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { inspect, promisify } from 'node:util'
 import { Broker, NameServer, startServer } from '../../../ts/index.js'
-import { NativeServer } from '../../interop/helpers/native-server.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { freePorts } from '../../interop/helpers/ports.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { freePorts } from '../../support/ports.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { NativeServer } from '../../support/servers/native-server.js'
+import { until } from '../../support/until.js'
 import { heldIn, onLinux } from '../helpers/held-files.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
 
 const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1))
 
@@ -117,7 +117,7 @@ describe('startServer', () => {
         process.exit()
       })`
     const { stdout } = await promisify(execFile)(process.execPath, ['--expose-gc', '-e', program], {
-      cwd: repositoryRoot
+      cwd: repositoryRoot()
     })
     assert.equal(stdout, 'true\n')
   })

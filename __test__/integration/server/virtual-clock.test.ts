@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { inspect } from 'node:util'
 import { Admin, InvalidArgumentError, VirtualClock, startServer } from '../../../ts/index.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { RetryClock } from '../helpers/retry-clock.js'
 
 describe('a server with a virtual clock', () => {

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 function hidden(...command: string[]) {
   const script = 'mount -t tmpfs none /proc && mount -t tmpfs none /sys && exec env -u HOSTNAME "$@"'
@@ -16,7 +16,7 @@ const skip = hidden(process.execPath, '-e', '').status !== 0 && 'it needs mount 
 
 it('a broker has the name of its host', { skip }, () => {
   const program = `(async () => {
-    const { Admin, startServer } = require(${JSON.stringify(join(repositoryRoot, 'dist', 'index.js'))})
+    const { Admin, startServer } = require(${JSON.stringify(join(repositoryRoot(), 'dist', 'index.js'))})
     const server = await startServer()
     const admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()

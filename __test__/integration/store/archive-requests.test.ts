@@ -8,14 +8,14 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type SendResult, type Server, startServer } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { LITE_PARENT } from '../../interop/helpers/lite.js'
-import { rawCommand } from '../../interop/helpers/raw-command.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
-import { startProducer } from '../helpers/clients.js'
-import { portOf } from '../helpers/group-setup.js'
-import { GrpcClient } from '../helpers/grpc.js'
-import { DAY_MS, SHORT_LOG, bodiesOf, filesIn, fillLogFile } from '../helpers/retention.js'
+import { startProducer } from '../../support/clients/clients.js'
+import { GrpcClient } from '../../support/clients/grpc.js'
+import { LITE_PARENT } from '../../support/clients/lite.js'
+import { rawCommand } from '../../support/clients/raw-command.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { portOf } from '../../support/servers/group-setup.js'
+import { DAY_MS, SHORT_LOG, bodiesOf, filesIn, fillLogFile } from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 
 /** They would take the messages, or their retention, from the requests after them. */
 const DESTRUCTIVE = new Set<number>([
@@ -36,7 +36,7 @@ const COMMON_FIELDS = Object.fromEntries(
 
 /** The list in the manual is generated from the request table. */
 function servedCodes(): number[] {
-  const row = /^\| Broker +\| ([\d, ]+)/m.exec(readFileSync(join(repositoryRoot, 'internals/protocol.md'), 'utf8'))!
+  const row = /^\| Broker +\| ([\d, ]+)/m.exec(readFileSync(join(repositoryRoot(), 'internals/protocol.md'), 'utf8'))!
   return row[1]!.split(',').map(Number)
 }
 

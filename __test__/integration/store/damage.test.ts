@@ -13,13 +13,13 @@ import {
   startCluster,
   startServer
 } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, sendTexts, startProducer } from '../helpers/clients.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { makeMaster } from '../../support/servers/masters.js'
+import { SMALL_FILES, bodiesOf, createTopic } from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 import { flipBit, hasText } from '../helpers/damage.js'
-import { makeMaster } from '../helpers/masters.js'
-import { SMALL_FILES, bodiesOf, createTopic } from '../helpers/retention.js'
 
 const [topic, onError] = ['Payments', (): void => undefined]
 const [before, victim, after] = ['pay 1049', 'pay 1050', 'pay 1051']

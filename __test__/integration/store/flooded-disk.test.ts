@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { Admin, type Producer, type Server, VirtualClock, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { TestConsumer, numbered, sendTexts, startProducer } from '../helpers/clients.js'
-import { DAY_MS, SMALL_FILES, bodiesOf, createTopic, filesIn, fillLogFile } from '../helpers/retention.js'
+import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { DAY_MS, SMALL_FILES, bodiesOf, createTopic, filesIn, fillLogFile } from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 
 const onError = (): void => undefined
 /** No disk has so much free, so all but the last log file are deleted from a minute after the start on. */

@@ -4,8 +4,8 @@ import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, utimesSync, wri
 import { dirname, join } from 'node:path'
 import { describe, it } from 'node:test'
 import { startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { setUp } from '../helpers/group-setup.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { setUp } from '../../support/servers/group-setup.js'
 
 const QUEUE = { consumerGroup: 'g', topic: 'T', queueId: 0 }
 const config = {

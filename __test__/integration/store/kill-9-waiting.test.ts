@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type MessageExt, TransactionProducer } from '../../../ts/index.js'
-import { NativeServer } from '../../interop/helpers/native-server.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { TextConsumer } from '../../interop/helpers/text-consumer.js'
-import { until } from '../../interop/helpers/until.js'
+import { TextConsumer } from '../../support/clients/text-consumer.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { NativeServer } from '../../support/servers/native-server.js'
+import { until } from '../../support/until.js'
 
 const ROUNDS = 6
 /** Another one kills at other moments. */

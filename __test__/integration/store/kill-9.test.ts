@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Producer } from '../../../ts/index.js'
-import { bodyOf, crcOf } from '../../interop/helpers/bodies.js'
-import type { SentRow } from '../../interop/helpers/client.js'
-import { NativeClient, sentRow } from '../../interop/helpers/native-client.js'
-import { NativeServer } from '../../interop/helpers/native-server.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
+import { bodyOf, crcOf } from '../../support/clients/bodies.js'
+import type { SentRow } from '../../support/clients/client.js'
+import { NativeClient, sentRow } from '../../support/clients/native-client.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { NativeServer } from '../../support/servers/native-server.js'
+import { until } from '../../support/until.js'
 
 const ROUNDS = 20
 const SENDERS = 32

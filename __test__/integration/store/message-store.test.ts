@@ -16,10 +16,10 @@ import {
 } from '../../../ts/index.js'
 import type { GetRequest, StoreMessage } from '../../../ts/index.js'
 import { MessageSysFlag } from '../../../ts/message/sys-flag.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 import { heldIn, onLinux } from '../helpers/held-files.js'
-import { repositoryRoot } from '../../unit/helpers/repository.js'
 
 const SMALL = { commitLogFileBytes: 16 * 1024, consumeQueueFileBytes: 2_000 }
 

@@ -16,12 +16,11 @@ import {
   VirtualClock,
   startServer
 } from '../../../ts/index.js'
-import { ask, startConsole } from '../../interop/helpers/console.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { until } from '../../interop/helpers/until.js'
-import { cli } from '../helpers/cli.js'
-import { TestConsumer, startProducer } from '../helpers/clients.js'
-import { GrpcClient } from '../helpers/grpc.js'
+import { ask, startConsole } from '../../support/checks/console.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, startProducer } from '../../support/clients/clients.js'
+import { GrpcClient } from '../../support/clients/grpc.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import {
   DAY_MS,
   HOUR_MS,
@@ -32,7 +31,8 @@ import {
   filesIn,
   fillLogFile,
   sendNamed
-} from '../helpers/retention.js'
+} from '../../support/servers/retention.js'
+import { until } from '../../support/until.js'
 
 const onError = (): void => undefined
 

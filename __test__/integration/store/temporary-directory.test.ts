@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { promisify } from 'node:util'
 import { Broker, type Server, startCluster, startServer } from '../../../ts/index.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { TestConsumer, numbered, startProducer } from '../helpers/clients.js'
-import { PATIENT_CLUSTER } from '../../interop/helpers/patient-cluster.js'
+import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 
 const MIB = 2 ** 20
 const FIRST_LOG_FILE = join('commitlog', '0'.repeat(20))
@@ -103,7 +103,7 @@ describe('a temporary directory', () => {
 })
 
 describe('an exit without shutdown', () => {
-  const entry = JSON.stringify(join(repositoryRoot, 'dist', 'index.js'))
+  const entry = JSON.stringify(join(repositoryRoot(), 'dist', 'index.js'))
   /** Prints the directory and exits during sends. On Linux, it also prints the files in it that are still open. */
   const program = (start: string): string => `
     const fs = require('node:fs')

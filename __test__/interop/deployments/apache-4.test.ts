@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { Admin, NotSupportedError } from '../../../ts/index.js'
-import { cli } from '../../integration/helpers/cli.js'
-import { TestConsumer, sendTexts, startProducer } from '../../integration/helpers/clients.js'
+import { cli } from '../../support/cli.js'
+import { TestConsumer, sendTexts, startProducer } from '../../support/clients/clients.js'
+import { untilDispatched } from '../../support/clients/topics.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { until } from '../../support/until.js'
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from '../helpers/apache-server.js'
 import { version4ClassPath } from '../helpers/java-peer.js'
-import { TemporaryDirectory } from '../helpers/owned.js'
-import { untilDispatched } from '../helpers/topics.js'
-import { until } from '../helpers/until.js'
 import { writeFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Deployment, PATIENT, QUICK_BROKER, createTopic, itSendsAndConsumes } from './messaging.js'
-import { consumerGuarantees } from '../../integration/helpers/consumer-guarantees.js'
+import { consumerGuarantees } from '../../support/checks/consumer-guarantees.js'
 
 describe('Apache RocketMQ 4.9', { concurrency: true }, () => {
   const home = new TemporaryDirectory()

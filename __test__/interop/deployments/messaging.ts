@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Admin, AdminOptions } from '../../../ts/index.js'
 import { LitePullConsumer, PushConsumer, TransactionProducer } from '../../../ts/index.js'
-import { TestConsumer, numbered, repetitive, startProducer } from '../../integration/helpers/clients.js'
-import { until } from '../helpers/until.js'
+import { TestConsumer, numbered, repetitive, startProducer } from '../../support/clients/clients.js'
+import { until } from '../../support/until.js'
 
 /** How the tests reach a deployment. */
 export interface Deployment {

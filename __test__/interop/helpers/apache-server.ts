@@ -2,11 +2,16 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ConnectionOptions } from 'node:tls'
+import { answers, brokerRegistered } from '../../support/clients/raw-command.js'
+import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
+import {
+  type BrokerProperties,
+  type ServerProcess,
+  untilReady,
+  writeProperties
+} from '../../support/servers/server-process.js'
 import { peerClassPath, PEER_JVM_FLAGS, QUICK_JVM_FLAGS } from './java-peer.js'
-import { OwnedProcess, TemporaryDirectory } from './owned.js'
-import { freePort } from './ports.js'
-import { answers, brokerRegistered } from './raw-command.js'
-import { type BrokerProperties, type ServerProcess, untilReady, writeProperties } from './server-process.js'
 
 /**
  * JVM flags of a server in a test. With TLS enabled, half of its start goes into a self-signed certificate. Each thread that

@@ -2,9 +2,9 @@ import { execFile } from 'node:child_process'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from './apache-server.js'
 import { CLASS_ARCHIVE, peerLib } from './java-peer.js'
-import { TemporaryDirectory } from './owned.js'
 
 /** Writes the names of the classes that a broker loads until it has registered. */
 async function listClasses(file: string): Promise<void> {

@@ -1,10 +1,10 @@
 /** One client sends, another receives, over one server: everything that must survive that journey. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { crcOf } from './bodies.js'
-import type { Client, GroupMember, ProduceRequest, ReceivedRow, SentRow } from './client.js'
-import { storedRecord } from './raw-command.js'
-import { until } from './until.js'
+import { crcOf } from '../../support/clients/bodies.js'
+import type { Client, GroupMember, ProduceRequest, ReceivedRow, SentRow } from '../../support/clients/client.js'
+import { storedRecord } from '../../support/clients/raw-command.js'
+import { until } from '../../support/until.js'
 
 /** Who sends to whom, through which name server. Asked for when the tests run. */
 export interface Exchange {

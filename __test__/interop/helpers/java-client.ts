@@ -1,11 +1,15 @@
 /** Apache's Java client in a process of its own; see PeerClient.java for what it can do. */
+import type {
+  Client,
+  GroupMember,
+  JoinRequest,
+  ProduceRequest,
+  SentRow,
+  SerializeType
+} from '../../support/clients/client.js'
+import { MemberProcess } from '../../support/clients/member-process.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { peerClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
-import type { Client, GroupMember, JoinRequest, ProduceRequest, SentRow } from './client.js'
-import { MemberProcess } from './member-process.js'
-import { TemporaryDirectory } from './owned.js'
-
-/** The encoding of remoting headers a Java process uses. */
-export type SerializeType = 'JSON' | 'ROCKETMQ'
 
 /** A query by key. */
 export interface FindRequest {

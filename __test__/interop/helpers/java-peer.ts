@@ -4,15 +4,15 @@ import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { basename, delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
-import { repositoryRoot } from './repository.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 const run = promisify(execFile)
 
 /** The version of Apache RocketMQ that is the peer; pom.xml names it too. */
 export const PEER_VERSION = '5.5.0'
 
-const cache = join(repositoryRoot, '.cache', `rocketmq-${PEER_VERSION}`)
-const interop = join(repositoryRoot, '__test__', 'interop')
+const cache = join(repositoryRoot(), '.cache', `rocketmq-${PEER_VERSION}`)
+const interop = join(repositoryRoot(), '__test__', 'interop')
 
 /** Apache's broker and store reach into the JDK: these are the flags of its own start scripts, and one for `PeerServer`. */
 export const PEER_JVM_FLAGS: readonly string[] = [

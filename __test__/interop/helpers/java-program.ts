@@ -1,9 +1,9 @@
 /** Java programs of this repository that do one thing and print what came of it. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { PEER_JVM_FLAGS, peerClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
 import type { OtherNetwork } from './other-network.js'
-import { TemporaryDirectory } from './owned.js'
 
 /** Runs a program to its end and returns its standard output. JVM flags may precede the main class. */
 export function javaOutput(...command: string[]): Promise<string> {

@@ -3,12 +3,12 @@ import { spawnSync } from 'node:child_process'
 import { type Server, type Socket, connect, createServer } from 'node:net'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { OwnedProcess, TemporaryDirectory } from './owned.js'
-import { repositoryRoot } from './repository.js'
-import { until } from './until.js'
+import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 
 const UNSHARE = ['--user', '--map-root-user', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh']
-const HOLDER = join(repositoryRoot, 'build', '__test__', 'interop', 'helpers', 'other-network-child.js')
+const HOLDER = join(repositoryRoot(), 'build', '__test__', 'interop', 'helpers', 'other-network-child.js')
 
 /** Why this machine cannot create such a namespace, for the `skip` of a test; `false` if it can. */
 export function whyNoOtherNetwork(): string | false {

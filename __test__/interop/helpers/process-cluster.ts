@@ -1,10 +1,10 @@
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin } from '../../../ts/index.js'
 import { NodeProcess } from '../../long/failover/processes.js'
-import { TemporaryDirectory } from './owned.js'
-import type { BrokerProperties } from './server-process.js'
-import { until } from './until.js'
-import { PATIENT_CLUSTER } from './patient-cluster.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
+import type { BrokerProperties } from '../../support/servers/server-process.js'
+import { until } from '../../support/until.js'
 
 /** Three nodes with gRPC ports, in processes that can be killed. */
 export class ProcessCluster implements AsyncDisposable {

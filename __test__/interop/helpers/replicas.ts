@@ -1,13 +1,13 @@
 /** Replicas of one broker, ours and Apache's mixed, driven by raw requests. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
+import { rawCommand, storedRecord } from '../../support/clients/raw-command.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
+import { NativeNameServer, NativeServer } from '../../support/servers/native-server.js'
+import type { BrokerProperties } from '../../support/servers/server-process.js'
+import { until } from '../../support/until.js'
 import { ApacheBroker, ApacheNameServer, SMALL_HEAP } from './apache-server.js'
-import { NativeNameServer, NativeServer } from './native-server.js'
-import { TemporaryDirectory } from './owned.js'
-import { freePort } from './ports.js'
-import { rawCommand, storedRecord } from './raw-command.js'
-import type { BrokerProperties } from './server-process.js'
-import { until } from './until.js'
 
 export type Kind = 'ours' | 'apache'
 export type Replica = ApacheBroker | NativeServer

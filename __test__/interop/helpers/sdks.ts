@@ -3,14 +3,14 @@ import { execFile } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { LineProcess } from '../../support/line-process.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 import { ownClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
-import { LineProcess } from './line-process.js'
-import { TemporaryDirectory } from './owned.js'
-import { repositoryRoot } from './repository.js'
-import { until } from './until.js'
 
 const PYTHON_SDK = 'rocketmq-python-client==5.1.2'
-const drivers = join(repositoryRoot, '__test__', 'interop', 'sdks')
+const drivers = join(repositoryRoot(), '__test__', 'interop', 'sdks')
 
 export const SDK_LANGUAGES = ['Java', 'Python', 'Node.js', 'Go'] as const
 /** The driver for Rust knows only plain sends and simple consumers. */
@@ -21,7 +21,7 @@ export const javaSdkClassPath = (): Promise<string> => ownClassPath(join(drivers
 
 /** The PYTHONPATH of the SDK for Python; pip installs it on first use. */
 export async function pythonSdkPath(): Promise<string> {
-  const directory = join(repositoryRoot, '.cache', PYTHON_SDK.replace('==', '-'))
+  const directory = join(repositoryRoot(), '.cache', PYTHON_SDK.replace('==', '-'))
   if (existsSync(directory)) return directory
   const partial = `${directory}.partial-${process.pid}`
   mkdirSync(partial, { recursive: true })
@@ -37,13 +37,13 @@ export async function pythonSdkPath(): Promise<string> {
 
 /** The driver of the SDK for Go. Go fetches the modules on first use, and rebuilds it only after a change. */
 export async function goSdkDriver(): Promise<string> {
-  const program = join(repositoryRoot, '.cache', `go-sdk-driver${process.platform === 'win32' ? '.exe' : ''}`)
+  const program = join(repositoryRoot(), '.cache', `go-sdk-driver${process.platform === 'win32' ? '.exe' : ''}`)
   await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: join(drivers, 'go-sdk') })
   return program
 }
 
 async function rustSdkDriver(): Promise<string> {
-  const target = join(repositoryRoot, '.cache', 'rust-sdk')
+  const target = join(repositoryRoot(), '.cache', 'rust-sdk')
   await promisify(execFile)('cargo', ['build', '--quiet', '--locked', '--target-dir', target], {
     cwd: join(drivers, 'rust-sdk')
   })

@@ -1,14 +1,9 @@
 /** The JVM flags that make Apache's servers speak TLS with the certificates of __test__/fixtures/tls. */
 import { join } from 'node:path'
+import type { TemporaryDirectory } from '../../support/owned.js'
+import { type BrokerProperties, writeProperties } from '../../support/servers/server-process.js'
+import { tlsFixture } from '../../support/tls.js'
 import { SMALL_HEAP } from './apache-server.js'
-import type { TemporaryDirectory } from './owned.js'
-import { repositoryRoot } from './repository.js'
-import { type BrokerProperties, writeProperties } from './server-process.js'
-
-/** The name of a file of __test__/fixtures/tls. */
-export function tlsFixture(name: string): string {
-  return join(repositoryRoot, '__test__', 'fixtures', 'tls', name)
-}
 
 /** How a server treats those who connect. */
 export interface TlsServerMode {

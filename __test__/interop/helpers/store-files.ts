@@ -8,10 +8,10 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { before } from 'node:test'
 import { promisify } from 'node:util'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { testProgram } from '../../support/repository.js'
 import { PEER_JVM_FLAGS, peerClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
 import { type MatrixPart, casesOf } from './matrix.js'
-import { TemporaryDirectory } from './owned.js'
-import { testProgram } from './repository.js'
 
 const run = promisify(execFile)
 const MAX_OUTPUT_BYTES = 256 * 1024 * 1024

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { before } from 'node:test'
 import { promisify } from 'node:util'
 import { MessageStore } from '../../../ts/index.js'
-import { cli } from '../../integration/helpers/cli.js'
+import { cli } from '../../support/cli.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 import { PEER_JVM_FLAGS, peerClassPath, QUICK_JVM_FLAGS } from './java-peer.js'
 import { type MatrixPart, casesOf } from './matrix.js'
-import { TemporaryDirectory } from './owned.js'
 
 const run = promisify(execFile)
 const COUNT = 300

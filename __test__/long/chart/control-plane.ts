@@ -9,12 +9,12 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { createSelfSigned } from '../../../ts/native.js'
-import { OwnedProcess, TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
+import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 
-const TOOLS = join(repositoryRoot, '.cache', 'kubernetes')
+const TOOLS = join(repositoryRoot(), '.cache', 'kubernetes')
 const PACKAGES = ['kubernetes-helm=4', 'kubernetes-server=1.34', 'etcd']
 const CONTENT_TYPES: Record<string, string> = { PATCH: 'application/merge-patch+json' }
 

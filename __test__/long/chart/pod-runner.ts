@@ -10,9 +10,9 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { reservePorts } from '../../../ts/cluster/ports.js'
-import { main } from '../../integration/helpers/cli.js'
-import { OwnedProcess, TemporaryDirectory } from '../../interop/helpers/owned.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
+import { main } from '../../support/cli.js'
+import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
 import type { ControlPlane } from './control-plane.js'
 import { deleteOutdatedPods } from './newer-controller.js'
 import type { Container, KubernetesObject, Pod, Service, Volume } from './objects.js'
@@ -57,7 +57,7 @@ export class PodRunner {
   }
 
   async start(): Promise<void> {
-    const source = join(repositoryRoot, '__test__/long/chart/pod-names.c')
+    const source = join(repositoryRoot(), '__test__/long/chart/pod-names.c')
     execFileSync('cc', ['-shared', '-fPIC', '-o', this.dns.LD_PRELOAD, source, '-ldl'])
     const { first } = await reservePorts(MAX_GROUPS)
     this.#ports

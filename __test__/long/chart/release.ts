@@ -5,17 +5,17 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, parseAllDocuments } from 'yaml'
 import { createSelfSigned } from '../../../ts/native.js'
-import { Cli } from '../../integration/helpers/cli.js'
-import { repositoryRoot } from '../../interop/helpers/repository.js'
-import { until } from '../../interop/helpers/until.js'
+import { Cli } from '../../support/cli.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { until } from '../../support/until.js'
 import type { ControlPlane } from './control-plane.js'
 import { type KubernetesObject, type Pod, type Service, type StatefulSet, isReady } from './objects.js'
 import type { PodRunner, Run } from './pod-runner.js'
 
-export const CHART = join(repositoryRoot, 'examples/deployment/chart')
+export const CHART = join(repositoryRoot(), 'examples/deployment/chart')
 export const PASSWORDS = { admin: 'of the administrator', nodes: 'of the "nodes" $(POD_NAME)', shop: 'of the shop' }
 
-const manual = readFileSync(join(repositoryRoot, 'docs/operate/kubernetes.md'), 'utf8')
+const manual = readFileSync(join(repositoryRoot(), 'docs/operate/kubernetes.md'), 'utf8')
 const EXAMPLE = /^```yaml\n(# values\.yaml\n.*?)^```/ms.exec(manual)![1]!
 /** The manual's further values for backups on S3. */
 export const ON_S3: { backup: object } = parse(/^```yaml\n(# backup\.yaml\n.*?)^```/ms.exec(manual)![1]!)

@@ -5,9 +5,9 @@ import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import type { NodePlan } from '../../../ts/cluster/network.js'
-import { main } from '../../integration/helpers/cli.js'
-import { USER_ENV } from '../../integration/helpers/package-copy.js'
-import { type BrokerProperties, writeProperties } from '../../interop/helpers/server-process.js'
+import { main } from '../../support/cli.js'
+import { USER_ENV } from '../../support/package-copy.js'
+import { type BrokerProperties, writeProperties } from '../../support/servers/server-process.js'
 
 const SETTINGS = {
   // Small, so that replication and truncation cross the ends of files.

@@ -10,10 +10,10 @@ import {
   S3Client,
   paginateListObjectsV2
 } from '@aws-sdk/client-s3'
-import { condaProgram } from '../../interop/helpers/conda.js'
-import { OwnedProcess, TemporaryDirectory, ownedUntilExit } from '../../interop/helpers/owned.js'
-import { freePort } from '../../interop/helpers/ports.js'
-import { until } from '../../interop/helpers/until.js'
+import { condaProgram } from '../../support/conda.js'
+import { OwnedProcess, TemporaryDirectory, ownedUntilExit } from '../../support/owned.js'
+import { freePort } from '../../support/ports.js'
+import { until } from '../../support/until.js'
 
 export const SEAWEED_VERSION = '4.18'
 export const BUCKET = 'backups'

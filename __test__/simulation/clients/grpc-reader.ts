@@ -1,7 +1,7 @@
 import { ResponseBody } from '../../../ts/admin/requests/response-body.js'
 import { MessageQueue } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { GrpcClient } from '../../integration/helpers/grpc.js'
+import { GrpcClient } from '../../support/clients/grpc.js'
 import type { SentMessage } from '../model/message.js'
 import { SECOND } from '../model/time.js'
 import { type QueueLog, Topic } from '../model/topic.js'

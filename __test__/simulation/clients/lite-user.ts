@@ -1,6 +1,6 @@
 /** Sends to lite topics, reads them and pops them between the steps of a run, by plain requests that it never repeats. */
 import { createHash } from 'node:crypto'
-import { StaleClient } from '../../integration/helpers/stale-client.js'
+import { StaleClient } from '../../support/clients/stale-client.js'
 import { EXPIRATION_MS, type LiteMessage, LiteModel, type LiteRecord } from '../model/lite.js'
 import { DAY, MINUTE, SECOND } from '../model/time.js'
 import { Violation } from '../oracle/violation.js'

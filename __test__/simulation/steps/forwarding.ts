@@ -1,7 +1,7 @@
 /** Sends of clients that keep an old route, as Apache's do. A replica that is not the master forwards them. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
-import { StaleClient } from '../../integration/helpers/stale-client.js'
+import { StaleClient } from '../../support/clients/stale-client.js'
 import type { SentMessage } from '../model/message.js'
 import { followElections } from '../oracle/replicas.js'
 import type { Replica } from '../system/replica.js'

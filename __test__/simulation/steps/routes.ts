@@ -1,5 +1,5 @@
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { StaleClient } from '../../integration/helpers/stale-client.js'
+import { StaleClient } from '../../support/clients/stale-client.js'
 import { Violation } from '../oracle/violation.js'
 import type { World } from '../world.js'
 

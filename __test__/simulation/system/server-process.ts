@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { testProgram } from '../../interop/helpers/repository.js'
+import { testProgram } from '../../support/repository.js'
 
 export interface DiskFault {
   readonly operation: 'read' | 'write' | 'sync' | 'allocate'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const json = (value: unknown) => ({ body: Buffer.from(JSON.stringify(value)) })
 const broker = (brokerAddrs: object) => ({ cluster: 'C', brokerName: 'b', brokerAddrs })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Admin, MessageQueue } from '../../../ts/index.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import { type FakeAnswer, FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { type FakeAnswer, FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const FORMER = 'one:1'
 const NEXT = 'two:2'

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { readConf } from '../../../ts/cli/broker-conf.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 
 const CONF = 'flushDiskType=SYNC_FLUSH\r\nstorePathRootDir=/données\r\n'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
-import { Producer } from '../../../ts/producer/producer.js'
 import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { Producer } from '../../../ts/producer/producer.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
 
 withEndlessSlices()

@@ -3,7 +3,7 @@ import { it } from 'node:test'
 import { CLIENT_OPTIONS } from '../../../ts/client/client-config.js'
 import { ConfigError } from '../../../ts/errors.js'
 import { type OptionsInput, readOptions } from '../../../ts/options.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const CREDENTIALS = { accessKey: 'alice', secretKey: 'secret' }
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import type { ClientRegistry } from '../../../ts/client/client-registry.js'
-import { Producer } from '../../../ts/producer/producer.js'
 import { PushConsumer } from '../../../ts/consumer/push-consumer.js'
 import { ConnectionError } from '../../../ts/errors.js'
+import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
 
 withEndlessSlices()

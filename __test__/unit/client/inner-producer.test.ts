@@ -4,7 +4,7 @@ import { CLIENT_OPTIONS } from '../../../ts/client/client-config.js'
 import { ConnectionError } from '../../../ts/errors.js'
 import { readOptions } from '../../../ts/options.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 it('what consumers send themselves waits for a broker that is gone, and counts only what reached one', async () => {
   const remoting = new FakeRemoting()

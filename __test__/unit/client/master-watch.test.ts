@@ -5,7 +5,7 @@ import { MasterWatch } from '../../../ts/client/master-watch.js'
 import type { NameServerSource } from '../../../ts/client/name-server-source.js'
 import { NameServers } from '../../../ts/client/name-servers.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting } from '../helpers/fake-remoting.js'
+import { FakeRemoting } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 /** Two name servers, of which `a` is chosen. Both name the master `old` at first. */

@@ -18,7 +18,7 @@ import { ConfigError, ConnectionError, ProtocolError, RouteError, TimeoutError }
 import { readOptions } from '../../../ts/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, routeBody, settle } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf, routeBody, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const WAIT = { timeoutMs: 100 }

@@ -8,7 +8,7 @@ import type { Logger } from '../../../ts/diagnostics.js'
 import type { RocketMQError } from '../../../ts/errors.js'
 import { BrokerError, ConnectionError, RouteError, SendError, TimeoutError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers, withEndlessSlices } from '../helpers/mock-timers.js'
 
 withEndlessSlices()

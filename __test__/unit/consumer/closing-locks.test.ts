@@ -5,7 +5,7 @@ import { QueueLocks } from '../../../ts/consumer/queues/queue-locks.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { readOptions } from '../../../ts/options.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { withEndlessSlices } from '../helpers/mock-timers.js'
 
 withEndlessSlices()

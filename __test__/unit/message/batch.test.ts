@@ -4,7 +4,7 @@ import { InvalidArgumentError } from '../../../ts/errors.js'
 import { checkBatch, encodeBatch } from '../../../ts/message/batch.js'
 import { Message, withProperties } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
-import { golden } from '../helpers/repository.js'
+import { golden } from '../../support/golden.js'
 
 interface Element {
   fixed: number[]

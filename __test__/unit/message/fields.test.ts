@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Message, MessageExt, Producer, jsonSerializer } from '../../../ts/index.js'
 import type { MessageInit } from '../../../ts/index.js'
-import { MessageWritable } from '../../../ts/producer/writable.js'
 import { toMessage } from '../../../ts/producer/send/content.js'
+import { MessageWritable } from '../../../ts/producer/writable.js'
 import { FROM_STORE } from '../../../ts/store/record-reader.js'
-import { recordsAt } from '../helpers/records.js'
+import { recordsAt } from '../../support/fakes/records.js'
 
 const INIT = { topic: 'T', body: 'b' }
 

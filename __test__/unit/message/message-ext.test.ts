@@ -4,8 +4,8 @@ import { inspect } from 'node:util'
 import Long from 'long'
 import type { ReceivedFrom } from '../../../ts/message/message-ext.js'
 import { MessageExt, viewRecords } from '../../../ts/message/message-ext.js'
-import { recordsAt } from '../helpers/records.js'
-import { golden } from '../helpers/repository.js'
+import { recordsAt } from '../../support/fakes/records.js'
+import { golden } from '../../support/golden.js'
 
 const FROM: ReceivedFrom = {
   brokerName: 'broker-a',

@@ -5,7 +5,7 @@ import { InvalidArgumentError } from '../../../ts/errors.js'
 import { javaStringHash } from '../../../ts/message/java-hash.js'
 import { ipBytes } from '../../../ts/message/local-address.js'
 import { createUniqueId, decodeOffsetMessageId, encodeOffsetMessageId } from '../../../ts/message/message-id.js'
-import { goldenLines } from '../helpers/repository.js'
+import { goldenLines } from '../../support/golden.js'
 
 describe('the unique id', () => {
   it('is address, process id, a constant, the ms of the month, and a counter, in upper-case hexadecimal', () => {

@@ -8,7 +8,7 @@ import {
   encodeProperty,
   findProperty
 } from '../../../ts/message/properties.js'
-import { golden, goldenLines } from '../helpers/repository.js'
+import { golden, goldenLines } from '../../support/golden.js'
 
 /** The property, found among bytes that are not of the properties. */
 function found(encoded: string, name: string): string | undefined {

@@ -5,7 +5,7 @@ import { InvalidArgumentError, ProtocolError } from '../../../ts/errors.js'
 import { bodyCrc, compressBody, decompressBody } from '../../../ts/message/compression.js'
 import { decodeRecord, encodeRecord } from '../../../ts/message/record.js'
 import type { CompressionType } from '../../../ts/message/sys-flag.js'
-import { goldenLines } from '../helpers/repository.js'
+import { goldenLines } from '../../support/golden.js'
 
 /** The file also holds bodies and batches; records have the magic of their version behind the length. */
 const RECORDS = goldenLines('records.txt')

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import { AbortedError, ConnectionError, InvalidArgumentError, ProtocolError, SendError } from '../../../ts/errors.js'
-import { Message } from '../../../ts/message/message.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
+import { Message } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import type { SendResult } from '../../../ts/client/send/result.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', autoBatch: true }

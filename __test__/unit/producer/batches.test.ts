@@ -7,8 +7,8 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { ALL_ENTRIES, type RequestWaiter } from '../../../ts/remoting/types.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 function store({ pending, template }: FakeSend): void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { MessageQueue, NotSupportedError, Producer, TimeoutError } from '../../../ts/index.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 
 const TIMER = { topic: 'T', body: 'b', delayMs: 60_000 }
 const OLD_QUEUE = new MessageQueue('T', 'old', 0)

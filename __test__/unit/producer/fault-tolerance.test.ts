@@ -3,10 +3,10 @@ import { describe, it } from 'node:test'
 import { BusyError, ConfigError, ConnectionError } from '../../../ts/errors.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import { MQFaultStrategy } from '../../../ts/route/fault-strategy.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { MQFaultStrategy } from '../../../ts/route/fault-strategy.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const MESSAGE = { topic: 'T', body: 'b' }

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ClientStateError, ConnectionError, InvalidArgumentError } from '../../../ts/errors.js'
-import { Message } from '../../../ts/message/message.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
+import { Message } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
 import type { SendMessageContext } from '../../../ts/producer/hooks.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'
 const MESSAGE = { topic: 'T', body: 'body' }

@@ -4,8 +4,8 @@ import { describe, it, type TestContext } from 'node:test'
 import { ConnectionError, SendError } from '../../../ts/errors.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const json = (value: object): Buffer => Buffer.from(JSON.stringify(value))

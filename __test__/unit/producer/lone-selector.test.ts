@@ -3,7 +3,8 @@ import { describe, it } from 'node:test'
 import type { MessageQueue, RocketMQError, SendResult } from '../../../ts/index.js'
 import { Producer, selectMessageQueueByMachineRoom, selectMessageQueueByRandom } from '../../../ts/index.js'
 import { isLoneSelector } from '../../../ts/producer/lone-selector.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
+import { until } from '../../support/until.js'
 
 const MESSAGE = { topic: 'T', body: 'b' }
 /** Calls as JavaScript may make them, whatever the types say. */
@@ -81,7 +82,7 @@ describe('a selector without its argument', () => {
       producer.request(MESSAGE, (queues: readonly MessageQueue[]) => queues[3]!),
       new Promise((_, reject) => producer.request(MESSAGE, new LastQueue(), reject))
     ]
-    while (remoting.sends.length < 2) await new Promise(resolve => setImmediate(resolve))
+    await until('all are sent', () => remoting.sends.length >= 2, { everyMs: 1 })
     assert.deepEqual(
       remoting.sends.map(({ template }) => template.queueId),
       [3, 3]

@@ -5,7 +5,7 @@ import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const OPTIONS = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', namespace: 'NS' }
 

@@ -8,8 +8,8 @@ import { ConnectionError } from '../../../ts/errors.js'
 import { compressBody } from '../../../ts/message/compression.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const binding = createRequire(__filename)('#binding') as {

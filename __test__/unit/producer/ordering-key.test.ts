@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import { ConnectionError } from '../../../ts/errors.js'
-import { Message } from '../../../ts/message/message.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
+import { Message } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
+import { PartialBatchError } from '../../../ts/producer/batch/send-batch.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
-import { PartialBatchError } from '../../../ts/producer/batch/send-batch.js'
-import type { SendResult } from '../../../ts/client/send/result.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const QUEUES = Array.from({ length: 4 }, (_, queueId) => new MessageQueue('T', 'a', queueId))
 const KEYS = ['order-1', 'order-2', 'order-3', 'order-4', 'order-5', 'order-6']

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { describe, it } from 'node:test'
 import { gunzipSync, inflateSync } from 'node:zlib'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import {
   ClientStateError,
   ConfigError,
@@ -10,17 +11,16 @@ import {
   RouteError,
   TimeoutError
 } from '../../../ts/errors.js'
-import { Message } from '../../../ts/message/message.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
+import { Message } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash, selectMessageQueueByRandom } from '../../../ts/producer/queue-selector.js'
 import type { SendCallback } from '../../../ts/producer/types.js'
-import type { SendResult } from '../../../ts/client/send/result.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'

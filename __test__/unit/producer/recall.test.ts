@@ -4,7 +4,7 @@ import { BrokerError, InvalidArgumentError, NotSupportedError } from '../../../t
 import { Producer } from '../../../ts/producer/producer.js'
 import { decodeRecallHandle } from '../../../ts/producer/recall.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const handleOf = (text: string): string => {
   const handle = Buffer.from(text).toString('base64url')

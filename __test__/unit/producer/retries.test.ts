@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import type { RocketMQError } from '../../../ts/errors.js'
 import {
   AbortedError,
@@ -12,9 +13,8 @@ import {
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import type { SendResult } from '../../../ts/client/send/result.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'

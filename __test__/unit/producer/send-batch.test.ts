@@ -3,10 +3,10 @@ import { describe, it } from 'node:test'
 import { ConnectionError, InvalidArgumentError } from '../../../ts/errors.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
-import { Producer } from '../../../ts/producer/producer.js'
 import { PartialBatchError } from '../../../ts/producer/batch/send-batch.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { Producer } from '../../../ts/producer/producer.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 const MAX_BYTES = 1_000
 const OFFSET_ID = '0A00000100002A9F00000000000000'

@@ -9,9 +9,9 @@ import { Message } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import type { SendEvent } from '../../../ts/producer/send/event.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
-import { repositoryRoot } from '../helpers/repository.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'
 const MESSAGE = { topic: 'T', body: 'body' }

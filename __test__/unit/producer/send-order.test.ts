@@ -11,8 +11,8 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
-import { until } from '../../interop/helpers/until.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { until } from '../../support/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const binding = createRequire(__filename)('#binding') as {

@@ -4,7 +4,7 @@ import { ConfigError, InvalidArgumentError } from '../../../ts/errors.js'
 import { Message } from '../../../ts/message/message.js'
 import { jsonSerializer } from '../../../ts/message/serializer.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
 
 interface Order {
   readonly id: number

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf, settle } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 
 describe('the VIP channel of a broker', () => {
   for (const [vipChannelEnabled, port] of [

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { describe, it } from 'node:test'
+import type { SendResult } from '../../../ts/client/send/result.js'
 import { BrokerError, ConfigError, InvalidArgumentError, SendError, WriteError } from '../../../ts/errors.js'
 import { Message } from '../../../ts/message/message.js'
-import type { SendResult } from '../../../ts/client/send/result.js'
 import { MessageWritable } from '../../../ts/producer/writable.js'
 import type { WritableOptions } from '../../../ts/producer/writable.js'
-import { settle } from '../helpers/fake-remoting.js'
+import { settle } from '../../support/fakes/fake-remoting.js'
 
 /** A send whose end is up to the test. */
 interface Sent {

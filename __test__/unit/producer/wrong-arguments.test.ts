@@ -3,14 +3,15 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { getEventListeners } from 'node:events'
 import { describe, it } from 'node:test'
 import { ConfigError, InvalidArgumentError } from '../../../ts/errors.js'
-import { Message } from '../../../ts/message/message.js'
 import { MessageExt } from '../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
+import { Message } from '../../../ts/message/message.js'
 import { decodeProperties } from '../../../ts/message/properties.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
-import { FakeRemoting, registryOf } from '../helpers/fake-remoting.js'
-import { recordsAt, retryAt } from '../helpers/records.js'
+import { FakeRemoting, registryOf } from '../../support/fakes/fake-remoting.js'
+import { recordsAt, retryAt } from '../../support/fakes/records.js'
+import { until } from '../../support/until.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg' }
@@ -212,7 +213,7 @@ describe('what a user gives', () => {
     await producer.fetchPublishMessageQueues('T')
     const sends = Array.from({ length: 50 }, () => producer.send(MESSAGE, { signal }))
     assert.equal(getEventListeners(signal, 'abort').length, 1)
-    while (held.length < 50) await new Promise(resolve => setImmediate(resolve))
+    await until('all are sent', () => held.length >= 50, { everyMs: 1 })
     for (const send of held) onSend(send)
     await Promise.all(sends)
     assert.equal(getEventListeners(signal, 'abort').length, 0)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { InvalidArgumentError, ProtocolError } from '../../../ts/errors.js'
 import { decodeFrame, encodeFrame } from '../../../ts/remoting/frame.js'
-import { goldenLines } from '../helpers/repository.js'
+import { goldenLines } from '../../support/golden.js'
 
 const FRAMES = goldenLines('frames.txt').map(([name, hex]) => [name, Buffer.from(hex, 'hex')] as const)
 

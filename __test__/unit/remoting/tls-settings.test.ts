@@ -9,12 +9,11 @@ import { inspect } from 'node:util'
 import { ConfigError } from '../../../ts/errors.js'
 import { NativeChannels } from '../../../ts/native.js'
 import { type TlsOptions, TlsSettings, parseTls, revealTls } from '../../../ts/remoting/tls-settings.js'
-import { repositoryRoot } from '../helpers/repository.js'
+import { tlsFixture } from '../../support/tls.js'
 
-const fixture = (name: string): string => join(repositoryRoot(), '__test__/fixtures/tls', name)
-const CA = fixture('ca.pem')
-const CERT = fixture('client.pem')
-const KEY = fixture('client.key')
+const CA = tlsFixture('ca.pem')
+const CERT = tlsFixture('client.pem')
+const KEY = tlsFixture('client.key')
 
 function certificatesIn(settings: TlsSettings): number {
   return revealTls(settings).authorities.split('BEGIN CERTIFICATE').length - 1
@@ -52,7 +51,7 @@ describe('TLS settings', () => {
 
   it('authorities come from files, texts and bytes, several in one', () => {
     const text = readFileSync(CA, 'utf8')
-    const two = `${text}\nsomething between\n${readFileSync(fixture('other-ca.pem'), 'utf8')}`
+    const two = `${text}\nsomething between\n${readFileSync(tlsFixture('other-ca.pem'), 'utf8')}`
     for (const [ca, count] of [
       [CA, 1],
       [text, 1],
@@ -67,7 +66,7 @@ describe('TLS settings', () => {
 
   it('a key is read in every form, an encrypted one with its passphrase, and handed on as PKCS #8', () => {
     const key = revealTls(new TlsSettings({ cert: CERT, key: KEY })).privateKey
-    const encrypted = { cert: CERT, key: fixture('client-encrypted.key'), passphrase: 'the passphrase' }
+    const encrypted = { cert: CERT, key: tlsFixture('client-encrypted.key'), passphrase: 'the passphrase' }
     assert.deepEqual(revealTls(new TlsSettings(encrypted)).privateKey, key)
   })
 
@@ -118,7 +117,7 @@ describe('TLS settings', () => {
   })
 
   it('show neither key nor passphrase when printed or made JSON', () => {
-    const options = { ca: CA, cert: CERT, key: fixture('client-encrypted.key'), passphrase: 'the passphrase' }
+    const options = { ca: CA, cert: CERT, key: tlsFixture('client-encrypted.key'), passphrase: 'the passphrase' }
     const settings = new TlsSettings({ ...options, servername: 'broker.test' })
     const shown = inspect(settings, { showHidden: true, depth: 9 }) + JSON.stringify(settings)
     assert.match(shown, /broker\.test/)
@@ -145,9 +144,9 @@ describe('TLS settings', () => {
       [{ ca: [CA, broken] }, /certificate 1 of option tls\.ca \(.*broken\.pem\) cannot be read/],
       [{ cert: CERT }, /tls\.cert and tls\.key must be set together/],
       [{ key: KEY }, /tls\.cert and tls\.key must be set together/],
-      [{ cert: CERT, key: fixture('server.key') }, /tls\.key is not the key of the first certificate of tls\.cert/],
-      [{ cert: CERT, key: fixture('client-encrypted.key') }, /it is encrypted: set tls\.passphrase/],
-      [{ cert: CERT, key: fixture('client-encrypted.key'), passphrase: 'wrong word' }, /is tls\.passphrase right/],
+      [{ cert: CERT, key: tlsFixture('server.key') }, /tls\.key is not the key of the first certificate of tls\.cert/],
+      [{ cert: CERT, key: tlsFixture('client-encrypted.key') }, /it is encrypted: set tls\.passphrase/],
+      [{ cert: CERT, key: tlsFixture('client-encrypted.key'), passphrase: 'wrong word' }, /is tls\.passphrase right/],
       [{ rejectUnauthorized: 'no' }, /rejectUnauthorized must be true or false/]
     ]
     try {

@@ -5,7 +5,7 @@ import type { FaultStrategyOptions } from '../../../ts/route/fault-strategy.js'
 import { MQFaultStrategy } from '../../../ts/route/fault-strategy.js'
 import { TopicPublishInfo } from '../../../ts/route/topic-publish-info.js'
 import { parseTopicRouteData } from '../../../ts/route/topic-route-data.js'
-import { routeBody, settle } from '../helpers/fake-remoting.js'
+import { routeBody, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 const APACHE: FaultStrategyOptions = {

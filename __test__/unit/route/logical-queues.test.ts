@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Producer } from '../../../ts/producer/producer.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { TopicPublishInfo } from '../../../ts/route/topic-publish-info.js'
 import type { TopicRouteData } from '../../../ts/route/topic-route-data.js'
 import {
@@ -10,9 +11,8 @@ import {
   subscribeQueues,
   topicRouteChanged
 } from '../../../ts/route/topic-route-data.js'
-import { RequestCode } from '../../../ts/remoting/request-code.js'
-import { until } from '../../interop/helpers/until.js'
-import { FakeRemoting, registryOf, routeBody } from '../helpers/fake-remoting.js'
+import { FakeRemoting, registryOf, routeBody } from '../../support/fakes/fake-remoting.js'
+import { until } from '../../support/until.js'
 
 const LOGICAL = '__syslo__global__'
 

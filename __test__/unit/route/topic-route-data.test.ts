@@ -11,8 +11,8 @@ import {
   subscribeQueues,
   topicRouteChanged
 } from '../../../ts/route/topic-route-data.js'
-import { routeBody } from '../helpers/fake-remoting.js'
-import { golden } from '../helpers/repository.js'
+import { routeBody } from '../../support/fakes/fake-remoting.js'
+import { golden } from '../../support/golden.js'
 
 function route(brokers: Record<string, number>, perm = 6): TopicRouteData {
   return parseTopicRouteData(routeBody(brokers, perm))

@@ -3,7 +3,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { filesUnder } from '../../../ts/store/files.js'
-import { TemporaryDirectory } from '../../interop/helpers/owned.js'
+import { TemporaryDirectory } from '../../support/owned.js'
 
 describe('the files under a directory', () => {
   it('are listed by path, without those that go while they are looked at', async () => {

@@ -22,8 +22,8 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import type { Instrumentation } from '../../../ts/telemetry/opentelemetry.js'
 import { instrument } from '../../../ts/telemetry/opentelemetry.js'
-import type { FakeSend } from '../helpers/fake-remoting.js'
-import { FakeRemoting, settle } from '../helpers/fake-remoting.js'
+import type { FakeSend } from '../../support/fakes/fake-remoting.js'
+import { FakeRemoting, settle } from '../../support/fakes/fake-remoting.js'
 
 const OFFSET_ID = '0A00000100002A9F0000000000000001'
 const MESSAGE = { topic: 'T', body: 'body' }

@@ -4,7 +4,7 @@ import type { TraceDispatcherOptions, TraceSender } from '../../../ts/trace/asyn
 import { AsyncTraceDispatcher } from '../../../ts/trace/async-trace-dispatcher.js'
 import type { PubTraceContext } from '../../../ts/trace/trace-context.js'
 import { decodeTraceData } from '../../../ts/trace/trace-data-encoder.js'
-import { settle } from '../helpers/fake-remoting.js'
+import { settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 interface Sent {

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { ProtocolError } from '../../../ts/errors.js'
 import type { TraceContext } from '../../../ts/trace/trace-context.js'
 import { decodeTraceData, encodeTraceContext } from '../../../ts/trace/trace-data-encoder.js'
-import { repositoryRoot } from '../helpers/repository.js'
+import { repositoryRoot } from '../../support/repository.js'
 
 const fixtures = join(repositoryRoot(), '__test__', 'fixtures')
 const contexts = JSON.parse(readFileSync(join(fixtures, 'trace-contexts.json'), 'utf8')) as TraceContext[]

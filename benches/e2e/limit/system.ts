@@ -1,8 +1,8 @@
 /** The limit: the bytes of a row from a socket to a file, with acknowledgements and no protocol. */
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
-import { LineProcess } from '../../../__test__/interop/helpers/line-process.js'
-import { TemporaryDirectory } from '../../../__test__/interop/helpers/owned.js'
+import { LineProcess } from '../../../__test__/support/line-process.js'
+import { TemporaryDirectory } from '../../../__test__/support/owned.js'
 import { Load } from '../load.js'
 import type { Row } from '../real/rows.js'
 import type { Server } from '../real/systems.js'

@@ -1,7 +1,7 @@
 /** Three Kafka nodes with TLS and SASL, also between them, and with access lists. */
 import { readFileSync } from 'node:fs'
-import { freePort } from '../../../__test__/interop/helpers/ports.js'
-import { tlsFixture } from '../../../__test__/interop/helpers/secured-flags.js'
+import { freePort } from '../../../__test__/support/ports.js'
+import { tlsFixture } from '../../../__test__/support/tls.js'
 import { Load } from '../load.js'
 import { startKafkaNode } from '../real/kafka.js'
 import { REAL_TOPIC } from '../real/rows.js'

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { repositoryRoot } from '../../../__test__/interop/helpers/repository.js'
+import { repositoryRoot } from '../../../__test__/support/repository.js'
 import { installPackages } from '../../install-packages.js'
 
 const CLIENT = 'node-rdkafka@3.6.1'
@@ -11,7 +11,7 @@ const LIBRARY_VERSION = '2.14.1'
 
 /** Needs micromamba and a C++ compiler. The library is conda-forge's, because the package's own copy takes minutes to compile. */
 export async function installLibrdkafka(): Promise<{ directory: string; versions: string }> {
-  const library = join(repositoryRoot, '.cache', `librdkafka-${LIBRARY_VERSION}`)
+  const library = join(repositoryRoot(), '.cache', `librdkafka-${LIBRARY_VERSION}`)
   if (!existsSync(join(library, 'lib', 'librdkafka.so'))) {
     const create = ['create', '-q', '-y', '-p', library, '-c', 'conda-forge', `librdkafka=${LIBRARY_VERSION}`]
     await promisify(execFile)('micromamba', create)

@@ -1,18 +1,18 @@
 /** Three nodes as docs/operate/cluster.md secures them. */
 import { join } from 'node:path'
-import { OwnedProcess, TemporaryDirectory } from '../../../__test__/interop/helpers/owned.js'
-import { freePorts } from '../../../__test__/interop/helpers/ports.js'
-import { repositoryRoot } from '../../../__test__/interop/helpers/repository.js'
-import { tlsFixture } from '../../../__test__/interop/helpers/secured-flags.js'
-import { writeProperties } from '../../../__test__/interop/helpers/server-process.js'
-import { until } from '../../../__test__/interop/helpers/until.js'
+import { OwnedProcess, TemporaryDirectory } from '../../../__test__/support/owned.js'
+import { freePorts } from '../../../__test__/support/ports.js'
+import { repositoryRoot } from '../../../__test__/support/repository.js'
+import { writeProperties } from '../../../__test__/support/servers/server-process.js'
+import { tlsFixture } from '../../../__test__/support/tls.js'
+import { until } from '../../../__test__/support/until.js'
 import { Admin } from '../../../ts/index.js'
 import { connectionOf } from '../connection.js'
 import { Load } from '../load.js'
 import { REAL_TOPIC } from '../real/rows.js'
 import { ADMIN, type Cluster, type Flush, NODES, USER_KEYS, setUp } from './cluster.js'
 
-const CLI = join(repositoryRoot, 'dist', 'cli', 'main.js')
+const CLI = join(repositoryRoot(), 'dist', 'cli', 'main.js')
 const ENV = {
   ...process.env,
   ROCKETMQ_ACCESS_KEY: ADMIN.accessKey,

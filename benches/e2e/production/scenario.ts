@@ -1,6 +1,6 @@
 /** The production row: three replicas, TLS, a user, and a live consumer that parses each message. */
 import { PEER_VERSION, peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
-import { until } from '../../../__test__/interop/helpers/until.js'
+import { until } from '../../../__test__/support/until.js'
 import { roundsOption, secondsOption, warmupOption } from '../../runner/options.js'
 import { withOwned } from '../../runner/owned.js'
 import type { Run } from '../../runner/run.js'

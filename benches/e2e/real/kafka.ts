@@ -5,11 +5,11 @@ import { readdirSync, statSync } from 'node:fs'
 import { connect } from 'node:net'
 import { delimiter, dirname, join } from 'node:path'
 import { ownClassPath } from '../../../__test__/interop/helpers/java-peer.js'
-import { OwnedProcess, TemporaryDirectory } from '../../../__test__/interop/helpers/owned.js'
-import { freePort } from '../../../__test__/interop/helpers/ports.js'
-import { repositoryRoot } from '../../../__test__/interop/helpers/repository.js'
-import { type BrokerProperties, writeProperties } from '../../../__test__/interop/helpers/server-process.js'
-import { until } from '../../../__test__/interop/helpers/until.js'
+import { OwnedProcess, TemporaryDirectory } from '../../../__test__/support/owned.js'
+import { freePort } from '../../../__test__/support/ports.js'
+import { repositoryRoot } from '../../../__test__/support/repository.js'
+import { type BrokerProperties, writeProperties } from '../../../__test__/support/servers/server-process.js'
+import { until } from '../../../__test__/support/until.js'
 import { installPackages } from '../../install-packages.js'
 import { nodeOfAtLeast } from '../../install-programs.js'
 import { REAL_TOPIC } from './rows.js'
@@ -35,7 +35,7 @@ function freeSegments(logDirectory: string): void {
 
 /** Installs the broker and its Java client into .cache on first use. */
 export async function installKafka(): Promise<{ classPath: string; version: string }> {
-  const classPath = await ownClassPath(join(repositoryRoot, 'benches', 'e2e', 'kafka'))
+  const classPath = await ownClassPath(join(repositoryRoot(), 'benches', 'e2e', 'kafka'))
   const jars = readdirSync(dirname(classPath.split(delimiter).at(-1)!))
   return { classPath, version: jars.find(name => name.startsWith('kafka_'))!.replace('.jar', '') }
 }

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { PEER_JVM_FLAGS, peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
-import { repositoryRoot } from '../../../__test__/interop/helpers/repository.js'
+import { repositoryRoot } from '../../../__test__/support/repository.js'
 
 const run = promisify(execFile)
 
@@ -35,13 +35,13 @@ async function lastLine<T>(command: string, args: readonly string[]): Promise<T>
 
 /** Builds what is measured. */
 export async function build(): Promise<void> {
-  const manifest = ['--manifest-path', join(repositoryRoot, 'Cargo.toml')]
+  const manifest = ['--manifest-path', join(repositoryRoot(), 'Cargo.toml')]
   const programs = ['--features', 'benches', '--bin', 'store_bench', '--bin', 'queues_bench']
   await run('cargo', ['build', '--release', '-q', ...manifest, '-p', 'rocketmq-testkit', ...programs])
 }
 
 function program(name: string): string {
-  return join(process.env['CARGO_TARGET_DIR'] ?? join(repositoryRoot, 'target'), 'release', name)
+  return join(process.env['CARGO_TARGET_DIR'] ?? join(repositoryRoot(), 'target'), 'release', name)
 }
 
 /** Our store in Rust: store_bench.rs. */
@@ -61,7 +61,7 @@ export function manyQueuesFromJavaScript(...args: readonly (string | number)[]):
 
 /** Apache's store: StoreLoad.java. */
 export async function apaches(...args: readonly (string | number)[]): Promise<StoreFigures> {
-  const classPath = await peerClassPath(join(repositoryRoot, 'benches', 'store', 'java'))
+  const classPath = await peerClassPath(join(repositoryRoot(), 'benches', 'store', 'java'))
   return lastLine('java', [...HEAP, ...PEER_JVM_FLAGS, '-cp', classPath, 'StoreLoad', ...args.map(String)])
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { allocateMessageQueueAveragely } from '../../../../ts/consumer/allocation/averagely.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
-import { range } from '../../helpers/records.js'
+import { range } from '../../../support/fakes/records.js'
 
 /** Queue ids each member gets, by `AllocateMessageQueueAveragely.allocate` of Apache RocketMQ 5.5.0. */
 const JAVA: [queues: number, members: number, shares: number[][]][] = [

@@ -11,8 +11,8 @@ import {
   allocateMessageQueueByMachineRoom,
   allocateMessageQueueConsistentHash
 } from '../../../../ts/index.js'
-import { compareAllocations } from '../../helpers/allocations.js'
-import { repositoryRoot } from '../../helpers/repository.js'
+import { compareAllocations } from '../../../support/allocations.js'
+import { repositoryRoot } from '../../../support/repository.js'
 
 const rooms = { brokerDeployIn: () => 'here', consumerDeployIn: () => 'here' }
 const queue = new MessageQueue('T', 'here@a', 0)

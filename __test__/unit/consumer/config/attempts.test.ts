@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import { hasAttempt } from '../../../../ts/consumer/config/attempts.js'
 import type { MessageExt } from '../../../../ts/index.js'
-import { repositoryRoot } from '../../../interop/helpers/repository.js'
+import { repositoryRoot } from '../../../support/repository.js'
 
 it('the client agrees with the table of attempts, as the broker does', () => {
-  const rows = JSON.parse(readFileSync(join(repositoryRoot, '__test__/fixtures/attempts.json'), 'utf8'))
+  const rows = JSON.parse(readFileSync(join(repositoryRoot(), '__test__/fixtures/attempts.json'), 'utf8'))
   assert.ok(rows.length > 0)
   for (const { topic, count, maxRetries, ...expected } of rows) {
     const stored = { storedTopic: topic, reconsumeTimes: count, redeliveries: 0, getProperty: () => undefined }

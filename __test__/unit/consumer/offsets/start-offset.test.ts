@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { readPushConsumerOptions } from '../../../../ts/consumer/config/options.js'
 import { RemoteBrokerOffsetStore } from '../../../../ts/consumer/offsets/broker-store.js'
 import { StartOffset } from '../../../../ts/consumer/offsets/start-offset.js'
-import { readPushConsumerOptions } from '../../../../ts/consumer/config/options.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { RequestCode, ResponseCode } from '../../../../ts/remoting/request-code.js'
-import { FakeRemoting, registryOf } from '../../helpers/fake-remoting.js'
-import { ScriptedQueue, jsonResponse } from '../../helpers/scripted-queue.js'
+import { FakeRemoting, registryOf } from '../../../support/fakes/fake-remoting.js'
 import { withEndlessSlices } from '../../helpers/mock-timers.js'
+import { ScriptedQueue, jsonResponse } from '../../helpers/scripted-queue.js'
 
 withEndlessSlices()
 

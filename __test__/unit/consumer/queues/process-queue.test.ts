@@ -5,7 +5,7 @@ import { ProcessQueue } from '../../../../ts/consumer/queues/process-queue.js'
 import type { MessageExt } from '../../../../ts/message/message-ext.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
 import { MessageQueue } from '../../../../ts/message/message-queue.js'
-import { range, recordsAt } from '../../helpers/records.js'
+import { range, recordsAt } from '../../../support/fakes/records.js'
 
 function messagesAt(...offsets: number[]): MessageExt[] {
   return viewRecords(recordsAt(offsets), {

@@ -3,9 +3,9 @@ import { describe, it } from 'node:test'
 import Long from 'long'
 import { ConnectionError, MessagesExpiredError } from '../../../../ts/index.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
-import { recordsAt } from '../../helpers/records.js'
-import { MASTER, SLAVE, ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
+import { recordsAt } from '../../../support/fakes/records.js'
 import { withEndlessSlices } from '../../helpers/mock-timers.js'
+import { MASTER, SLAVE, ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
 
 withEndlessSlices()
 
