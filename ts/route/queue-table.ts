@@ -14,11 +14,6 @@ const WHOLE_TABLE = /^\s*\{\s*"?offsetTable"?\s*:\s*\{\s*(?:@\s*(?:,\s*@\s*)*)?\
 
 type Entry = [mq: MessageQueue, value: number]
 
-/** The queue-to-number entries of all maps in a string. */
-export function parseQueueTable(text: string): Entry[] {
-  return readEntries(text).entries
-}
-
 /** The entries of `{"offsetTable":{...}}`, possibly none; `undefined` if the text is not such a table or is truncated. */
 export function parseOffsetTable(text: string): Entry[] | undefined {
   const { entries, rest } = readEntries(text)

@@ -1,4 +1,3 @@
-import { ProtocolError } from '../errors.js'
 import { MessageType } from '../message/message-type.js'
 import { KEY_SEPARATOR } from '../message/properties.js'
 import type {
@@ -17,8 +16,6 @@ import type {
  * @packageDocumentation
  */
 
-const CONTENT_SPLITOR = '\u0001'
-const FIELD_SPLITOR = '\u0002'
 /** What Java prints for null. */
 const NULL = 'null'
 const MESSAGE_TYPES = Object.values(MessageType)
@@ -81,76 +78,4 @@ function endTransactionFields(context: EndTransactionTraceContext): string {
 
 function keysOf(keys: string | undefined): string[] {
   return keys === undefined ? [] : keys.split(KEY_SEPARATOR).filter(key => key !== '')
-}
-
-/**
- * The records of producers in a trace message (`#decoderFromTraceDataString`). Types other than `Pub` and
- * `EndTransaction` are skipped; the text `null` of tags, keys and ids is read as undefined.
- *
- * @throws ProtocolError for a record with missing fields or malformed numbers
- */
-export function decodeTraceData(traceData: string): (PubTraceContext | EndTransactionTraceContext)[] {
-  const contexts: (PubTraceContext | EndTransactionTraceContext)[] = []
-  for (const record of traceData.split(FIELD_SPLITOR)) {
-    const fields = record.split(CONTENT_SPLITOR)
-    if (fields[0] === 'Pub') contexts.push(readPub(fields))
-    else if (fields[0] === 'EndTransaction') contexts.push(readEndTransaction(fields))
-  }
-  return contexts
-}
-
-function readHead(fields: readonly string[], least: number, typeAt: number) {
-  if (fields.length < least) {
-    throw new ProtocolError(`a trace record ${fields[0]} has ${fields.length} fields, at least ${least} are needed`)
-  }
-  const [, , regionId, groupName, topic, msgId, tags, keys, storeHost] = fields as string[]
-  const msgType = MESSAGE_TYPES[readNumber(fields, typeAt)]
-  if (msgType === undefined) throw new ProtocolError(`a trace record has the message type ${fields[typeAt]}`)
-  return {
-    timeStamp: readNumber(fields, 1),
-    regionId: regionId!,
-    groupName: groupName!,
-    topic: topic!,
-    msgId: msgId!,
-    tags: orNull(tags),
-    keys: orNull(keys),
-    storeHost: storeHost!,
-    msgType
-  }
-}
-
-function readPub(fields: readonly string[]): PubTraceContext {
-  const head = readHead(fields, 13, 11)
-  // Old clients send no offsetMsgId; those before 5.x add a client host at the end.
-  const hasOffsetMsgId = fields.length > 13
-  return {
-    traceType: 'Pub',
-    ...head,
-    bodyLength: readNumber(fields, 9),
-    costTime: readNumber(fields, 10),
-    offsetMsgId: hasOffsetMsgId ? orNull(fields[12]) : undefined,
-    success: fields[hasOffsetMsgId ? 13 : 12] === 'true'
-  }
-}
-
-function readEndTransaction(fields: readonly string[]): EndTransactionTraceContext {
-  return {
-    traceType: 'EndTransaction',
-    ...readHead(fields, 13, 9),
-    transactionId: orNull(fields[10]),
-    transactionState: fields[11] as EndTransactionTraceContext['transactionState'],
-    fromTransactionCheck: fields[12] === 'true'
-  }
-}
-
-function readNumber(fields: readonly string[], at: number): number {
-  const value = Number(fields[at])
-  if (fields[at] === '' || !Number.isSafeInteger(value)) {
-    throw new ProtocolError(`field ${at} of a trace record ${fields[0]} is not a number: ${fields[at]}`)
-  }
-  return value
-}
-
-function orNull(text: string | undefined): string | undefined {
-  return text === NULL ? undefined : text
 }

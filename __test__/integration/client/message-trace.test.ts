@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { Producer, PushConsumer, startServer } from '../../../ts/index.js'
-import { decodeTraceData } from '../../../ts/trace/trace-data-encoder.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { poll, startPullConsumer, topicWith } from '../../support/clients/pulling.js'
+import { decodeTraceData } from '../../support/trace-data.js'
 import { until } from '../../support/until.js'
 
 it('records of all messages sent are in the trace topic of our broker once the producer is shut down', async () => {

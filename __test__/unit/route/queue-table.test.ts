@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
-import { encodeQueueTable, parseOffsetTable, parseQueueTable } from '../../../ts/route/queue-table.js'
+import { encodeQueueTable, parseOffsetTable } from '../../../ts/route/queue-table.js'
 
 describe('a map by queue', () => {
   const queue = new MessageQueue('T', 'b', 3)
@@ -9,13 +9,13 @@ describe('a map by queue', () => {
   it('is written with objects for keys, as fastjson reads it, and read back', () => {
     const text = encodeQueueTable([[queue, 10]])
     assert.equal(text, '{{"brokerName":"b","queueId":3,"topic":"T"}:10}')
-    assert.deepEqual(parseQueueTable(`{"offsetTable":${text}}`), [[queue, 10]])
+    assert.deepEqual(parseOffsetTable(`{"offsetTable":${text}}`), [[queue, 10]])
   })
 
   it('is read with quoted keys too, and with blanks', () => {
     const quoted = '{"offsetTable" : {"{\\"topic\\":\\"T\\",\\"brokerName\\":\\"b\\",\\"queueId\\":3}" : -1}}'
-    assert.deepEqual(parseQueueTable(quoted), [[queue, -1]])
-    assert.deepEqual(parseQueueTable('{"offsetTable":{}}'), [])
+    assert.deepEqual(parseOffsetTable(quoted), [[queue, -1]])
+    assert.deepEqual(parseOffsetTable('{"offsetTable":{}}'), [])
   })
 
   it('is told from a text that is none, or ends in the middle, as an offset table', () => {

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test'
 import type { TraceDispatcherOptions, TraceSender } from '../../../ts/trace/async-trace-dispatcher.js'
 import { AsyncTraceDispatcher } from '../../../ts/trace/async-trace-dispatcher.js'
 import type { PubTraceContext } from '../../../ts/trace/trace-context.js'
-import { decodeTraceData } from '../../../ts/trace/trace-data-encoder.js'
 import { settle } from '../../support/fakes/fake-remoting.js'
+import { decodeTraceData } from '../../support/trace-data.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
 interface Sent {

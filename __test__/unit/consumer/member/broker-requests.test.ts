@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { describe, it } from 'node:test'
 import Long from 'long'
+import { ResponseBody } from '../../../../ts/admin/requests/response-body.js'
 import type { ListenerResult, MessageListenerConcurrently } from '../../../../ts/consumer/listener/types.js'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { compressBody } from '../../../../ts/message/compression.js'
@@ -10,7 +11,7 @@ import { MessageQueue } from '../../../../ts/message/message-queue.js'
 import { decodeRecord, encodeRecord } from '../../../../ts/message/record.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
 import type { RemotingResponse } from '../../../../ts/remoting/types.js'
-import { encodeQueueTable, parseQueueTable } from '../../../../ts/route/queue-table.js'
+import { encodeQueueTable } from '../../../../ts/route/queue-table.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -55,6 +56,10 @@ async function running(t: TestContext, listener: MessageListenerConcurrently = (
     ask: async (code, extFields, body = Buffer.alloc(0)) =>
       remoting.requestHandler('a:10911', { code, version: 513, remark: undefined, extFields, body })
   }
+}
+
+function offsetsIn(status: Uint8Array): [MessageQueue, unknown][] {
+  return ResponseBody.parse('the status', Buffer.from(status)).queues('messageQueueTable')
 }
 
 describe('a consumer that is asked by a broker', () => {
@@ -134,12 +139,12 @@ describe('a consumer that is asked by a broker', () => {
     await settle()
     const answer = await ask(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, { topic: 'T', group: 'cg' })
     const [first, second] = [0, 1].map(queueId => new MessageQueue('T', 'a', queueId))
-    assert.deepEqual(parseQueueTable(Buffer.from(answer!.body!).toString()), [
+    assert.deepEqual(offsetsIn(answer!.body!), [
       [first, 101],
       [second, 100]
     ])
     const none = await ask(RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT, { topic: 'T', group: 'other' })
-    assert.deepEqual(parseQueueTable(Buffer.from(none!.body!).toString()), [])
+    assert.deepEqual(offsetsIn(none!.body!), [])
     await consumer.shutdown()
   })
 
