@@ -237,7 +237,7 @@ describe('a retry', { concurrency: true }, () => {
   })
 
   it('is stored once as a dead letter when the response to that is lost', async () => {
-    using proxy = await LossyProxy.open()
+    using proxy = await new LossyProxy().listen()
     await using server = await startServer({ config: { advertisedPort: proxy.port } })
     proxy.target = Number(server.brokerAddress.split(':')[1])
     await using producer = await startProducer(server)

@@ -5,12 +5,12 @@ import { type AddressInfo, createServer } from 'node:net'
 import { describe, it } from 'node:test'
 import { Admin, NameServer, SimpleConsumer, TransactionProducer, startServer } from '../../../ts/index.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
-import { Cli, cli } from '../../support/cli.js'
+import { Cli, cli, succeeds } from '../../support/cli.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { QUIET, next } from '../../support/servers/group-setup.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { env } from '../../support/servers/secured-site.js'
-import { Site, succeeds } from '../../support/servers/site.js'
+import { Site } from '../../support/servers/site.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 import { BALANCER_HOST, Balancer } from '../helpers/balancer.js'
@@ -85,7 +85,7 @@ describe('a tunnel to a single server', onLinux, () => {
     await secured.admin.access.createUser('local', { password: keyOf('local').secretKey })
     const rule = { resource: 'Topic:*', decision: 'Allow', actions: ['Pub'], sourceIps: ['127.0.0.1'] } as const
     await secured.admin.access.allow('User:local', [rule])
-    using balancer = await Balancer.start([secured.namesrvAddr])
+    using balancer = await new Balancer([secured.namesrvAddr]).listen()
     const outside = { nameServerAddress: balancer.address }
     await using shop = await startProducer(outside, { tunnel: true, credentials: keyOf('shop') })
     await shop.send(MESSAGE)
@@ -112,7 +112,7 @@ describe('tunnels through a balancer, with TLS and a user', onLinux, () => {
     })
     const { master } = await admin.replicas.get('broker-a')
     const entry = nodes.find(({ address }) => address === master?.address)!
-    using balancer = await Balancer.start([entry.nameServer])
+    using balancer = await new Balancer([entry.nameServer]).listen()
 
     const outside = { nameServerAddress: balancer.address }
     const client = { tunnel: true, tls: { ca }, credentials: keyOf('shop'), onError: () => undefined }

@@ -20,7 +20,7 @@ const PATIENT = { sendMsgTimeout: 30_000, mqClientApiTimeout: 30_000, onError }
 const SMALL_FILES = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
 
 async function setUp(options: ServerOptions = {}) {
-  const proxy = await LossyProxy.open()
+  const proxy = await new LossyProxy().listen()
   const dataDir = mkdtempSync(join(tmpdir(), 'rocketmq-retry-'))
   const config = { ...SMALL_FILES, advertisedPort: proxy.port, recallMessageEnable: true, ...options.config }
   const ports = await freePorts()

@@ -36,7 +36,7 @@ const order = (body: string) => ({ topic: 'Orders', body })
 /** A broker behind a balancer. The user shop may send to Orders, and bank to Payments. */
 async function setUp(t: TestContext, { endsTls = false } = {}) {
   const log: string[] = []
-  const balancer = await TlsBalancer.open({ endsTls })
+  const balancer = await new TlsBalancer({ endsTls }).listen()
   const server = await startServer({
     tls: { cert: tlsFixture('server.pem'), key: tlsFixture('server.key') },
     auth: { admin: ROOT },

@@ -1,39 +1,44 @@
 /** What an acknowledgement implies about routes is true when it arrives, also with a name server that is far away. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { type AddressInfo, connect, createServer } from 'node:net'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, NameServer, SimpleConsumer, startCluster, startServer } from '../../../ts/index.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { GrpcClient } from '../../support/clients/grpc.js'
+import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
 
 const DISTANCE_MS = 50
 
-/** A name server that clients reach directly, and the broker through `far`. */
-async function distantNameServer() {
-  const nameServer = await NameServer.start({ port: 0 })
-  const link = createServer(near => {
-    const far = connect(Number(nameServer.address.split(':')[1]), '127.0.0.1')
-    near.on('data', bytes => distant.hangs || setTimeout(() => far.write(bytes), DISTANCE_MS))
-    for (const socket of [near, far])
-      socket.on('error', () => undefined).on('close', () => (near.destroy(), far.destroy()))
-    far.pipe(near)
-  })
-  await once(link.listen(0, '127.0.0.1').unref(), 'listening')
-  const distant = { nameServer, far: `127.0.0.1:${(link.address() as AddressInfo).port}`, hangs: false }
-  return distant
+/** The way from a broker to a name server, which clients reach directly. */
+class LongWay extends TcpProxy {
+  hangs = false
+
+  constructor(readonly nameServer: NameServer) {
+    super()
+    this.target = Number(nameServer.address.split(':')[1])
+  }
+
+  protected override intercept({ up }: Connection): void {
+    up.onBytes = bytes => {
+      if (!this.hangs) setTimeout(() => up.pass(bytes), DISTANCE_MS)
+    }
+  }
+}
+
+async function distantNameServer(): Promise<LongWay> {
+  return new LongWay(await NameServer.start({ port: 0 })).listen()
 }
 
 async function setUp(t: TestContext) {
   const [used, other] = [await distantNameServer(), await distantNameServer()]
-  const broker = await startServer({ nameServers: [used.far, other.far], grpcPort: 0 })
+  const broker = await startServer({ nameServers: [used.address, other.address], grpcPort: 0 })
   const server = { nameServerAddress: used.nameServer.address }
   const producer = await startProducer(server, { retryTimesWhenSendFailed: 0, onError: () => undefined })
   const admin = new Admin({ namesrvAddr: server.nameServerAddress })
   await admin.start()
   t.after(async () => {
     for (const each of [admin, producer, used.nameServer, other.nameServer, broker]) await each.shutdown()
+    for (const way of [used, other]) way[Symbol.dispose]()
   })
   const assertRouted = async (topic: string) => assert.equal((await admin.topics.route(topic)).queueDatas.length, 1)
   return { server, broker, producer, admin, other, assertRouted }

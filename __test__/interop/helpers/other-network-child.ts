@@ -2,16 +2,22 @@
  * Holds the namespace of an `OtherNetwork`, and relays each port to the Unix socket of that name. Arguments: DIRECTORY
  * PORT...
  */
-import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
+import { type Socket, connect } from 'node:net'
 import { join } from 'node:path'
-import { splice } from './other-network.js'
+import { TcpProxy } from '../../support/tcp-proxy.js'
+
+class ToUnixSocket extends TcpProxy {
+  constructor(private readonly path: string) {
+    super()
+  }
+
+  protected override dial(): Socket {
+    return connect(this.path)
+  }
+}
 
 async function listen(directory: string, ports: readonly string[]): Promise<void> {
-  for (const port of ports) {
-    const server = createServer({ noDelay: true }, socket => splice(socket, connect(join(directory, port))))
-    await once(server.listen(Number(port), '127.0.0.1'), 'listening')
-  }
+  for (const port of ports) await new ToUnixSocket(join(directory, port)).listen(Number(port))
   console.log('listening')
 }
 

@@ -1,10 +1,9 @@
 /** A network namespace from which nothing of this machine can be reached, except the ports that a test maps into it. */
 import { spawnSync } from 'node:child_process'
-import { type Server, type Socket, connect, createServer } from 'node:net'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
+import { TcpProxy } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
 
 const UNSHARE = ['--user', '--map-root-user', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh']
@@ -18,21 +17,12 @@ export function whyNoOtherNetwork(): string | false {
   )
 }
 
-/** Copies bytes in both directions, until either socket closes. */
-export function splice(one: Socket, other: Socket): void {
-  for (const [from, to] of [[one, other] as const, [other, one] as const]) {
-    // An error is followed by a close, which is passed on.
-    from.on('error', () => undefined).on('close', () => to.destroySoon())
-    from.pipe(to)
-  }
-}
-
 /**
  * The namespace has a loopback interface of its own. Each mapped port there leads to this machine over a Unix socket.
  */
 export class OtherNetwork implements AsyncDisposable {
   readonly #directory = new TemporaryDirectory()
-  readonly #relays: Server[] = []
+  readonly #relays: TcpProxy[] = []
   readonly #holder: OwnedProcess
 
   private constructor(ports: readonly number[]) {
@@ -64,14 +54,15 @@ export class OtherNetwork implements AsyncDisposable {
   }
 
   async #relay(port: number, target: number): Promise<void> {
-    const relay = createServer(socket => splice(socket, connect({ host: '127.0.0.1', port: target, noDelay: true })))
+    const relay = new TcpProxy()
+    relay.target = target
     this.#relays.push(relay)
-    await once(relay.listen(join(this.#directory.path, String(port))), 'listening')
+    await relay.listen(join(this.#directory.path, String(port)))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#holder.kill()
-    for (const relay of this.#relays) relay.close()
+    for (const relay of this.#relays) relay[Symbol.dispose]()
     this.#directory[Symbol.dispose]()
   }
 }

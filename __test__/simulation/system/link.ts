@@ -1,7 +1,5 @@
-import { once } from 'node:events'
-import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
+import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 
-const HOST = '127.0.0.1'
 const HEARTBEAT = /"clientID":"[^"@]*@([^"@]+)/
 
 /** Names the two ends of a link's connections, so that the network between them can be cut. */
@@ -12,54 +10,37 @@ export interface Wiring {
   isCut(from: string, to: string): boolean
 }
 
-/** One direction of a connection. While it is blocked, its bytes and its close are held back. */
-class Flow {
-  readonly #held: Buffer[] = []
-
-  constructor(
-    readonly from: Socket,
-    private readonly to: Socket,
-    private readonly isBlocked: () => boolean
-  ) {
-    // An error is followed by a close.
-    from.on('error', () => undefined).on('close', () => this.release())
-    from.on('data', (bytes: Buffer) => {
-      this.#held.push(bytes)
-      this.release()
-    })
+/** One address of a link. */
+class Entrance extends TcpProxy {
+  constructor(private readonly onConnection: (connection: Connection) => void) {
+    super()
   }
 
-  release(): void {
-    if (this.isBlocked()) return
-    for (const bytes of this.#held.splice(0)) this.to.write(bytes)
-    if (this.from.destroyed) this.to.destroySoon()
+  protected override intercept(connection: Connection): void {
+    this.onConnection(connection)
   }
-}
-
-interface Connection {
-  readonly flows: readonly Flow[]
-  client(): string | undefined
 }
 
 /** A TCP proxy in front of a server. It keeps its port while the server restarts, and can be cut or made to hang. */
 export class Link {
   /** The last one serves. The others keep their ports, so that no other run gets them. */
-  readonly #servers: Server[] = []
-  readonly #connections = new Set<Connection>()
-  #target: number | undefined
+  readonly #entrances: Entrance[] = []
+  readonly #clientOf = new WeakMap<Connection, () => string | undefined>()
   #hangs = false
   /** Set while the responses to sends are held: the connections that have one, and who waits for the first. */
-  #heldSends: { readonly sockets: Set<Socket>; readonly onHeld: () => void } | undefined
+  #heldSends: { readonly connections: Set<Connection>; readonly onHeld: () => void } | undefined
   #stalledClient: string | undefined
 
   constructor(private readonly wiring?: Wiring) {}
 
   async listen(): Promise<void> {
-    const server: Server = createServer({ noDelay: true }, socket =>
-      server === this.#servers.at(-1) ? this.#accept(socket) : socket.destroy()
-    )
-    await once(server.listen(0, HOST), 'listening')
-    this.#servers.push(server)
+    const entrance = await new Entrance(connection => this.#intercept(connection)).listen()
+    const previous = this.#entrances.at(-1)
+    if (previous !== undefined) {
+      entrance.target = previous.target
+      previous.target = 0
+    }
+    this.#entrances.push(entrance)
   }
 
   /** Gives it a new address. */
@@ -69,20 +50,20 @@ export class Link {
   }
 
   get port(): number {
-    return (this.#servers.at(-1)!.address() as AddressInfo).port
+    return this.#entrances.at(-1)!.port
   }
 
   get address(): string {
-    return `${HOST}:${this.port}`
+    return this.#entrances.at(-1)!.address
   }
 
   forwardTo(port: number): void {
-    this.#target = port
+    this.#entrances.at(-1)!.target = port
   }
 
   /** Refuses new connections until {@link forwardTo}: another process may get the port of a server that stops. */
   refuse(): void {
-    this.#target = undefined
+    for (const entrance of this.#entrances) entrance.target = 0
   }
 
   cut(): void {
@@ -92,10 +73,9 @@ export class Link {
 
   /** All of them, or those that have this `end`. */
   dropConnections(end?: string): void {
-    for (const { flows, client } of this.#connections) {
-      if (end === undefined || end === this.wiring?.server || end === client()) {
-        for (const { from } of flows) from.destroy()
-      }
+    for (const connection of this.#connections()) {
+      if (end === undefined || end === this.wiring?.server || end === this.#clientOf.get(connection)!())
+        connection.drop()
     }
   }
 
@@ -107,7 +87,7 @@ export class Link {
 
   /** Holds back a connection's responses from the next one to a send on. Resolves when one is held. */
   holdSendResponses(): Promise<void> {
-    return new Promise(onHeld => (this.#heldSends = { sockets: new Set(), onHeld }))
+    return new Promise(onHeld => (this.#heldSends = { connections: new Set(), onHeld }))
   }
 
   passSendResponses(): void {
@@ -123,40 +103,44 @@ export class Link {
 
   /** Delivers what is no longer blocked. */
   release(): void {
-    for (const { flows } of this.#connections) for (const flow of flows) flow.release()
+    for (const { up, down } of this.#connections()) {
+      up.release()
+      down.release()
+    }
   }
 
   close(): void {
-    this.cut()
-    for (const server of this.#servers) server.close()
+    for (const entrance of this.#entrances) entrance[Symbol.dispose]()
   }
 
-  #accept(socket: Socket): void {
-    if (this.#target === undefined) return void socket.destroy()
+  #connections(): Connection[] {
+    return this.#entrances.flatMap(({ connections }) => [...connections])
+  }
+
+  #intercept(connection: Connection): void {
     const { wiring } = this
-    const server = connect({ host: HOST, port: this.#target, noDelay: true })
+    const { up, down } = connection
     let firstBytes: Buffer | undefined
     let name: string | undefined
-    socket.once('data', (bytes: Buffer) => (firstBytes = bytes))
     let instanceName: string | undefined
-    socket.on('data', (bytes: Buffer) => (instanceName ??= HEARTBEAT.exec(bytes.toString('latin1'))?.[1]))
-    const isStalled = (): boolean => instanceName !== undefined && instanceName === this.#stalledClient
     const client = (): string | undefined => (name ??= firstBytes && wiring?.clientOf(firstBytes))
+    const isStalled = (): boolean => instanceName !== undefined && instanceName === this.#stalledClient
     const isBlocked = (from?: string, to?: string): boolean =>
       this.#hangs || isStalled() || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
-    server.on('data', (bytes: Buffer) => {
-      if (!bytes.includes('MSG_REGION') || !bytes.includes('queueOffset')) return
-      this.#heldSends?.sockets.add(socket)
-      this.#heldSends?.onHeld()
-    })
-    const flows = [
-      new Flow(socket, server, () => isBlocked(client(), wiring?.server)),
-      new Flow(server, socket, () => this.#heldSends?.sockets.has(socket) || isBlocked(wiring?.server, client()))
-    ]
-    const connection = { flows, client }
-    this.#connections.add(connection)
-    for (const { from } of flows) {
-      from.on('close', () => socket.destroyed && server.destroyed && this.#connections.delete(connection))
+    this.#clientOf.set(connection, client)
+    up.isHeld = () => isBlocked(client(), wiring?.server)
+    down.isHeld = () => this.#heldSends?.connections.has(connection) || isBlocked(wiring?.server, client())
+    up.onBytes = bytes => {
+      firstBytes ??= bytes
+      instanceName ??= HEARTBEAT.exec(bytes.toString('latin1'))?.[1]
+      up.pass(bytes)
+    }
+    down.onBytes = bytes => {
+      if (bytes.includes('MSG_REGION') && bytes.includes('queueOffset')) {
+        this.#heldSends?.connections.add(connection)
+        this.#heldSends?.onHeld()
+      }
+      down.pass(bytes)
     }
   }
 }
