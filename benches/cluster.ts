@@ -6,10 +6,11 @@ import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ProcessCluster } from '../__test__/interop/helpers/process-cluster.js'
-import type { NodeProcess } from '../__test__/long/failover/processes.js'
 import { framed, message } from '../__test__/support/clients/grpc.js'
 import { sendFields } from '../__test__/support/clients/stale-client.js'
+import type { NodeProcess } from '../__test__/support/servers/node-process.js'
+import { PATIENT_CLUSTER } from '../__test__/support/servers/patient-cluster.js'
+import { Site } from '../__test__/support/servers/site.js'
 import { until } from '../__test__/support/until.js'
 import { Producer, encodeFrame } from '../ts/index.js'
 import { RequestCode } from '../ts/remoting/request-code.js'
@@ -20,7 +21,6 @@ import type { Figures, Scenario } from './runner/scenario.js'
 import { tablesByFigure } from './runner/tables.js'
 
 const [topic, body, IN_FLIGHT] = ['Load', Buffer.alloc(1024, 'x'), 256]
-const FILES = { mappedFileSizeCommitLog: 2 ** 30 }
 
 /** Sends until `isOver`, and returns how many sends were acknowledged. */
 type Load = (isOver: () => boolean) => Promise<number>
@@ -83,7 +83,7 @@ async function inParallel(isOver: () => boolean, send: () => Promise<unknown>): 
   return count
 }
 
-async function measure({ nodes }: ProcessCluster, load: Load, seconds: number): Promise<Figures> {
+async function measure({ nodes }: Site, load: Load, seconds: number): Promise<Figures> {
   const [before, start] = [nodes.map(({ pid }) => cpuSeconds(pid)), performance.now()]
   const count = await load(() => performance.now() - start > seconds * 1000)
   const rate = Math.round(count / ((performance.now() - start) / 1000))
@@ -94,7 +94,7 @@ async function measure({ nodes }: ProcessCluster, load: Load, seconds: number): 
   return figures
 }
 
-async function prepare(run: Run, cluster: ProcessCluster, groups: number): Promise<Producer> {
+async function prepare(run: Run, cluster: Site, groups: number): Promise<Producer> {
   await until('each master is on its node', async () => {
     const masters = (await cluster.admin.replicas.list()).map(({ master }) => master?.address)
     const ports = cluster.nodes.map(({ plan }, index) => `127.0.0.1:${plan.port + 10 * index}`)
@@ -105,20 +105,20 @@ async function prepare(run: Run, cluster: ProcessCluster, groups: number): Promi
   run.note(
     `Idle, replica groups ${groups}: ${cluster.nodes.map(({ pid }) => Math.round(memoryOf(pid).residentMb)).join(', ')} MB`
   )
-  const producer = new Producer({ namesrvAddr: cluster.network.nameServerAddress, producerGroup: 'load' })
+  const producer = new Producer({ namesrvAddr: cluster.nameServerAddress, producerGroup: 'load' })
   await producer.start()
   return producer
 }
 
 async function compare(run: Run): Promise<void> {
-  await using one = await ProcessCluster.start(1, FILES)
+  await using one = (await Site.plan({ baseSettings: PATIENT_CLUSTER })).spawn()
   await one.master()
-  await one.handOver(one.nodes[0]!)
-  await using three = await ProcessCluster.start(3, FILES)
+  await one.admin.replicas.handOver('broker-a', { to: one.nodes[0]!.address })
+  await using three = (await Site.plan({ groups: 3, baseSettings: PATIENT_CLUSTER })).spawn()
   await using toOne = await prepare(run, one, 1)
   await using toThree = await prepare(run, three, 3)
   const [master, slave] = one.nodes as [NodeProcess, NodeProcess]
-  const row = (name: string, nodes: ProcessCluster, load: Load) => ({
+  const row = (name: string, nodes: Site, load: Load) => ({
     name,
     measure: () => measure(nodes, load, run.options.number('seconds'))
   })

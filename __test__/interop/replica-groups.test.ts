@@ -1,36 +1,19 @@
 /** Apache's Java client and mqadmin, on their default settings, with three nodes of three replica groups. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Network } from '../../ts/cluster/network.js'
-import { Admin } from '../../ts/index.js'
-import { Cli } from '../support/cli.js'
-import { TemporaryDirectory } from '../support/owned.js'
 import { brokersWith, onAll } from '../support/servers/replica-groups.js'
+import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 import { JavaClient } from './helpers/java-client.js'
 
 test("mqadmin changes topics once, and Java's client fails no send when a master is killed and moves back", async t => {
-  const directory = new TemporaryDirectory()
-  const network = await Network.open(3, directory.path, 3)
-  const nameServer = network.nameServerAddress
-  const start = (index: number): Cli => {
-    const { port, nameServerPort, dataDir } = network.nodes[index]!
-    const flags = ['--port', port, '--name-server-port', nameServerPort, '--data', dataDir, '--replica-groups', 3]
-    return new Cli(['broker', '--peers', nameServer.replaceAll(';', ','), ...flags.map(String)])
-  }
-  const nodes = [0, 1, 2].map(start)
-  t.after(async () => {
-    await Promise.all(nodes.map(node => node[Symbol.asyncDispose]()))
-    network.close()
-    directory[Symbol.dispose]()
-  })
-  await using admin = new Admin({ namesrvAddr: nameServer, onError: () => undefined })
-  await admin.start()
+  await using site = (await Site.plan({ groups: 3, baseSettings: {} })).spawn()
+  const { admin, nodes, nameServerAddress: nameServer } = site
   await using java = await JavaClient.start()
   const untilSpread = (): Promise<boolean> =>
     until('each node is a master', async () => {
       const groups = await admin.replicas.list()
-      const { ready } = await admin.replicas.readiness(`127.0.0.1:${network.nodes[0]!.port}`)
+      const { ready } = await admin.replicas.readiness(nodes[0]!.address)
       return ready && groups.every(({ master }) => master?.preferred)
     })
   await untilSpread()
@@ -62,9 +45,9 @@ test("mqadmin changes topics once, and Java's client fails no send when a master
     t.diagnostic(`${what}: the longest pause was ${longestPauseMs} ms`)
   }
   await sendsWork('at first')
-  await nodes[1]![Symbol.asyncDispose]()
+  await nodes[1]!.stop('SIGKILL')
   await sendsWork('after the kill')
-  nodes[1] = start(1)
+  nodes[1]!.spawn()
   await untilSpread()
   await sendsWork('after the move back')
 })

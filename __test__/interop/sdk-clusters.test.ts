@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, startServer } from '../../ts/index.js'
 import { LITE_PARENT } from '../support/clients/lite.js'
+import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
-import { ProcessCluster } from './helpers/process-cluster.js'
 import { SDK_LANGUAGES, Sdk, type SdkLanguage } from './helpers/sdks.js'
 
 /** SDKs refresh their routes every 30 s. */
@@ -44,13 +44,13 @@ async function usesBothBrokers(sdk: Sdk): Promise<void> {
 }
 
 async function followsFailover(sdk: Sdk, language: SdkLanguage, t: TestContext): Promise<void> {
-  await using cluster = await ProcessCluster.start()
+  await using cluster = (await Site.plan()).spawn()
   const first = await cluster.master()
   const [second, third] = cluster.nodes.filter(node => node !== first)
   // The SDK for Node.js takes only one address, which has to outlive the master. The one for Go sends a list of
   // addresses as the TLS server name, which rustls refuses.
   const reached = language === 'Node.js' || language === 'Go' ? [first] : [second!, first, third!]
-  const endpoints = reached.map(({ plan }) => `127.0.0.1:${plan.grpcPort}`).join(';')
+  const endpoints = reached.map(node => node.grpcAddress).join(';')
   const options = { endpoints, topic: 'Orders', group: 'billing' }
   const producer = await sdk.producer(options)
   await producer.send({ body: 'before' })
@@ -69,14 +69,16 @@ async function followsFailover(sdk: Sdk, language: SdkLanguage, t: TestContext):
 
   let sinceMs = performance.now()
   const handOver = { isOver: false }
-  const handedOver = cluster.handOver(second!).finally(() => (handOver.isOver = true))
+  const handedOver = cluster.admin.replicas
+    .handOver('broker-a', { to: second!.address })
+    .finally(() => (handOver.isOver = true))
   while (!handOver.isOver) await producer.send({ body: 'meanwhile' })
   await handedOver
   await producer.send({ body: 'a hand-over' })
   await untilConsumed('a hand-over', sinceMs)
 
   sinceMs = performance.now()
-  await second!.stop('SIGKILL')
+  await second!.stopRunning('SIGKILL')
   await until('a send reaches the new master', () => producer.send({ body: 'a kill' }), BEFORE_A_REFRESH)
   await untilConsumed('a kill', sinceMs)
 }

@@ -2,18 +2,20 @@
  * Real processes under load. FAILOVERS (default 30) is the number of elections, SEED repeats a sequence of faults, and FAULTS is a
  * regular expression that selects some. A failed run keeps the nodes' data and logs.
  */
+import { execFileSync } from 'node:child_process'
 import { createHash, randomInt } from 'node:crypto'
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
-import { Network } from '../../ts/cluster/network.js'
-import { Admin, type ReplicaGroup } from '../../ts/index.js'
+import { type TestContext, test } from 'node:test'
+import type { Admin, ReplicaGroup } from '../../ts/index.js'
+import type { NodeProcess } from '../support/servers/node-process.js'
+import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 import { FAULTS } from './failover/faults.js'
-import { Load, TOPIC } from './failover/load.js'
+import { Load, NODE_SETTINGS, TOPIC } from './failover/load.js'
 import { judge } from './failover/oracle.js'
-import { NodeProcess } from './failover/processes.js'
+import { TearingProxy } from './failover/tearing-proxy.js'
 
 const failovers = Number(process.env['FAILOVERS'] ?? 30)
 const seed = process.env['SEED'] ?? String(randomInt(1_000_000))
@@ -24,12 +26,26 @@ let draws = 0
 const random = (): number => createHash('sha1').update(`${seed} ${draws++}`).digest().readUInt32BE() / 2 ** 32
 const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!
 
+/** Starts a node whose links can be cut by the site's network, and torn by the proxy that is returned. */
+async function spawnBehindRelays(t: TestContext, node: NodeProcess): Promise<TearingProxy> {
+  const proxy = await new TearingProxy().listen()
+  t.after(() => proxy[Symbol.dispose]())
+  proxy.target = node.plan.config.haAdvertisedPort
+  node.settings = { ...node.settings, haAdvertisedPort: proxy.port }
+  node.spawn(['--peers', node.plan.peers.join()])
+  return proxy
+}
+
+function residentMegabytes({ pid }: NodeProcess): number {
+  return Math.round(Number(execFileSync('ps', ['-o', 'rss=', '-p', String(pid)])) / 1024)
+}
+
 function untilInSync(admin: Admin, nodes: readonly NodeProcess[]): Promise<ReplicaGroup> {
   const expected = nodes
     .map(({ address }) => address)
     .toSorted()
     .join()
-  const controllers = nodes.map(({ plan }) => `127.0.0.1:${plan.nameServerPort}`)
+  const controllers = nodes.map(({ nameServer }) => nameServer)
   return until(
     `${expected} are in sync`,
     async () => {
@@ -45,17 +61,12 @@ function untilInSync(admin: Admin, nodes: readonly NodeProcess[]): Promise<Repli
 test(`nothing acknowledged is lost in ${failovers} failovers`, { skip: process.platform === 'win32' }, async t => {
   const directory = mkdtempSync(join(tmpdir(), 'rocketmq-failover-'))
   console.log(`SEED=${seed}, data and logs in ${directory}`)
-  const network = await Network.open(3, directory)
-  const nodes = network.nodes.map((plan, index) => new NodeProcess(index, plan))
-  t.after(() => {
-    for (const node of nodes) node.signal('SIGKILL')
-    network.close()
-  })
-  await using admin = new Admin({ namesrvAddr: network.nameServerAddress, onError: () => undefined })
-  await Promise.all([admin.start(), ...nodes.map(node => node.start())])
+  await using site = await Site.plan({ directory, baseSettings: NODE_SETTINGS })
+  const { admin, network, nodes } = site
+  const proxies = await Promise.all(nodes.map(node => spawnBehindRelays(t, node)))
   await untilInSync(admin, nodes)
   await until('the topic is created', () => admin.topics.create(TOPIC).then(() => true), WAIT)
-  console.log(`idle nodes: ${nodes.map(node => node.residentMegabytes()).join(', ')} MB resident`)
+  console.log(`idle nodes: ${nodes.map(node => residentMegabytes(node)).join(', ')} MB resident`)
 
   await using load = new Load(network.nameServerAddress)
   await load.start()
@@ -81,7 +92,8 @@ test(`nothing acknowledged is lost in ${failovers} failovers`, { skip: process.p
       `${new Date().toISOString()} ${name}: epoch ${group.masterEpoch}, master ${master.index}, slave ${slave.index}, leader ${leader.index}, after ${load.placed.at(-1)}\n`
     )
     load.takeLongestGapMs()
-    await fault({ admin, load, network, nodes, master, slave, leader, random, settle })
+    const masterProxy = proxies[master.index]!
+    await fault({ admin, load, network, nodes, master, masterProxy, slave, leader, random, settle })
     group = await settle()
     gaps.get(name)!.push(load.takeLongestGapMs())
   }
@@ -90,7 +102,7 @@ test(`nothing acknowledged is lost in ${failovers} failovers`, { skip: process.p
   // The oracle says what is missing, and why.
   await until('all is delivered', () => load.undelivered().length === 0, WAIT).catch(() => undefined)
   await untilInSync(admin, nodes)
-  await Promise.all(nodes.map(node => node.stop('SIGKILL')))
+  await Promise.all(nodes.map(node => node.stopRunning('SIGKILL')))
   console.log('longest time without an acknowledged send:')
   for (const [name, times] of gaps) {
     const sorted = times.toSorted((a, b) => a - b)

@@ -1,17 +1,17 @@
 /** Apache's SDK for Rust on its default settings. It is not among the interop tests, because it takes minutes to compile. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { ProcessCluster } from '../interop/helpers/process-cluster.js'
 import { Sdk } from '../interop/helpers/sdks.js'
+import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
 
 it('uses three replica groups through one address, during a hand-over and after a kill', async () => {
   await using sdk = await Sdk.start('Rust')
-  await using cluster = await ProcessCluster.start(3)
+  await using cluster = (await Site.plan({ groups: 3 })).spawn()
   const first = await cluster.master()
   const second = cluster.nodes.find(node => node !== first)!
   await cluster.createTopic('Orders')
-  const options = { endpoints: `127.0.0.1:${first.plan.grpcPort}`, topic: 'Orders', group: 'billing' }
+  const options = { endpoints: first.grpcAddress, topic: 'Orders', group: 'billing' }
   const [producer, consumer] = [await sdk.producer(options), await sdk.simpleConsumer(options)]
   const [sent, received] = [new Array<string>(), new Set<string>()]
   const send = () => producer.send({ body: String(sent.length) }).then(() => sent.push(String(sent.length)))
@@ -25,14 +25,16 @@ it('uses three replica groups through one address, during a hand-over and after 
     })
 
   const handOver = { isOver: false }
-  const handedOver = cluster.handOver(second).finally(() => (handOver.isOver = true))
+  const handedOver = cluster.admin.replicas
+    .handOver('broker-a', { to: second.address })
+    .finally(() => (handOver.isOver = true))
   while (!handOver.isOver || sent.length < 6) await send()
   await handedOver
   await receiveAll()
   const { queues } = await cluster.admin.topics.stats('Orders')
   assert.equal(new Set(queues.filter(each => !each.maxOffset.isZero()).map(each => each.queue.brokerName)).size, 3)
 
-  await second.stop('SIGKILL')
+  await second.stopRunning('SIGKILL')
   for (let count = 0; count < 6; count++) await until('a send succeeds', send, { timeoutMs: 20_000 })
   await receiveAll()
 })

@@ -4,13 +4,12 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { Network } from '../../ts/cluster/network.js'
-import { Admin } from '../../ts/index.js'
 import { handOverWhenInSync } from '../support/servers/masters.js'
+import type { NodeProcess } from '../support/servers/node-process.js'
+import { Site } from '../support/servers/site.js'
 import { until } from '../support/until.js'
-import { Load, TOPIC } from './failover/load.js'
+import { Load, NODE_SETTINGS, TOPIC } from './failover/load.js'
 import { judge } from './failover/oracle.js'
-import { NodeProcess } from './failover/processes.js'
 
 const previous = process.env['PREVIOUS_RELEASE']
 const skip = process.platform === 'win32' || (previous === undefined && 'PREVIOUS_RELEASE is not set')
@@ -19,16 +18,11 @@ const WAIT = { timeoutMs: 30_000 }
 const MAX_FAILED_SENDS = 9
 
 for (const keepsData of [true, false]) {
-  test(`nothing is lost when nodes are ${keepsData ? 'upgraded' : 'replaced'} one at a time`, { skip }, async t => {
+  test(`nothing is lost when nodes are ${keepsData ? 'upgraded' : 'replaced'} one at a time`, { skip }, async () => {
     const directory = mkdtempSync(join(tmpdir(), 'rocketmq-upgrade-'))
     console.log(`data and logs in ${directory}`)
-    const network = await Network.open(3, directory)
-    const nodes = network.nodes.map((plan, index) => new NodeProcess(index, plan))
-    t.after(() => {
-      for (const node of nodes) node.signal('SIGKILL')
-      network.close()
-    })
-    await using admin = new Admin({ namesrvAddr: network.nameServerAddress, onError: () => undefined })
+    await using site = await Site.plan({ directory, baseSettings: NODE_SETTINGS })
+    const { admin, network, nodes } = site
     await using load = new Load(network.nameServerAddress)
     const untilInSync = (expected = nodes): Promise<NodeProcess> =>
       until(
@@ -51,7 +45,7 @@ for (const keepsData of [true, false]) {
       assert.equal(await settle(), to)
     }
 
-    await Promise.all([admin.start(), ...nodes.map(node => node.start(join(previous!, 'dist/cli/main.js')))])
+    site.spawn(join(previous!, 'dist/cli/main.js'))
     await untilInSync()
     await until('the topic is created', () => admin.topics.create(TOPIC).then(() => true), WAIT)
     await load.start()
@@ -60,10 +54,10 @@ for (const keepsData of [true, false]) {
     for (const node of nodes) {
       const others = nodes.filter(other => other !== node)
       if ((await settle()) === node) await handOver(others[0]!)
-      await node.stop('SIGTERM')
+      await node.stopRunning('SIGTERM')
       await settle(others)
       if (!keepsData) rmSync(node.plan.dataDir, { recursive: true })
-      await node.start()
+      node.spawn()
       await settle()
       // Each release is the master of the other.
       await handOver(node)
@@ -75,16 +69,16 @@ for (const keepsData of [true, false]) {
     )
     assert.equal(new Set(ids).size, 1)
     const master = await settle()
-    await master.stop('SIGKILL')
+    await master.stopRunning('SIGKILL')
     await settle(nodes.filter(node => node !== master))
-    await master.start()
+    master.spawn()
     await settle()
 
     await load.stopSending()
     // The oracle says what is missing, and why.
     await until('all is delivered', () => load.undelivered().length === 0, WAIT).catch(() => undefined)
     await untilInSync()
-    await Promise.all(nodes.map(node => node.stop('SIGKILL')))
+    await Promise.all(nodes.map(node => node.stopRunning('SIGKILL')))
     console.log(
       `${load.promised.size} acknowledged, ${load.failures.length} failed; kill -9: longest pause ${load.takeLongestGapMs()} ms`
     )

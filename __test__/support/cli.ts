@@ -5,9 +5,9 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
 import { ownedUntilExit } from './owned.js'
+import { USER_ENV } from './package-copy.js'
 import { repositoryRoot } from './repository.js'
 import { until } from './until.js'
-import { USER_ENV } from './package-copy.js'
 
 /** The file that is run. */
 export const main = join(repositoryRoot(), 'dist', 'cli', 'main.js')
@@ -118,4 +118,11 @@ export class Cli {
 /** Runs `rocketmq-native` with these arguments. */
 export function cli(...commandArguments: readonly string[]): Cli {
   return new Cli(commandArguments)
+}
+
+/** Runs a command, which has to succeed. */
+export async function succeeds(commandArguments: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Cli> {
+  const command = new Cli(commandArguments, env)
+  assert.equal(await command.exited(), 0, command.stderr)
+  return command
 }

@@ -3,11 +3,10 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { type Server, VirtualClock, startServer } from '../../../ts/index.js'
-import { cli } from '../../support/cli.js'
+import { cli, succeeds } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { DAY_MS, HOUR_MS, SMALL_FILES } from '../../support/servers/retention.js'
-import { succeeds } from '../../support/servers/site.js'
 
 async function overdueHours({ metricsAddress }: Server): Promise<number> {
   const page = await (await fetch(`http://${metricsAddress}/metrics`)).text()

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path'
 import { describe, it } from 'node:test'
 import { localTime } from '../../../ts/format.js'
 import { VirtualClock } from '../../../ts/index.js'
-import { cli } from '../../support/cli.js'
+import { cli, succeeds } from '../../support/cli.js'
 import { sendTexts } from '../../support/clients/clients.js'
 import {
   DAY_MS,
@@ -17,7 +17,6 @@ import {
   filesIn,
   fillLogFile
 } from '../../support/servers/retention.js'
-import { succeeds } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 import { filesOf, open, paths, restoredBodies, snapshotsIn } from '../helpers/backups.js'
 

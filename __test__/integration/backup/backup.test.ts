@@ -8,7 +8,7 @@ import { listBrokers } from '../../../ts/console/brokers.js'
 import { openFile } from '../../../ts/durable-files.js'
 import { type Admin, VirtualClock, startServer } from '../../../ts/index.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
-import { Cli, cli } from '../../support/cli.js'
+import { Cli, cli, succeeds } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import {
@@ -22,7 +22,7 @@ import {
   fillLogFile
 } from '../../support/servers/retention.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
-import { Site, succeeds } from '../../support/servers/site.js'
+import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 import { filesOf, open, paths, restoredBodies } from '../helpers/backups.js'
 import { flipBit } from '../helpers/damage.js'

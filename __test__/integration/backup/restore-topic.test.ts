@@ -16,7 +16,7 @@ import {
 } from '../../../ts/index.js'
 import { userProperties } from '../../../ts/message/properties.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
-import { cli } from '../../support/cli.js'
+import { cli, succeeds } from '../../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import {
@@ -29,7 +29,6 @@ import {
   fillLogFile
 } from '../../support/servers/retention.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
-import { succeeds } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 import { flipBit } from '../helpers/damage.js'
 

@@ -4,11 +4,12 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, startServer } from '../../../ts/index.js'
-import { type Cli, cli } from '../../support/cli.js'
+import { type Cli, cli, succeeds } from '../../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { Site, type SiteNode, succeeds } from '../../support/servers/site.js'
+import type { NodeProcess } from '../../support/servers/node-process.js'
+import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 
 const topic = 'Orders'
@@ -78,7 +79,7 @@ describe('a backup of two replica groups', () => {
   it('with --if-new makes a new cluster, and leaves data and a cluster that exists alone', async () => {
     await using site = await Site.plan({ groups: 2, settings })
     const [first, second, third] = [site.nodes[0]!, site.nodes[1]!, site.nodes[2]!]
-    const restore = ({ dataDir, nameServer }: SiteNode, from = backup) => [
+    const restore = ({ dataDir, nameServer }: NodeProcess, from = backup) => [
       'restore',
       from,
       '--data',
@@ -96,7 +97,7 @@ describe('a backup of two replica groups', () => {
       [restoring, settling].every(({ stderr }) => stderr.includes(`${third.nameServer} may have`))
     )
     assert.ok(!existsSync(first.dataDir) && !existsSync(second.dataDir))
-    const startAfter = async (node: SiteNode, command: Cli): Promise<void> => {
+    const startAfter = async (node: NodeProcess, command: Cli): Promise<void> => {
       assert.equal(await command.exited(), 0, command.stderr)
       assert.ok(!existsSync(join(node.dataDir, 'commitlog')))
       await node.start(site.asCluster)

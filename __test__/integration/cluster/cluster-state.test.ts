@@ -4,8 +4,9 @@ import { rmSync } from 'node:fs'
 import { it } from 'node:test'
 import { Admin } from '../../../ts/index.js'
 import { fillFirstSet, fillSecondSet, settleDifferences } from '../../support/checks/differing-sets.js'
+import { succeeds } from '../../support/cli.js'
 import { SECURED, accepts, env, superUser } from '../../support/servers/secured-site.js'
-import { Site, succeeds } from '../../support/servers/site.js'
+import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 
 const retentionAt = async (admin: Admin, address: string): Promise<string> => {

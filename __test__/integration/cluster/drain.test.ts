@@ -5,11 +5,10 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, TimeoutError, startCluster, startServer } from '../../../ts/index.js'
-import { cli } from '../../support/cli.js'
+import { cli, succeeds } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { StaleClient } from '../../support/clients/stale-client.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { succeeds } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 
 const onError = (): void => undefined

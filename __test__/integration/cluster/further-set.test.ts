@@ -1,10 +1,11 @@
 /** Three more nodes join a secured cluster as further brokers. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { succeeds } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { SECURED, env } from '../../support/servers/secured-site.js'
-import { Site, succeeds } from '../../support/servers/site.js'
+import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 
 const topic = 'Orders'

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Cli } from '../../support/cli.js'
 import { StaleClient } from '../../support/clients/stale-client.js'
+import type { NodeProcess } from '../../support/servers/node-process.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
-import { Site, type SiteNode } from '../../support/servers/site.js'
+import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 
 const topic = 'Orders'
@@ -21,12 +22,12 @@ const SECURED = {
 }
 const FOR_CLIENTS = /^waiting for Apache's clients/m
 
-async function masterOf(site: Site): Promise<SiteNode> {
+async function masterOf(site: Site): Promise<NodeProcess> {
   const { master } = await site.admin.replicas.get('broker-a')
   return site.nodes.find(({ address }) => address === master?.address)!
 }
 
-async function terminate(node: SiteNode): Promise<Cli> {
+async function terminate(node: NodeProcess): Promise<Cli> {
   const process = node.process!
   assert.equal(await process.interrupt('SIGTERM'), 0, process.stderr)
   return process

@@ -106,7 +106,7 @@ describe('a wrong clock', () => {
     const address = await until('there is a master', master)
     const node = site.nodes.find(each => each.address === address)!
     const untilLogged = (text: string): Promise<unknown> =>
-      until(`"${text}" is logged`, () => (node.process!.stdout + node.process!.stderr).includes(text))
+      until(`"${text}" is logged`, () => node.output.includes(text))
     setAhead(node, 7_200)
     await sendNamed(producer, 'Audit', ['b'])
     await untilLogged('s ahead of the time of the replicas of broker broker-a')

@@ -3,10 +3,10 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { SnapshotRow } from '../../../ts/cli/backup/snapshots.js'
 import { Admin, type ServerOptions, startServer } from '../../../ts/index.js'
+import { succeeds } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { bodiesOf } from '../../support/servers/retention.js'
-import { succeeds } from '../../support/servers/site.js'
 
 /** A server with its administrator and a producer. */
 export async function open(options: ServerOptions) {

@@ -1,7 +1,8 @@
 /** Wall clocks for node processes that a test can step. */
 import { execFileSync } from 'node:child_process'
 import { truncateSync, writeFileSync } from 'node:fs'
-import type { Site, SiteNode } from '../../support/servers/site.js'
+import type { NodeProcess } from '../../support/servers/node-process.js'
+import type { Site } from '../../support/servers/site.js'
 
 /** For the options of a test. */
 export const skip = (process.platform !== 'linux' || process.arch !== 'x64') && 'preloads a library'
@@ -32,6 +33,6 @@ export function giveClocks(site: Site, aheadSeconds: readonly number[]): void {
   }
 }
 
-export function setAhead(node: SiteNode, seconds: number): void {
+export function setAhead(node: NodeProcess, seconds: number): void {
   truncateSync(node.env['CLOCK']!, seconds)
 }

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { it } from 'node:test'
-import { ProcessCluster } from '../../interop/helpers/process-cluster.js'
 import { repositoryRoot } from '../../support/repository.js'
+import { Site } from '../../support/servers/site.js'
 import { until } from '../../support/until.js'
 
 const USERS = 200
 
 it('the job queue example does every job, and its schedule fires once for each time, through a kill of the master', async () => {
-  await using cluster = await ProcessCluster.start()
+  await using cluster = (await Site.plan()).spawn()
   const { admin } = cluster
   const master = await cluster.master()
   const example = spawn(process.execPath, ['--import', 'tsx', 'examples/job-queue/main.mts', String(USERS)], {
     cwd: repositoryRoot(),
-    env: { ...process.env, NAMESRV_ADDR: cluster.network.nameServerAddress }
+    env: { ...process.env, NAMESRV_ADDR: cluster.nameServerAddress }
   })
   using _ = { [Symbol.dispose]: () => void example.kill('SIGKILL') }
   const closed = once(example, 'close')
@@ -32,7 +32,7 @@ it('the job queue example does every job, and its schedule fires once for each t
     'jobs are done and the schedule has fired',
     async () => done() > 0 && (await stored()).some(job => job.schedule)
   )
-  await master.stop('SIGKILL')
+  await master.stopRunning('SIGKILL')
   const killedAt = Date.now()
   assert.ok(done() < 2 * USERS, 'jobs were left')
   assert.deepEqual(await closed, [0, null], errors)

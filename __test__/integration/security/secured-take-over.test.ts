@@ -5,8 +5,9 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { readRecord, updateRecord } from '../../../ts/data-directory/record.js'
 import { startServer } from '../../../ts/index.js'
+import { succeeds } from '../../support/cli.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
-import { Site, succeeds } from '../../support/servers/site.js'
+import { Site } from '../../support/servers/site.js'
 
 const SECURED = {
   groups: 2,

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Network } from '../../../ts/cluster/network.js'
 import type { Admin } from '../../../ts/index.js'
+import type { NodeProcess } from '../../support/servers/node-process.js'
 import type { Load } from './load.js'
-import type { NodeProcess } from './processes.js'
+import type { TearingProxy } from './tearing-proxy.js'
 
 export interface Scene {
   readonly admin: Admin
@@ -12,6 +13,7 @@ export interface Scene {
   readonly network: Network
   readonly nodes: readonly NodeProcess[]
   readonly master: NodeProcess
+  readonly masterProxy: TearingProxy
   readonly slave: NodeProcess
   /** The node of the leading controller. */
   readonly leader: NodeProcess
@@ -22,15 +24,15 @@ export interface Scene {
 }
 
 async function restart({ settle }: Scene, node: NodeProcess, signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
-  await node.stop(signal)
+  await node.stopRunning(signal)
   await settle(node)
-  await node.start()
+  node.spawn()
 }
 
 async function freeze({ settle }: Scene, node: NodeProcess): Promise<void> {
-  node.signal('SIGSTOP')
+  node.freeze()
   await settle(node)
-  node.signal('SIGCONT')
+  node.thaw()
 }
 
 async function cut(
@@ -60,8 +62,8 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
     await restart(scene, scene.leader)
   },
   'kill all': async ({ nodes }) => {
-    await Promise.all(nodes.map(node => node.stop('SIGKILL')))
-    await Promise.all(nodes.map(node => node.start()))
+    await Promise.all(nodes.map(node => node.stopRunning('SIGKILL')))
+    for (const node of nodes) node.spawn()
   },
   'freeze master': scene => freeze(scene, scene.master),
   'freeze slave': scene => freeze(scene, scene.slave),
@@ -94,18 +96,18 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
         await restart(scene, scene.master)
       }
     ),
-  'tear records': async ({ master, random }) => {
-    master.tearLinks(random())
+  'tear records': async ({ masterProxy, random }) => {
+    masterProxy.tearAt = random()
     await pause(100 + random() * 200)
-    master.tearLinks(undefined)
+    masterProxy.tearAt = undefined
   },
   // The master may be the only one in sync by then, so it returns at once.
-  'tear records, then kill master': async ({ master, random }) => {
-    master.tearLinks(random())
+  'tear records, then kill master': async ({ master, masterProxy, random }) => {
+    masterProxy.tearAt = random()
     await pause(random() * 40)
-    await master.stop('SIGKILL')
-    master.tearLinks(undefined)
-    await master.start()
+    await master.stopRunning('SIGKILL')
+    masterProxy.tearAt = undefined
+    master.spawn()
   },
   'hand over': scene =>
     withoutFailedSends(scene, () => scene.admin.replicas.handOver('broker-a', { to: scene.slave.address })),

@@ -2,6 +2,16 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { PushConsumer, type SendResult, TransactionProducer } from '../../../ts/index.js'
 
+/** The settings of the nodes that take this load. */
+export const NODE_SETTINGS = {
+  // Small, so that replication and truncation cross the ends of files.
+  mappedFileSizeCommitLog: 8 * 1024 * 1024,
+  transactionCheckInterval: 1_000,
+  transactionTimeOut: 2_000,
+  transactionCheckMax: 1_000,
+  messageDelayLevel: '1s 3s'
+}
+
 export const TOPIC = 'Soak'
 const KINDS = ['plain', 'plain', 'plain', 'keyed', 'timer', 'level', 'commit', 'open', 'rollback'] as const
 type Kind = (typeof KINDS)[number]

@@ -1,9 +1,10 @@
 /** Two sets of nodes that each have their own users and quotas, as those of an earlier release may. */
 import assert from 'node:assert/strict'
 import type { Admin, BrokerChoice } from '../../../ts/index.js'
-import { until } from '../until.js'
+import { succeeds } from '../cli.js'
 import { accepts, env, superUser } from '../servers/secured-site.js'
-import { type Site, succeeds } from '../servers/site.js'
+import { type Site } from '../servers/site.js'
+import { until } from '../until.js'
 
 export async function fillFirstSet(admin: Admin, where: BrokerChoice): Promise<void> {
   for (const name of ['both', 'leaked', 'moved', 'only-first'])

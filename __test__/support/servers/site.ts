@@ -1,15 +1,17 @@
-/** Nodes as an operator runs them: processes of `rocketmq-native broker`, with ports and directories that outlive them. */
-import assert from 'node:assert/strict'
+/** Three nodes in processes of their own, which a test starts as a cluster, as standbys or as a further set. */
 import { join } from 'node:path'
-import { reservePorts } from '../../../ts/cluster/ports.js'
+import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type AdminOptions } from '../../../ts/index.js'
 import { TemporaryDirectory } from '../owned.js'
-import { PATIENT_CLUSTER } from './patient-cluster.js'
-import { type BrokerProperties, writeProperties } from './server-process.js'
 import { until } from '../until.js'
-import { Cli } from '../cli.js'
+import { NodeProcess } from './node-process.js'
+import { PATIENT_CLUSTER } from './patient-cluster.js'
+import type { BrokerProperties } from './server-process.js'
 
-const SETTINGS = {
+const NODES = 3
+/** How much of each node's output an error quotes. */
+const QUOTED_CHARACTERS = 4_096
+const SMALL_AND_PATIENT = {
   ...PATIENT_CLUSTER,
   mappedFileSizeCommitLog: 1 << 20,
   maxMessageSize: 1 << 18,
@@ -18,79 +20,48 @@ const SETTINGS = {
   timerWheelFileEnable: false
 }
 
-/** Runs a command, which has to succeed. */
-export async function succeeds(commandArguments: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Cli> {
-  const command = new Cli(commandArguments, env)
-  assert.equal(await command.exited(), 0, command.stderr)
-  return command
-}
-
-export class SiteNode {
-  readonly nameServer: string
-  readonly address: string
-  readonly grpcAddress: string
-  process: Cli | undefined
-
-  constructor(
-    readonly dataDir: string,
-    private readonly block: number,
-    private readonly flags: readonly string[],
-    public env: NodeJS.ProcessEnv
-  ) {
-    this.nameServer = `127.0.0.1:${block + 1}`
-    this.address = `127.0.0.1:${block + 4}`
-    this.grpcAddress = `127.0.0.1:${block + 6}`
-  }
-
-  /** Does not wait. `program` is the command line of another build. */
-  spawn(flags: readonly string[], program?: string): Cli {
-    const ports = ['--port', this.block + 4, '--grpc-port', this.block + 6]
-    if (!flags.includes('--join')) ports.push('--name-server-port', this.block + 1)
-    const all = ['broker', '--data', this.dataDir, ...ports.map(String), ...this.flags, ...flags]
-    return (this.process = new Cli(all, this.env, 'pipe', program))
-  }
-
-  async start(flags: readonly string[], program?: string): Promise<void> {
-    await this.spawn(flags, program).untilServing()
-  }
-
-  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    await this.process?.interrupt(signal)
-    this.process = undefined
-  }
-}
-
 interface SiteOptions {
   readonly groups?: number
+  /** What `settings` are added to. By default the files are small, and a loaded machine causes no failovers. */
+  readonly baseSettings?: BrokerProperties
   readonly settings?: BrokerProperties
   readonly flags?: readonly string[]
   readonly env?: NodeJS.ProcessEnv
+  /** Options of {@link Site.admin}. */
   readonly client?: AdminOptions
+  /** For data and logs that outlive the site. By default a temporary directory is used. */
+  readonly directory?: string
 }
 
-/** Three machines. */
 export class Site implements AsyncDisposable {
-  readonly nodes: SiteNode[] = []
-  readonly #directory = new TemporaryDirectory()
-  admin!: Admin
+  readonly nodes: readonly NodeProcess[]
+  readonly admin: Admin
 
-  private constructor(readonly groups: number) {}
+  /** @param network has the ports. Its relays carry only the links of nodes that are started with their addresses. */
+  private constructor(
+    readonly groups: number,
+    readonly network: Network,
+    private readonly directory: { readonly path: string } & Partial<Disposable>,
+    { baseSettings = SMALL_AND_PATIENT, settings, flags = [], env = {}, client }: SiteOptions
+  ) {
+    const commonFlags = ['--replica-groups', String(groups), ...flags]
+    this.nodes = network.nodes.map(
+      (plan, index) => new NodeProcess(index, plan, commonFlags, { ...baseSettings, ...settings }, env)
+    )
+    this.admin = new Admin({ namesrvAddr: this.nameServerAddress, onError: () => undefined, ...client })
+  }
 
   /** Starts no node. */
-  static async plan({ groups = 1, settings, flags = [], env = {}, client }: SiteOptions = {}): Promise<Site> {
-    const site = new Site(groups)
-    const conf = writeProperties(site.path('broker.conf'), { ...SETTINGS, ...settings })
-    for (const name of ['1', '2', '3']) {
-      const common = ['-c', conf, '--replica-groups', String(groups), ...flags]
-      site.nodes.push(new SiteNode(site.path(name), (await reservePorts(groups)).first, common, env))
-    }
-    site.admin = new Admin({ namesrvAddr: site.nameServerAddress, onError: () => undefined, ...client })
+  static async plan(options: SiteOptions = {}): Promise<Site> {
+    const { groups = 1 } = options
+    const directory = options.directory === undefined ? new TemporaryDirectory() : { path: options.directory }
+    const site = new Site(groups, await Network.open(NODES, directory.path, groups), directory, options)
     await site.admin.start()
     return site
   }
 
   get nameServerAddress(): string {
-    return this.nodes.map(({ nameServer }) => nameServer).join(';')
+    return this.network.nameServerAddress
   }
 
   /** The flags of its own nodes, as a cluster. */
@@ -110,10 +81,16 @@ export class Site implements AsyncDisposable {
   }
 
   path(name: string): string {
-    return join(this.#directory.path, name)
+    return join(this.directory.path, name)
   }
 
-  /** Starts the nodes as a cluster. */
+  /** Starts the nodes as a cluster, and does not wait. `program` is the command line of another build. */
+  spawn(program?: string): this {
+    for (const node of this.nodes) node.spawn(this.asCluster, program)
+    return this
+  }
+
+  /** Starts the nodes as a cluster, and waits until it is ready. */
   async start(program?: string): Promise<this> {
     await Promise.all(this.nodes.map(node => node.start(this.asCluster, program)))
     await this.ready()
@@ -129,17 +106,37 @@ export class Site implements AsyncDisposable {
   /** Waits until these nodes are ready, and their masters have routes. */
   async ready(nodes = this.nodes, admin = this.admin): Promise<void> {
     for (const { address } of nodes) {
-      await until(`${address} is ready`, async () => {
+      await this.#until(`${address} is ready`, async () => {
         const { ready, reason } = await admin.replicas.readiness(address)
         return ready || Promise.reject(new Error(reason))
       })
     }
-    await until('every name server has the masters', async () =>
+    await this.#until('every name server has the masters', async () =>
       [...(await admin.nameServers.brokers()).values()].every(
         view =>
           !(view instanceof Error) && view.length >= this.groups && view.every(({ brokerAddrs }) => brokerAddrs.has(0))
       )
     )
+  }
+
+  /** The master of the first group, once all replicas of all groups are in sync. */
+  master(): Promise<NodeProcess> {
+    return this.#until('all nodes are in sync', async () => {
+      const groups = await this.admin.replicas.list()
+      const inSync = groups.flatMap(({ replicas }) => replicas).filter(replica => replica.inSync)
+      const isWhole = inSync.length === this.groups * NODES
+      return isWhole && this.nodes.find(node => node.address === groups[0]!.master?.address)
+    })
+  }
+
+  /** Returns once every group has it. */
+  async createTopic(topic: string): Promise<void> {
+    await this.master()
+    await this.#until('every group has the topic', async () => {
+      await this.admin.topics.create(topic)
+      const { queues } = await this.admin.topics.stats(topic)
+      return new Set(queues.map(({ queue }) => queue.brokerName)).size === this.groups
+    })
   }
 
   async stop(signal: NodeJS.Signals): Promise<void> {
@@ -149,6 +146,17 @@ export class Site implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.admin.shutdown()
     await this.stop('SIGKILL')
-    this.#directory[Symbol.dispose]()
+    this.network.close()
+    this.directory[Symbol.dispose]?.()
+  }
+
+  /** Like `until`, with the end of each node's output in the error. */
+  async #until<T>(what: string, condition: () => Promise<T>): Promise<Exclude<T, false | null | undefined>> {
+    try {
+      return await until(what, condition)
+    } catch (cause) {
+      const outputs = this.nodes.map(({ index, output }) => `node ${index}:\n${output.slice(-QUOTED_CHARACTERS)}`)
+      throw new Error(`${what}: not so\n${outputs.join('\n')}`, { cause })
+    }
   }
 }

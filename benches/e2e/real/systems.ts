@@ -1,6 +1,7 @@
 /** The columns of the comparison: a server, and the client that loads it. */
 import { PEER_VERSION, peerClassPath } from '../../../__test__/interop/helpers/java-peer.js'
-import { ProcessCluster } from '../../../__test__/interop/helpers/process-cluster.js'
+import { PATIENT_CLUSTER } from '../../../__test__/support/servers/patient-cluster.js'
+import { Site } from '../../../__test__/support/servers/site.js'
 import { freeLog } from '../disk.js'
 import { hasLimit, startLimit } from '../limit/system.js'
 import { Load } from '../load.js'
@@ -44,14 +45,6 @@ export interface Installed {
   start(): Promise<Server>
 }
 
-/** ProcessCluster has small files and hurried checks, for tests. These are the defaults of a broker. */
-const CLUSTER_SETTINGS = {
-  mappedFileSizeCommitLog: 2 ** 30,
-  transactionCheckInterval: 30_000,
-  transactionTimeOut: 6_000,
-  transactionCheckMax: 15,
-  traceTopicEnable: true
-}
 const NODE = `Node.js ${process.version}`
 const APACHE = `Apache RocketMQ ${PEER_VERSION}`
 
@@ -110,7 +103,7 @@ async function startApachesPair(): Promise<Server> {
 }
 
 async function startReplicated(): Promise<Server> {
-  const cluster = await ProcessCluster.start(1, CLUSTER_SETTINGS)
+  const cluster = (await Site.plan({ baseSettings: PATIENT_CLUSTER, settings: { traceTopicEnable: true } })).spawn()
   const createOnMaster = async (topics: readonly string[]) => {
     const { plan } = await cluster.master()
     await createTopics({ side: 'ours', brokerPort: plan.port, nameServerPort: plan.nameServerPort }, topics)
@@ -126,7 +119,7 @@ async function startReplicated(): Promise<Server> {
     // A pause would cause an election.
     pausedPids: [],
     createTopics: createOnMaster,
-    withLoad: eachInNew(() => ourLoad(cluster.network.nameServerAddress)),
+    withLoad: eachInNew(() => ourLoad(cluster.nameServerAddress)),
     [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose]()
   }
 }
