@@ -27,8 +27,9 @@ use crate::common::*;
 /// Seeds of a normal test run.
 const QUICK_SEEDS: u64 = 150;
 
-/// Seeds of the long run: enough for [`CRASH_POINTS`].
-const SEEDS: u64 = 1_000;
+/// Seeds of the long run: enough for [`CRASH_POINTS`], and for the share of those with mapped writes. Only one life in
+/// ten has such writes, because the first appends of a life come before any space is prepared.
+const SEEDS: u64 = 2_000;
 const LIVES: u64 = 12;
 
 /// Fewer means that the test does not do what it says.
