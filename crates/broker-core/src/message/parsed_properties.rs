@@ -1,7 +1,7 @@
 //! What the broker changes in the properties of a message that is sent to it
 //! (`SendMessageProcessor#sendMessage`, `AbstractSendMessageProcessor#buildMsgContext`).
 
-use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
+use rocketmq_codec::message::properties::{self, name};
 
 use super::sender_properties::Setter;
 use super::stored_properties::StoredProperties;
@@ -46,7 +46,7 @@ impl BrokerProperties {
             (name::TRACE_SWITCH, if trace_on { "true" } else { "false" }),
             (name::CLUSTER, cluster),
         ] {
-            push(&mut text, name, value);
+            properties::append(&mut text, name, value);
         }
         Self { text }
     }
@@ -96,14 +96,6 @@ impl ParsedProperties {
             _ => {}
         }
     }
-}
-
-/// Appends a property to text that is empty or ends with a separator.
-pub(crate) fn push(text: &mut String, name: &str, value: &str) {
-    text.push_str(name);
-    text.push(NAME_VALUE_SEPARATOR);
-    text.push_str(value);
-    text.push(PROPERTY_SEPARATOR);
 }
 
 #[cfg(test)]

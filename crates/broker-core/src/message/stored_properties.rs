@@ -2,9 +2,7 @@
 
 use std::ops::Range;
 
-use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, name};
-
-use super::parsed_properties::push;
+use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_SEPARATOR, name};
 
 /// Encoded properties that remember where their UNIQ_KEY is. Every response repeats that id, and an ordinary send
 /// should not have to search for it. Its memory is reused.
@@ -57,11 +55,11 @@ impl StoredProperties {
     /// Appends a property.
     #[inline]
     pub(crate) fn push(&mut self, name: &str, value: &str) {
+        properties::append(&mut self.text, name, value);
         if name == name::UNIQ_KEY {
-            let start = self.text.len() + name.len() + NAME_VALUE_SEPARATOR.len_utf8();
-            self.uniq_key = UniqKey::At(start..start + value.len());
+            let end = self.text.len() - PROPERTY_SEPARATOR.len_utf8();
+            self.uniq_key = UniqKey::At(end - value.len()..end);
         }
-        push(&mut self.text, name, value);
     }
 
     /// Appends encoded properties, among which is no UNIQ_KEY.

@@ -16,7 +16,6 @@ use crate::deduplication::release;
 use crate::error::store_error;
 use crate::lanes::blocking::check_may_block;
 use crate::message::batch::InnerMessage;
-use crate::message::parsed_properties::push;
 use crate::names;
 use crate::pipeline::delivery::{Delivery, read_record};
 use crate::pipeline::writer::Ticket;
@@ -77,7 +76,7 @@ pub fn recall_timer(core: &Core, recall: &RecallRequest<'_>) -> Result<(String, 
         (name::TIMER_DELIVER_MS, &deliver_ms.to_string()),
         (name::BORN_TIMESTAMP, &now_ms.to_string()),
     ] {
-        push(&mut text, name, value);
+        properties::append(&mut text, name, value);
     }
     if let Some(group) = recall.producer_group.filter(|group| !group.is_empty()) {
         properties::append(&mut text, name::PRODUCER_GROUP, group);
