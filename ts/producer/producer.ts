@@ -168,9 +168,10 @@ export class Producer<Body = MessageBody> {
    *
    * An array goes to one queue, so it is rejected if its ordering keys belong to different queues. {@link sendBatch} splits it.
    *
-   * First attempts to a queue are sent in call order, whether or not you await them. Retries may arrive out of order,
-   * and a broker with several send threads (Apache's default) may reorder concurrent sends. Await each send where order
-   * matters.
+   * First attempts to a queue are sent in call order, whether or not you await them. This package's broker stores
+   * concurrent sends with one ordering key in that order, also through a failover. The retry of a send that may go to
+   * any queue can arrive out of order. Apache's broker may reorder any concurrent sends, so there await each send where
+   * order matters.
    *
    * @throws InvalidArgumentError if the message is invalid
    * @throws RouteError if the topic has no route

@@ -24,7 +24,7 @@ const FIELDS = {
   liteExpirationMs: 'number?',
   attributes: 'any',
   brokers: 'texts'
-} as const
+} as const satisfies Record<keyof TopicDeclaration, string>
 const ATTRIBUTE = 'attributes.'
 const SET_BY_BROKER =
   'the broker sets this attribute of a topic that exists, so this value is not applied; leave it out'
