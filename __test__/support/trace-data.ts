@@ -4,7 +4,9 @@ import type { EndTransactionTraceContext, PubTraceContext } from '../../ts/trace
 
 const MESSAGE_TYPES = Object.values(MessageType)
 
-/** Types other than `Pub` and `EndTransaction` are skipped. The text `null` of tags, keys and ids is read as undefined. */
+/**
+ * Types other than `Pub` and `EndTransaction` are skipped. The text `null` of tags, keys and ids is read as undefined.
+ */
 export function decodeTraceData(traceData: string): (PubTraceContext | EndTransactionTraceContext)[] {
   const contexts: (PubTraceContext | EndTransactionTraceContext)[] = []
   for (const record of traceData.split('\u0002')) {

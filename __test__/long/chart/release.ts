@@ -1,4 +1,6 @@
-/** The release `mq` of the chart in a namespace of its own, with the Secrets that docs/operate/kubernetes.md asks for. */
+/**
+ * The release `mq` of the chart in a namespace of its own, with the Secrets that docs/operate/kubernetes.md asks for.
+ */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'

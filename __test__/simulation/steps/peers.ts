@@ -1,4 +1,7 @@
-/** Changes of the nodes, as docs/operate/membership.md describes them. The one controller stays; its explorer changes controllers. */
+/**
+ * Changes of the nodes, as docs/operate/membership.md describes them. The one controller stays; its explorer changes
+ * controllers.
+ */
 import * as fc from 'fast-check'
 import { followElections, replicasAgree, sendsAreAccepted } from '../oracle/replicas.js'
 import { INDEX, pick } from './define.js'

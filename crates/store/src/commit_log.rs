@@ -116,8 +116,9 @@ impl CommitLog {
         }
         // Readers see nothing of the batch before this, so none can have read a record that was then discarded.
         state.log.publish();
-        // The flush thread reads the timestamp, flushes up to the log's end, and writes the timestamp to the checkpoint.
-        // If it were set before the end, the checkpoint could claim that this batch is on disk when it is not.
+        // The flush thread reads the timestamp, flushes up to the log's end, and writes the timestamp to the
+        // checkpoint. If it were set before the end, the checkpoint could claim that this batch is on disk when it is
+        // not.
         self.last_store_timestamp.store(store_timestamp, Ordering::Release);
         debug_assert_eq!(self.log.end(), end, "records are written where they were placed");
         // Keys, checksums and queue entries are handed over under the lock. Otherwise the next append could hand over

@@ -1,7 +1,7 @@
 //! Compact per-queue state for the put path, in contiguous tables indexed by slot.
 //!
-//! With 40,000 queues each access to a queue is a cache miss that costs half as much as a put. So a put only takes the next offset
-//! here, and its unit is appended later, in a prefetched batch ([`dispatch`](crate::dispatch)).
+//! With 40,000 queues each access to a queue is a cache miss that costs half as much as a put. So a put only takes the
+//! next offset here, and its unit is appended later, in a prefetched batch ([`dispatch`](crate::dispatch)).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicPtr, Ordering};

@@ -153,8 +153,8 @@ impl MessageStore {
     /// A failed write stores nothing, and later puts may succeed (space may have come back). After a failed flush every put
     /// fails with [`StoreError::Poisoned`].
     pub fn put(&self, batch: &mut PutBatch) -> Result<PutTicket, StoreError> {
-        // Damage may have taken the last messages of a queue. If a new message got one of their offsets, a consumer that
-        // is past that offset would never read it.
+        // Damage may have taken the last messages of a queue. If a new message got one of their offsets, a consumer
+        // that is past that offset would never read it.
         self.reserve_lost_offsets()?;
         let (ticket, claim) = self.commit_log.append(batch, &self.dispatcher)?;
         // Nothing may return between the append and this call. Other threads leave their messages to the holder of the

@@ -1,4 +1,5 @@
-//! The fuzz targets on their seeds and on a few thousand inputs of chance; for more see internals/contributing/tests.md.
+//! The fuzz targets on their seeds and on a few thousand inputs of chance; for more see
+//! internals/contributing/tests.md.
 #![allow(clippy::unwrap_used, reason = "a test that unwraps in vain fails, which is what it is for")]
 
 #[path = "../../store/tests/common/random.rs"]

@@ -58,8 +58,8 @@ impl Writer {
 
     /// Records the changes so far, and writes a record even if there are none.
     ///
-    /// A master that is cut off does not know that another has been elected. If a request finds nothing to change in its
-    /// outdated tables, it would report success for a state that the new master does not have. Only the slaves'
+    /// A master that is cut off does not know that another has been elected. If a request finds nothing to change in
+    /// its outdated tables, it would report success for a state that the new master does not have. Only the slaves'
     /// response to a new record shows that this broker is still the master.
     pub(crate) fn confirmation(&self) -> Confirmation {
         if self.meta.journal.is_recording() {

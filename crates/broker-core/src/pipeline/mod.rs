@@ -1,4 +1,5 @@
-//! The write path: every record enters the store through the [`writer`], which also decides when it may be acknowledged.
+//! The write path: every record enters the store through the [`writer`], which also decides when it may be
+//! acknowledged.
 
 pub(crate) mod change_log;
 pub(crate) mod confirm;

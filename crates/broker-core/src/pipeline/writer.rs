@@ -218,9 +218,10 @@ impl Writer {
                 return Err(self.store_refused(&error));
             }
         };
-        // The ticket gets its term before the fence is released. Otherwise this thread could stall here while the broker
-        // resigns, truncates these records as a slave, and is elected again. The ticket would get the new term, the
-        // slaves would confirm other records at the same position, and a message that is gone would be acknowledged.
+        // The ticket gets its term before the fence is released. Otherwise this thread could stall here while the
+        // broker resigns, truncates these records as a slave, and is elected again. The ticket would get the new term,
+        // the slaves would confirm other records at the same position, and a message that is gone would be
+        // acknowledged.
         let ticket = self.ticket(stored.end);
         drop(writable);
         self.replicas.wake_links();
@@ -289,8 +290,8 @@ impl Writer {
         }
     }
 
-    /// Calls `then` when the ticket may be acknowledged, or when that has failed or timed out. `bytes` is the memory that
-    /// it holds.
+    /// Calls `then` when the ticket may be acknowledged, or when that has failed or timed out. `bytes` is the memory
+    /// that it holds.
     ///
     /// The write waits for these in turn, each only if the ticket asks for it. The first three can time out.
     ///

@@ -68,8 +68,9 @@ impl Plan {
 
     /// Adapts the plan to a clock that has gone back. Call it before [`is_due`](Self::is_due).
     ///
-    /// A clock that is ahead makes a schedule pass over times, which are kept as a [`Gap`]. Once the clock is corrected,
-    /// those times are still to come. For a schedule that fires every hour, and catches up only on the latest time:
+    /// A clock that is ahead makes a schedule pass over times, which are kept as a [`Gap`]. Once the clock is
+    /// corrected, those times are still to come. For a schedule that fires every hour, and catches up only on the
+    /// latest time:
     ///
     /// | The clock           | The plan                                                                         |
     /// | ------------------- | -------------------------------------------------------------------------------- |
@@ -84,7 +85,8 @@ impl Plan {
     ///
     /// Returns by how much the clock is behind the highest time that is done, if the plan has just entered a gap.
     pub(crate) fn follow_clock(&mut self, now_ms: i64) -> Option<i64> {
-        // A skip has passed over all times up to what the clock showed then. Those that are ahead again are still to come.
+        // A skip has passed over all times up to what the clock showed then. Those that are ahead again are still to
+        // come.
         if self.skipped_ms.is_some_and(|skipped_ms| now_ms < skipped_ms) {
             self.skipped_ms = None;
             self.find_next();

@@ -1,5 +1,5 @@
-//! What threads share of a log. Run by Miri (internals/contributing/tests.md), which tries many orders, sees reads of bytes that are being
-//! written, and ends when all threads wait for each other.
+//! What threads share of a log. Run by Miri (internals/contributing/tests.md), which tries many orders, sees reads of
+//! bytes that are being written, and ends when all threads wait for each other.
 
 use std::path::PathBuf;
 use std::sync::Arc;

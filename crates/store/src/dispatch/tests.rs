@@ -1,4 +1,5 @@
-//! Several threads hand their messages over to one dispatcher. Run by Miri (internals/contributing/tests.md) in many orders.
+//! Several threads hand their messages over to one dispatcher. Run by Miri (internals/contributing/tests.md) in many
+//! orders.
 
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::thread;

@@ -1,4 +1,5 @@
-//! Enforces quotas. `docs/operate/quotas.md` has the rules. Super users have no account, so only the quotas of topics apply to them.
+//! Enforces quotas. `docs/operate/quotas.md` has the rules. Super users have no account, so only the quotas of topics
+//! apply to them.
 
 pub mod connections;
 pub mod creations;

@@ -246,8 +246,8 @@ impl SendBatch {
         Ok((topic, (self.next_queue % queues.cast_unsigned()).cast_signed()))
     }
 
-    /// `SendMessageProcessor#sendMessage`. Each step may refuse the message, so their order decides which error a client
-    /// gets.
+    /// `SendMessageProcessor#sendMessage`. Each step may refuse the message, so their order decides which error a
+    /// client gets.
     fn add_single(
         &mut self,
         core: &Core,
@@ -357,8 +357,8 @@ impl SendBatch {
         Ok(())
     }
 
-    /// Encodes the message for its queue, or for the one in which it waits for its time or its commit. Returns its index
-    /// in the batch.
+    /// Encodes the message for its queue, or for the one in which it waits for its time or its commit. Returns its
+    /// index in the batch.
     fn push_single(
         &mut self,
         core: &Core,
