@@ -210,7 +210,7 @@ describe('rocketmq-native store', () => {
 
     await rm(join(directory.path, 'checksums.json'))
     assert.deepEqual(await shown(), [
-      "format          Apache's, or 1 or later: no file shows which release has written it",
+      "format          Apache's, or 1 or later: no file shows the release",
       { atLeast: 1, release: '0.1.0' }
     ])
 
@@ -220,5 +220,15 @@ describe('rocketmq-native store', () => {
       'format          6 or later: directory.json is written since 0.6.0',
       { atLeast: 6, release: '0.6.0', shownBy: 'directory.json' }
     ])
+  })
+
+  it('names the format also if it does not find the log', async () => {
+    using directory = new TemporaryDirectory()
+    await filled(directory.path)
+    await rm(join(directory.path, 'commitlog'), { recursive: true })
+    await using stats = cli('store', 'stats', directory.path)
+    assert.equal(await stats.exited(), 1)
+    assert.match(stats.stderr, /is missing or empty/)
+    assert.deepEqual(stats.lines, ['format          5 or later: checksums.json is written since 0.5.0'])
   })
 })

@@ -6,9 +6,13 @@ import { openToRead } from './open.js'
 /** `rocketmq-native store stats` */
 export async function stats(directory: string, options: { json?: boolean }): Promise<void> {
   exitOnOutputError()
-  await using store = await openToRead(directory)
+  const format = formatOf(directory)
+  await using store = await openToRead(directory).catch((error: unknown) => {
+    // The format needs no log, and a release before 0.6.0 has not recorded where a log on another disk is.
+    if (options.json !== true && format.shownBy !== undefined) print(formatLine(format))
+    throw error
+  })
   const found = await store.stats()
-  const format = formatOf(found.directory)
   if (options.json === true) {
     // Longs as strings, because JSON numbers lose precision.
     return print(JSON.stringify({ ...found, format }, (_, value: unknown) => (isLong(value) ? String(value) : value)))
@@ -29,12 +33,12 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
   print(`consume queues  ${files(consumeQueue)}`)
   print(`index           ${files(index)}`)
   if (archive.files > 0) print(`archive         ${files(archive)}`)
-  print(`format          ${describeFormat(format)}`)
+  print(formatLine(format))
 }
 
-function describeFormat({ atLeast, release, shownBy }: DirectoryFormat): string {
-  if (shownBy === undefined) return `Apache's, or ${atLeast} or later: no file shows which release has written it`
-  return `${atLeast} or later: ${shownBy} is written since ${release}`
+function formatLine({ atLeast, release, shownBy }: DirectoryFormat): string {
+  if (shownBy === undefined) return `format          Apache's, or ${atLeast} or later: no file shows the release`
+  return `format          ${atLeast} or later: ${shownBy} is written since ${release}`
 }
 
 function files(kind: { files: number; bytes: number }): string {
