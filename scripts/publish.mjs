@@ -14,8 +14,11 @@ const ending = `-${version}.tgz`
 const packages = readdirSync('packages').flatMap(file => (file.endsWith(ending) ? file.slice(0, -ending.length) : []))
 if (!packages.includes(name)) throw new Error('packages/ has no main package: npm run packages makes it')
 
+// npm refuses a pre-release without a dist-tag, so that it does not become `latest`.
+const options = [...(version.includes('-') ? ['--tag', 'next'] : []), ...process.argv.slice(2)]
+
 for (const each of [...packages.filter(other => other !== name), name]) {
   const published = spawnSync('npm', ['view', `${each}@${version}`, 'version'], { encoding: 'utf8' }).stdout.trim()
   if (published === version) console.log(`${each} ${version} is published already`)
-  else execFileSync('npm', ['publish', `./packages/${each}${ending}`, ...process.argv.slice(2)], { stdio: 'inherit' })
+  else execFileSync('npm', ['publish', `./packages/${each}${ending}`, ...options], { stdio: 'inherit' })
 }

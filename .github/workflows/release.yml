@@ -115,6 +115,6 @@ jobs:
           name: packages
           path: packages
       - run: node scripts/publish.mjs
-      - run: gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --generate-notes
+      - run: gh release create "$GITHUB_REF_NAME" packages/* --verify-tag --generate-notes --prerelease=${{ contains(github.ref_name, '-') }}
         env:
           GH_TOKEN: ${{ github.token }}
