@@ -1,4 +1,6 @@
 import { type DirectoryFormat, formatOf } from '../../data-directory/format.js'
+import { lacksLog, storeIn } from '../../data-directory/locate.js'
+import { StoreError, toError } from '../../errors.js'
 import { counted, grouped, size } from '../../format.js'
 import { exitOnOutputError, print } from '../terminal.js'
 import { openToRead } from './open.js'
@@ -8,9 +10,9 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
   exitOnOutputError()
   const format = formatOf(directory)
   await using store = await openToRead(directory).catch((error: unknown) => {
+    if (!lacksLog(storeIn(directory))) throw error
     // The format needs no log, and a release before 0.6.0 has not recorded where a log on another disk is.
-    if (options.json !== true && format.shownBy !== undefined) print(formatLine(format))
-    throw error
+    throw new StoreError(`${toError(error).message}. Its format is ${describeFormat(format)}`, { cause: error })
   })
   const found = await store.stats()
   if (options.json === true) {
@@ -33,12 +35,12 @@ export async function stats(directory: string, options: { json?: boolean }): Pro
   print(`consume queues  ${files(consumeQueue)}`)
   print(`index           ${files(index)}`)
   if (archive.files > 0) print(`archive         ${files(archive)}`)
-  print(formatLine(format))
+  print(`format          ${describeFormat(format)}`)
 }
 
-function formatLine({ atLeast, release, shownBy }: DirectoryFormat): string {
-  if (shownBy === undefined) return `format          Apache's, or ${atLeast} or later: no file shows the release`
-  return `format          ${atLeast} or later: ${shownBy} is written since ${release}`
+function describeFormat({ atLeast, release, shownBy }: DirectoryFormat): string {
+  if (shownBy === undefined) return `Apache's, or ${atLeast} or later: no file shows the release`
+  return `${atLeast} or later: ${shownBy} is written since ${release}`
 }
 
 function files(kind: { files: number; bytes: number }): string {
