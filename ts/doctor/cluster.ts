@@ -1,6 +1,6 @@
 import type { Admin } from '../admin/admin.js'
 import { examineClusterState } from './cluster-state.js'
-import type { Finding } from './finding.js'
+import { type Finding, unexamined } from './finding.js'
 import { examineQuotas } from './quotas.js'
 import { examineReplication } from './replication.js'
 import { examineSchedules } from './schedules.js'
@@ -19,7 +19,8 @@ export async function examineCluster(
   report(await examineBrokers(admin, brokers))
   // Controllers explain why no broker is registered, too. A name server that is down has its own finding.
   if (findings.some(({ level }) => level === 'ok')) report(await examineReplication(admin, brokers))
-  report(await examineClusterState(admin))
+  // Only brokers have that state. A proxy lists none, and neither does a name server that is down.
+  if (brokers.length > 0) report(await examineClusterState(admin).catch(unexamined('the state of the cluster')))
   report(await examineQuotas(admin))
   report(await examineSchedules(admin))
   return { hasBrokers: brokers.length > 0, isProxy }

@@ -7,6 +7,7 @@ import { freePort } from '../../support/ports.js'
 
 const RUNTIME_INFO = 28
 const BROKER_CONFIG = 26
+const GET_ROUTE = 105
 const NOT_SUPPORTED = 3
 const MINUTE_MS = 60_000
 
@@ -38,6 +39,26 @@ describe('rocketmq-native doctor', () => {
   })
 
   after(() => Promise.all([nameServer, other, broker].map(each => each?.[Symbol.asyncDispose]())))
+
+  it('goes on to the topic behind a proxy, which lists no brokers', async () => {
+    await using proxy = await FakeServer.start((request, socket) => {
+      const route = {
+        brokerDatas: [{ brokerName: 'b', cluster: 'C', brokerAddrs: { 0: `127.0.0.1:${socket.localPort}` } }],
+        queueDatas: [{ brokerName: 'b', perm: 6, readQueueNums: 2, writeQueueNums: 2, topicSysFlag: 0 }]
+      }
+      const body = Buffer.from(JSON.stringify(route))
+      socket.write(reply(request, request.code === GET_ROUTE ? { body } : { code: NOT_SUPPORTED }))
+    })
+    await using doctor = cli('doctor', '-n', proxy.address, '-t', 'Orders')
+    assert.equal(await doctor.exited(), 0, doctor.stdout + doctor.stderr)
+    assert.match(doctor.stdout, /is a proxy[^]*topic Orders has 2 queues[^]*0 faults, 1 warning/)
+  })
+
+  it('ends with its summary when no name server responds', async () => {
+    await using doctor = cli('doctor', '-n', closed)
+    assert.equal(await doctor.exited(), 1)
+    assert.deepEqual([doctor.lines.at(-1), doctor.stderr], ['1 fault, 0 warnings', ''])
+  })
 
   it('tells of each fault what to do, and ends with exit code 1', async () => {
     await using doctor = cli('doctor', '-n', `${nameServer.address};${other.address};${broker.address};${closed}`)
