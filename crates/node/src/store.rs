@@ -327,12 +327,19 @@ fn known(topics: &Topics, topic: u32) -> Result<&str> {
     topics.name(topic).ok_or_else(|| Error::new(Status::InvalidArg, "unknown topic"))
 }
 
-/// As [`inflate`], but a malformed record is an error.
+/// As [`inflate`], but a malformed record is an error. An intact record whose inner batch cannot be unwrapped comes as
+/// it is stored, so that it does not hide the records behind it.
 fn make_readable<'a>(stored: &'a [u8], bounds: Bounds, out: &mut Vec<u8>) -> Result<Inflated<'a>> {
-    let inflated = inflate(stored, None, bounds, out);
-    match &inflated.error {
-        Some(error) => Err(failure(error)),
-        None => Ok(inflated),
+    let start = out.len();
+    let mut rest = stored;
+    loop {
+        let enough_bytes = bounds.enough_bytes.saturating_sub(out.len() - start);
+        let inflated = inflate(rest, None, Bounds { enough_bytes, ..bounds }, out);
+        let Some(error) = &inflated.error else { return Ok(inflated) };
+        let Ok((_, length)) = decode_record(inflated.rest, false) else { return Err(failure(error)) };
+        let (record, behind) = inflated.rest.split_at(length);
+        out.extend_from_slice(record);
+        rest = behind;
     }
 }
 
