@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use rocketmq_env::{Clock, sleep};
+use rocketmq_env::{Clock, sleep, sleep_until};
 use tokio::net::TcpStream;
 
 /// The most that a direction reads at once, and so the most that it holds.
@@ -59,17 +59,16 @@ pub(crate) async fn copy(
 /// have given up on the requests that wait in the socket, and sent later ones through another entry. Passing the old
 /// ones on would store them out of order.
 pub(crate) async fn stalled(clock: &Arc<dyn Clock>) {
+    let mut ran_at = clock.uptime();
     loop {
-        let deadline = clock.uptime().saturating_add(MAX_STALL);
-        let mut tick = pin!(sleep(clock, STALL_TICK));
+        let deadline = ran_at.saturating_add(MAX_STALL);
+        let mut tick = pin!(sleep_until(clock, ran_at.saturating_add(STALL_TICK)));
         // A socket may wake the task before the timer does, so every poll looks at the clock.
-        let is_late = poll_fn(|context| {
-            if clock.uptime() > deadline {
-                return Poll::Ready(true);
-            }
-            tick.as_mut().poll(context).map(|()| false)
-        });
-        if is_late.await {
+        poll_fn(|context| if clock.uptime() > deadline { Poll::Ready(()) } else { tick.as_mut().poll(context) }).await;
+        // One reading ends this span and begins the next. With two, a pause that fell between them would belong to
+        // neither span, and the tunnel would go on.
+        ran_at = clock.uptime();
+        if ran_at > deadline {
             return;
         }
     }
