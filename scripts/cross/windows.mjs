@@ -5,7 +5,7 @@ import { cached, need, output, run } from './tools.mjs'
 
 const IMPORTED = ['advapi32', 'bcrypt', 'dbghelp', 'kernel32', 'ntdll', 'userenv', 'ws2_32']
 /** MinGW has code of its own for these, and so no imports. */
-const NOT_IN_MINGW = { ntdll: ['__chkstk'], ucrtbase: ['ceil', 'floor', 'pow'] }
+const NOT_IN_MINGW = { ntdll: ['__chkstk'], ucrtbase: ['ceil', 'exp', 'floor', 'pow'] }
 
 function mingwLibraries() {
   need('apt-get', 'the import libraries for Windows come from Debian')
