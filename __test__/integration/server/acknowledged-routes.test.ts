@@ -7,6 +7,7 @@ import { GrpcClient } from '../../support/clients/grpc.js'
 import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
 
+/** The latency of the link, so that a registration is slower than a client's lookup. No test waits for this time. */
 const DISTANCE_MS = 50
 
 /** The way from a broker to a name server, which clients reach directly. */
