@@ -1,57 +1,10 @@
 //! Half messages: they wait in a dedicated queue until an op message records the end of their transaction
 //! (`broker/transaction/queue/TransactionalMessageBridge.java`).
 
-use std::collections::HashMap;
-use std::mem;
-
-use parking_lot::Mutex;
 use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{MessageRecord, properties};
 
 use crate::config::BrokerConfig;
-
-/// Minimum number of outcomes remembered.
-const REMEMBERED: usize = 65_536;
-
-/// Maps a half message's original offset and born time to the transaction flag of its outcome.
-type Ends = HashMap<(i64, i64), i32>;
-
-/// Recent transaction outcomes. A producer that is checked just before it reports the outcome ends its transaction
-/// twice.
-#[derive(Debug, Default)]
-pub(crate) struct LatestEnds {
-    /// The current and the previous generation; the older one is evicted as a whole.
-    ends: Mutex<[Ends; 2]>,
-}
-
-impl LatestEnds {
-    /// Records an outcome, or returns the existing one.
-    pub(crate) fn note(&self, half: &MessageRecord<'_>, how: i32) -> Option<i32> {
-        let key = (origin(half), half.born_timestamp);
-        let [newest, before] = &mut *self.ends.lock();
-        if let Some(known) = newest.get(&key).or_else(|| before.get(&key)) {
-            return Some(*known);
-        }
-        if newest.len() >= REMEMBERED {
-            *before = mem::take(newest);
-        }
-        newest.insert(key, how);
-        None
-    }
-
-    /// Forgets all ends: a truncation may have removed them.
-    pub(crate) fn clear(&self) {
-        *self.ends.lock() = Default::default();
-    }
-
-    /// Forgets an end that could not be stored.
-    pub(crate) fn forget(&self, half: &MessageRecord<'_>) {
-        let key = (origin(half), half.born_timestamp);
-        for ends in &mut *self.ends.lock() {
-            ends.remove(&key);
-        }
-    }
-}
 
 /// The offset at which a half message was first stored. Each check moves it, and the producer may end it by either
 /// offset.

@@ -15,12 +15,12 @@ use rocketmq_env::{Clock, Clocks};
 use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
+use super::latest_ends::LatestEnds;
 use crate::acks::{OnAck, PendingAcks};
 use crate::deduplication::Deduplication;
 use crate::event::BrokerEvent;
 use crate::lite::Lite;
 use crate::message::batch::Batch;
-use crate::message::half_message::LatestEnds;
 use crate::meta::Meta;
 use crate::meta::topic::TopicWait;
 use crate::replicas::Replicas;

@@ -1,6 +1,7 @@
 //! Messages of transactions: they wait out of sight until their producer has told, or was asked, how the transaction ended.
 
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
+use std::thread;
 use std::time::Duration;
 
 use crate::support::{Peer, Received, TestBroker, send_fields, until};
@@ -8,12 +9,13 @@ use rocketmq_broker::BrokerConfig;
 use rocketmq_codec::message::message_id::{decode_offset_id, offset_id};
 use rocketmq_codec::message::{properties, sys_flag};
 use rocketmq_codec::{request_code, response_code};
-use rocketmq_env::{OsFs, VirtualClock};
+use rocketmq_env::{FaultFs, OsFs, VirtualClock};
 use rocketmq_store::FlushDiskType;
 use tempfile::TempDir;
 
 const START_MS: i64 = 1_700_000_000_000;
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+const HALF_PROPERTIES: &str = "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}";
 const GIVEN_UP: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
 
 fn start(settings: impl FnOnce(&mut BrokerConfig)) -> (Arc<VirtualClock>, TestBroker) {
@@ -31,7 +33,7 @@ struct Half {
 impl Half {
     /// Sends one to queue 1 of T, born at the clock's time.
     fn send(peer: &mut Peer, clock: &VirtualClock, body: &str, more: &str) -> Self {
-        let text = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}UNIQ_KEY\u{1}id of {body}\u{2}{more}");
+        let text = format!("{HALF_PROPERTIES}UNIQ_KEY\u{1}id of {body}\u{2}{more}");
         let born = rocketmq_env::Clock::now_ms(clock).to_string();
         let mut fields = send_fields("T", "1", &text);
         for (name, value) in &mut fields {
@@ -44,6 +46,11 @@ impl Half {
         let sent = peer.call(request_code::SEND_MESSAGE_V2, &fields, body.as_bytes());
         assert_eq!(sent.code, response_code::SUCCESS, "{sent:?}");
         assert_eq!((sent.number("queueId"), sent.field("transactionId")), (1, &*format!("id of {body}")));
+        Self::of(&sent)
+    }
+
+    /// Where the response to its send says that it is.
+    fn of(sent: &Received) -> Self {
         let (_, physical_offset) = decode_offset_id(sent.field("msgId")).unwrap();
         Self { queue_offset: sent.field("queueOffset").to_owned(), physical_offset: physical_offset.to_string() }
     }
@@ -181,6 +188,39 @@ fn a_transaction_ends_once() {
     assert_eq!(bodies(&mut peer, "T", 1), ["committed"]);
 }
 
+/// Commits a transaction over all these connections at the same time. Returns the codes of the responses.
+fn commit_together(half: &Half, peers: &mut [Peer; 4]) -> [i32; 4] {
+    let barrier = Barrier::new(peers.len());
+    let commit = |peer: &mut Peer| {
+        barrier.wait();
+        half.end(peer, sys_flag::TRANSACTION_COMMIT).code
+    };
+    thread::scope(|scope| peers.each_mut().map(|peer| scope.spawn(|| commit(peer))).map(|it| it.join().unwrap()))
+}
+
+#[test]
+fn simultaneous_commits_are_acknowledged_only_once_one_of_them_is_stored() {
+    let faults = FaultFs::new();
+    let clock = Arc::new(VirtualClock::new(START_MS));
+    let server = TestBroker::start_in(Arc::new(TempDir::new().unwrap()), faults.process(), clock.clone(), |_| {});
+    let mut peers = [(); 4].map(|()| server.connect());
+    // It is larger than the space that the log has reserved, and takes long enough to copy for the commits to overlap.
+    let sent = peers[0].send("T", 1, &vec![b'x'; 2 << 20], HALF_PROPERTIES);
+    let half = Half::of(&sent);
+
+    faults.set_free_bytes(Some(0));
+    for _ in 0..30 {
+        assert_eq!(commit_together(&half, &mut peers), [response_code::SERVICE_NOT_AVAILABLE; 4]);
+    }
+    faults.set_free_bytes(None);
+    until("there is room again", || {
+        clock.advance(Duration::from_millis(100));
+        peers[0].send("T", 0, b"x", "").code == response_code::SUCCESS
+    });
+    assert_eq!(commit_together(&half, &mut peers), [response_code::SUCCESS; 4]);
+    assert_eq!(peers[0].pull("T", 1, 0, "*").number("maxOffset"), 1);
+}
+
 #[test]
 fn a_message_committed_after_a_question_does_not_name_its_half_message() {
     let (clock, server) = start(|_| {});
@@ -297,7 +337,7 @@ fn ends_that_do_not_fit_the_message_are_refused() {
 #[test]
 fn a_broker_that_takes_no_transactions_says_so() {
     let (_, server) = start(|config| config.reject_transaction_message = true);
-    let refused = server.connect().send("T", 0, b"x", "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}PG\u{2}");
+    let refused = server.connect().send("T", 0, b"x", HALF_PROPERTIES);
     assert_eq!(refused.code, response_code::NO_PERMISSION);
 }
 

@@ -56,6 +56,11 @@ impl Transactions {
             ("commitOrRollback", &if commits { TRANSACTION_COMMIT } else { TRANSACTION_ROLLBACK }),
             ("fromTransactionCheck", &is_checked),
         ];
+        // Another producer of the group may answer a check at the same moment, so that two ends race in the broker.
+        if random::one_in(4) {
+            client.connection()?.oneway(END_TRANSACTION, fields, &[])?;
+            client.disconnect();
+        }
         client.connection()?.oneway(END_TRANSACTION, fields, &[])
     }
 

@@ -15,6 +15,7 @@ use crate::message::half_message::{immunity_ms, origin};
 use crate::names;
 use crate::ops::access::visit_record;
 use crate::pipeline::delivery::{Delivery, read_record};
+use crate::pipeline::latest_ends::Transaction;
 use crate::pipeline::writer::Ticket;
 use crate::services::transaction_age::prepared_ms;
 
@@ -75,25 +76,18 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
     let found = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?)));
     let (half, (topic, _)) = found.ok_or_else(|| Refusal::system_error("Find prepared transaction message failed"))?;
     check_end(core, end, half)?;
-    // A producer that is checked just before it reports the outcome ends its transaction twice, and both requests find
-    // the half message. The outcome is noted before it is stored, so that only one of them delivers the message.
-    match core.writer.latest_ends.note(half, flag) {
-        None => {}
-        Some(known) if known == flag => {
-            return Ok(core.writer.ticket(core.store.max_physical_offset()));
-        }
-        Some(_) => {
+    let claim = match core.writer.latest_ends.claim(half, flag)? {
+        Transaction::Open(claim) => claim,
+        // The first end may still wait for the disk or the slaves, so the ticket covers the whole log.
+        Transaction::Ended(known) if known == flag => return Ok(core.writer.ticket(core.store.max_physical_offset())),
+        Transaction::Ended(_) => {
             let done = if is_commit { "rolled back" } else { "committed" };
             let remark = format!("the transaction was {done} already");
             return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
         }
-    }
-    let stored = store_end(core, half, is_commit);
-    if stored.is_err() {
-        // Otherwise the producer's next attempt would count as a repetition, and be acknowledged with nothing stored.
-        core.writer.latest_ends.forget(half);
-    }
-    let ticket = stored?;
+    };
+    let ticket = store_end(core, half, is_commit)?;
+    claim.stored();
     core.stats.half_messages.lock().add(topic, -1, core.clock.now_ms());
     if let Some(topic) = core.meta.topics.select(topic) {
         let ends = if is_commit { &topic.stats().commits } else { &topic.stats().rollbacks };

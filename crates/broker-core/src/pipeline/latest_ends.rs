@@ -1,0 +1,102 @@
+//! Remembers how recent transactions have ended, so that each ends once.
+//!
+//! A producer that is checked just before it reports the outcome ends its transaction twice, and both requests find the
+//! half message. The first to [claim](LatestEnds::claim) the transaction stores the end. The other one waits for that.
+//! If it did not, it would be acknowledged while the end is not in the log, and the first request could still fail.
+
+use std::collections::{HashMap, HashSet};
+use std::mem;
+
+use parking_lot::{Condvar, Mutex};
+use rocketmq_codec::Refusal;
+use rocketmq_codec::message::MessageRecord;
+
+use crate::lanes::blocking::check_may_block;
+use crate::message::half_message::origin;
+
+/// Minimum number of outcomes remembered.
+const REMEMBERED: usize = 65_536;
+
+/// A half message's original offset and born time.
+type Key = (i64, i64);
+
+/// Recent transaction outcomes.
+#[derive(Debug, Default)]
+pub(crate) struct LatestEnds {
+    state: Mutex<State>,
+    claim_released: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The transaction flag of each outcome, in the current and the previous generation. The older one is evicted as a
+    /// whole.
+    outcomes: [HashMap<Key, i32>; 2],
+    /// The transactions whose end is being stored.
+    claimed: HashSet<Key>,
+}
+
+/// What a request to end a transaction finds.
+pub(crate) enum Transaction<'a> {
+    /// The caller stores the end.
+    Open(Claim<'a>),
+    /// An end with this transaction flag is in the log.
+    Ended(i32),
+}
+
+/// The sole right to end a transaction. If it is dropped before [`stored`](Self::stored), the transaction stays open.
+pub(crate) struct Claim<'a> {
+    ends: &'a LatestEnds,
+    key: Key,
+    is_stored: bool,
+}
+
+impl LatestEnds {
+    /// Claims a transaction for the outcome `flag`, unless it has ended. While another request holds the claim, this
+    /// [would block](crate::lanes::blocking).
+    pub(crate) fn claim(&self, half: &MessageRecord<'_>, flag: i32) -> Result<Transaction<'_>, Refusal> {
+        let key = (origin(half), half.born_timestamp);
+        let mut state = self.state.lock();
+        while state.claimed.contains(&key) {
+            check_may_block()?;
+            self.claim_released.wait(&mut state);
+        }
+        let [newest, before] = &mut state.outcomes;
+        if let Some(known) = newest.get(&key).or_else(|| before.get(&key)) {
+            return Ok(Transaction::Ended(*known));
+        }
+        if newest.len() >= REMEMBERED {
+            *before = mem::take(newest);
+        }
+        // The outcome is noted before it is stored. If it were noted afterwards, a truncation in between could remove
+        // the end from the log, and the transaction would still count as ended.
+        newest.insert(key, flag);
+        state.claimed.insert(key);
+        Ok(Transaction::Open(Claim { ends: self, key, is_stored: false }))
+    }
+
+    /// Forgets all ends: a truncation may have removed them.
+    pub(crate) fn clear(&self) {
+        self.state.lock().outcomes = Default::default();
+    }
+}
+
+impl Claim<'_> {
+    /// The end is in the log.
+    pub(crate) fn stored(mut self) {
+        self.is_stored = true;
+    }
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        let mut state = self.ends.state.lock();
+        if !self.is_stored {
+            for generation in &mut state.outcomes {
+                generation.remove(&self.key);
+            }
+        }
+        state.claimed.remove(&self.key);
+        self.ends.claim_released.notify_all();
+    }
+}
