@@ -224,7 +224,7 @@ impl Deduplication {
         batch: &mut Batch,
         store: impl FnOnce(&mut Batch) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let checks = batch.checks;
+        let checks = &batch.checks;
         let has_marks = checks.has_stamps || checks.retry_age_ms.is_some() || checks.commits_retry || checks.releases;
         if !has_marks {
             if !checks.is_commit && !checks.is_sent_back && !batch.puts.has_sends() {
@@ -260,7 +260,7 @@ impl Deduplication {
         index: &Index,
         lookups: &mut Lookups,
         records: &PutBatch,
-        checks: Checks,
+        checks: &Checks,
     ) -> Result<Vec<Duplicate>, Refusal> {
         let (store, now_ms) = (&*self.store, self.clock.now_ms());
         let recent = &mut *self.recent.lock();

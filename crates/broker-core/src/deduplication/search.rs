@@ -21,7 +21,7 @@ pub(super) struct Search<'a> {
     pub(super) index: &'a Index,
     pub(super) lookups: &'a mut Lookups,
     pub(super) recent: &'a Recent,
-    pub(super) checks: Checks,
+    pub(super) checks: &'a Checks,
     /// Whether a record without marks may be the late original of a stored retry.
     pub(super) expects_originals: bool,
     pub(super) now_ms: i64,
@@ -35,8 +35,9 @@ impl Search<'_> {
         let mut earlier = HashMap::new();
         for (at, record) in batch.records().enumerate() {
             let marked = Marked::of(record);
+            let is_skippable = marked.id.is_some() && self.checks.skippable_halves.binary_search(&at).is_ok();
             // The commit of a half message is checked in any case.
-            let waits_for_commit = marked.is_half() && !(self.checks.skips_committed && marked.id.is_some());
+            let waits_for_commit = marked.is_half() && !is_skippable;
             // Consumers send each failure of a message with the same ids.
             let is_failure = str::from_utf8(marked.topic).is_ok_and(names::holds_failed_messages);
             let by_stamp = marked.stamp_key().filter(|_| !waits_for_commit && !is_failure);

@@ -8,7 +8,7 @@ use super::destination::destination;
 use crate::names;
 
 /// What the records of a batch are looked up for.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Checks {
     /// One has a stamp.
     pub(crate) has_stamps: bool,
@@ -21,8 +21,9 @@ pub(crate) struct Checks {
     pub(crate) is_sent_back: bool,
     /// One frees ids.
     pub(crate) releases: bool,
-    /// Its sender runs no local transaction for a duplicate, and so needs no half message to end.
-    pub(crate) skips_committed: bool,
+    /// The ascending indexes of the half messages whose senders run no local transaction for a duplicate, and so need
+    /// no half message to end.
+    pub(crate) skippable_halves: Vec<usize>,
 }
 
 /// A record that was left out of its batch.

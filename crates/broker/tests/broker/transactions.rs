@@ -222,6 +222,27 @@ fn simultaneous_commits_are_acknowledged_only_once_one_of_them_is_stored() {
 }
 
 #[test]
+fn only_its_own_request_decides_whether_a_half_message_with_a_committed_id_is_stored() {
+    use request_code::{SEND_MESSAGE_ONCE, SEND_MESSAGE_V2};
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let id = "__DEDUPLICATION_ID\u{1}order 1\u{2}";
+    Half::send(&mut peer, &clock, "first", id).commit(&mut peer);
+    let committed_at = peer.pull("T", 1, 0, "*").records()[0].physical_offset.to_string();
+
+    let text = format!("{HALF_PROPERTIES}{id}");
+    for codes in [[SEND_MESSAGE_ONCE, SEND_MESSAGE_V2], [SEND_MESSAGE_V2, SEND_MESSAGE_ONCE]] {
+        // Sends that arrive together are appended as one batch.
+        let frames = codes.map(|code| peer.frame(code, &send_fields("T", "1", &text), b"again"));
+        peer.write(&frames.concat());
+        for code in codes {
+            let is_duplicate = Half::of(&peer.receive()).physical_offset == committed_at;
+            assert_eq!(is_duplicate, code == SEND_MESSAGE_ONCE, "{code} of {codes:?}");
+        }
+    }
+}
+
+#[test]
 fn a_message_committed_after_a_question_does_not_name_its_half_message() {
     let (clock, server) = start(|_| {});
     let mut peer = server.connect();

@@ -285,6 +285,9 @@ impl SendBatch {
         let uniq_key = self.keep_uniq_key(core);
         self.mark_for_deduplication(core, request, topic, parsed.is_half)?;
         let index = self.push_single(core, request, &parsed, topic, queue_id)?;
+        if parsed.is_half && request.options.skips_committed {
+            self.batch.checks.skippable_halves.push(index);
+        }
 
         let recall_handle = if parsed.is_timer {
             RecallHandle::text_for(&core.meta.config().broker_name, self.properties.as_str())
@@ -346,12 +349,12 @@ impl SendBatch {
         let options = &request.options;
         if let Some(marker) = marker(core, topic, request, is_half, request.properties) {
             let has_stamp = marker.mark(request.properties, options.flag, request.body, self.properties.text_mut())?;
-            self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+            add_checks(core, &mut self.batch.checks, request, has_stamp)?;
         } else if options.copy_id.is_some() && names::holds_failed_messages(request.topic) {
             let retried_ms = options.retry_age_ms.is_some().then(|| core.clock.now_ms());
             let is_marked = mark_failed(self.properties.text_mut(), options.copy_id, retried_ms);
             if is_marked {
-                self.batch.checks = checks_with(core, self.batch.checks, request, false)?;
+                add_checks(core, &mut self.batch.checks, request, false)?;
             }
         }
         Ok(())
@@ -473,7 +476,7 @@ impl SendBatch {
             }
             if let Some(marker) = marker(core, topic, request, false, &properties) {
                 let has_stamp = marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;
-                self.batch.checks = checks_with(core, self.batch.checks, request, has_stamp)?;
+                add_checks(core, &mut self.batch.checks, request, has_stamp)?;
             }
             let message = PutMessage { flag: element.flag, body: element.body, properties: &properties, ..common };
             let pushed = if index == 0 {
@@ -526,18 +529,15 @@ fn marker(core: &Core, topic: &Topic, request: &SendRequest<'_>, is_half: bool, 
     Some(Marker { policy, now_ms: core.clock.now_ms(), is_half, is_retry })
 }
 
-/// The `checks` of a batch, with those that one more marked message needs.
-fn checks_with(core: &Core, checks: Checks, request: &SendRequest<'_>, has_stamp: bool) -> Result<Checks, Refusal> {
+/// Adds to the `checks` of a batch those that one more marked message needs.
+fn add_checks(core: &Core, checks: &mut Checks, request: &SendRequest<'_>, has_stamp: bool) -> Result<(), Refusal> {
     if has_stamp {
         // The append checks this too, but there the other sends of the batch would fail with this one.
         core.writer.deduplication.check_ready()?;
     }
-    Ok(Checks {
-        has_stamps: checks.has_stamps || has_stamp,
-        retry_age_ms: checks.retry_age_ms.max(request.options.retry_age_ms),
-        skips_committed: request.options.skips_committed,
-        ..checks
-    })
+    checks.has_stamps |= has_stamp;
+    checks.retry_age_ms = checks.retry_age_ms.max(request.options.retry_age_ms);
+    Ok(())
 }
 
 /// Builds a message, without properties, from a send.
