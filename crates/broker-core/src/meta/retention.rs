@@ -70,9 +70,14 @@ impl Rules {
                 None => self.own.remove(topic),
             };
         }
-        if has_new_rule || (has_new_origins && self.inherited(topic).is_some()) {
+        let may_inherit_differently = has_new_origins && (self.is_cached(topic) || self.inherited(topic).is_some());
+        if has_new_rule || may_inherit_differently {
             self.all = None;
         }
+    }
+
+    fn is_cached(&self, topic: &str) -> bool {
+        self.all.as_ref().is_some_and(|all| all.contains_key(topic))
     }
 
     /// Notes a topic that may inherit a retention. Returns whether it is new, or its origins have changed.
@@ -93,8 +98,7 @@ impl Rules {
     pub(super) fn remove(&mut self, topic: &str) {
         self.own.remove(topic);
         self.heirs.remove(topic);
-        let had_rule = self.all.as_ref().is_some_and(|all| all.contains_key(topic));
-        if had_rule {
+        if self.is_cached(topic) {
             self.all = None;
         }
     }
@@ -159,9 +163,23 @@ pub(crate) fn ignored_attribute(config: &TopicConfig) -> Option<String> {
 mod tests {
     use super::*;
 
+    fn topic(name: &str) -> TopicConfig {
+        TopicConfig { topic_name: name.to_owned(), ..TopicConfig::default() }
+    }
+
+    #[test]
+    fn a_retry_topic_loses_its_inherited_retention_with_its_origins() {
+        let mut rules = Rules::default();
+        rules.put(&TopicConfig { attributes: [(RETENTION_MS.to_owned(), "5000".to_owned())].into(), ..topic("T") });
+        let attributes = [(RETRY_ORIGINS.to_owned(), "T".to_owned())].into();
+        rules.put(&TopicConfig { attributes, ..topic("%RETRY%g") });
+        assert_eq!(rules.all()["%RETRY%g"], Keep::AtLeast(Duration::from_secs(5)));
+        rules.put(&topic("%RETRY%g"));
+        assert_eq!(rules.all().get("%RETRY%g"), None);
+    }
+
     #[test]
     fn the_record_of_replays_is_kept_as_long_as_the_dead_letters() {
-        let topic = |name: &str| TopicConfig { topic_name: name.to_owned(), ..TopicConfig::default() };
         let mut rules = Rules::default();
         rules.put(&topic("%REPLAY%g"));
         assert_eq!(rules.all()["%REPLAY%g"], Keep::AtLeast(DEAD_LETTERS));
