@@ -181,11 +181,13 @@ impl Leadership {
             return false;
         }
         let needed_slaves = self.min_in_sync.saturating_sub(1).max(1);
-        self.members_much_quicker_than(&link.confirming, now) >= needed_slaves
+        // A slave that has just joined may be as slow as this one, so it replaces nobody until it has been timed.
+        let quicker = self.members_much_quicker_than(&link.confirming, now);
+        quicker.filter(|member| member.confirming.is_measured()).count() >= needed_slaves
     }
 
-    fn members_much_quicker_than(&self, pace: &Pace, now: Duration) -> usize {
-        self.members().filter(|member| member.confirming.is_much_quicker_than(pace, now)).count()
+    fn members_much_quicker_than(&self, pace: &Pace, now: Duration) -> impl Iterator<Item = &Link> {
+        self.members().filter(move |member| member.confirming.is_much_quicker_than(pace, now))
     }
 
     /// How long this master takes to send what it has appended, if its slaves are much quicker and enough without it.
@@ -193,7 +195,8 @@ impl Leadership {
         // A slave that does not read delays only its own link, so the quickest link shows the master's own pace.
         let own = &self.members().min_by_key(|link| link.sending.step(now))?.sending;
         let is_slow = own.is_slow(now) || own.hangs(now);
-        let is_dispensable = self.members_much_quicker_than(own, now) >= self.min_in_sync.max(1);
+        // Slaves that have not been timed count here, because a master that hangs sends them nothing to be timed by.
+        let is_dispensable = self.members_much_quicker_than(own, now).count() >= self.min_in_sync.max(1);
         (is_slow && is_dispensable).then(|| own.step(now))
     }
 
@@ -382,6 +385,8 @@ mod tests {
         leadership: Leadership,
         at: Moment,
         members: Vec<i64>,
+        /// Of the links of the two slaves.
+        keys: [u64; 2],
     }
 
     impl Scene {
@@ -396,20 +401,20 @@ mod tests {
             for id in [2, 3] {
                 leadership.open_link(id, Link::new(([127, 0, 0, 1], 1).into(), Some(id as i64), false, 0, 0), at);
             }
-            Self { leadership, at, members: vec![1, 2, 3] }
+            Self { leadership, at, members: vec![1, 2, 3], keys: [2, 3] }
         }
 
         /// Sends one at a time, for which the three replicas take these milliseconds.
         fn send(&mut self, count: usize, [own, two, three]: [u64; 3]) {
             for _ in 0..count {
-                let (before, Self { leadership, at, .. }) = (self.at.end, &mut *self);
+                let (before, Self { leadership, at, keys, .. }) = (self.at.end, &mut *self);
                 at.end += 100;
                 for (position, pause) in [(before, own), (at.end, 0)] {
-                    [2, 3].iter().for_each(|key| leadership.sending(*key, position, *at).unwrap());
+                    keys.iter().for_each(|key| leadership.sending(*key, position, *at).unwrap());
                     at.now += Duration::from_millis(pause);
                 }
                 let sent_at = at.now;
-                let mut reports = [(two, 2), (three, 3)];
+                let mut reports = [(two, keys[0]), (three, keys[1])];
                 reports.sort_unstable();
                 for (took, key) in reports {
                     at.now = sent_at + Duration::from_millis(took);
@@ -417,6 +422,18 @@ mod tests {
                 }
                 self.review();
             }
+        }
+
+        fn reconnect_slave_3(&mut self) {
+            self.leadership.close_link(self.keys[1]);
+            self.review();
+            assert_eq!(self.members, [1, 2]);
+
+            self.keys[1] += 1;
+            let link = Link::new(([127, 0, 0, 1], 1).into(), Some(3), false, self.at.end, self.at.end);
+            self.leadership.open_link(self.keys[1], link, self.at);
+            self.leadership.acked(self.keys[1], self.at.end, self.at).unwrap();
+            self.review();
         }
 
         fn review(&mut self) {
@@ -462,15 +479,21 @@ mod tests {
             let mut scene = Scene::new();
             scene.send(3, [1, 1_000, 1_000]);
             scene.send(30, [1, took, took]);
-            scene.leadership.close_link(3);
-            scene.review();
-            assert_eq!(scene.members, [1, 2]);
-
-            let end = scene.at.end;
-            scene.leadership.open_link(4, Link::new(([127, 0, 0, 1], 1).into(), Some(3), false, end, end), scene.at);
-            scene.leadership.acked(4, end, scene.at).unwrap();
-            scene.review();
+            scene.reconnect_slave_3();
+            scene.send(1, [1, took, 1]);
             assert_eq!(scene.members, expected, "its last steps took {took} ms");
+        }
+    }
+
+    #[test]
+    fn a_slave_that_joins_replaces_a_slow_member_only_once_it_has_proved_much_quicker() {
+        for (took, expected) in [(10, &[1, 3][..]), (500, &[1, 2, 3])] {
+            let mut scene = Scene::new();
+            scene.send(30, [1, 1_000, 1_000]);
+            scene.reconnect_slave_3();
+            assert_eq!(scene.members, [1, 2, 3]);
+            scene.send(1, [1, 1_000, took]);
+            assert_eq!(scene.members, expected, "its first step took {took} ms");
         }
     }
 

@@ -24,7 +24,8 @@ const IDLE_MEMORY: Duration = Duration::from_secs(30);
 pub(super) struct Pace {
     /// The step that is being timed.
     pending: Option<Step>,
-    average: Duration,
+    /// `None` until a step has ended.
+    average: Option<Duration>,
     streak: Streak,
     /// When the last step of a long streak ended.
     slow_at: Option<Duration>,
@@ -57,7 +58,8 @@ impl Pace {
     }
 
     fn record_step(&mut self, took: Duration, now: Duration) {
-        self.average = (self.average * 3 + took) / 4;
+        let before = self.average.unwrap_or(took);
+        self.average = Some((before * 3 + took) / 4);
         if took < SLOW {
             self.streak = Streak::default();
             return;
@@ -67,6 +69,11 @@ impl Pace {
         if self.streak.steps >= STEPS && self.streak.took >= PATIENCE {
             self.slow_at = Some(now);
         }
+    }
+
+    /// Whether any step has ended.
+    pub(super) fn is_measured(&self) -> bool {
+        self.average.is_some()
     }
 
     /// Whether it has had a long streak recently.
@@ -92,7 +99,7 @@ impl Pace {
 
     /// The usual time of a step, or that of the current one if it is longer.
     pub(super) fn step(&self, now: Duration) -> Duration {
-        self.average.max(self.waited(now))
+        self.average.unwrap_or_default().max(self.waited(now))
     }
 
     fn waited(&self, now: Duration) -> Duration {
