@@ -170,19 +170,26 @@ fn an_entry_that_was_paused_does_not_pass_on_what_has_waited() {
     assert!(is_closed(client));
 }
 
-/// Ends a tunnel, given its entry and its target.
-type End<'a> = &'a dyn Fn(&Fixture, &Fixture);
+#[test]
+fn a_tunnel_ends_when_it_is_idle() {
+    let mut config = config(ALLOWED);
+    // A longer step of the clock would end the tunnel as a pause of the entry.
+    config.server.max_idle = Duration::from_secs(1);
+    let (entry, target) = (start_with(config), start());
+    entry.server.add_own_broker("broker:1".to_owned(), target.server.local_addr());
+    let client = outcome(request(&entry, Some("broker:1"))).unwrap();
+    entry.clock.advance(Duration::from_secs(2));
+    assert!(is_closed(client));
+}
 
 #[test]
-fn a_tunnel_ends_when_it_is_idle_or_one_of_its_servers_stops() {
-    let stop = |fixture: &Fixture| _ = fixture._loops.first().block_on(fixture.server.shutdown());
-    let ends: [End<'_>; 3] =
-        [&|entry, _| entry.clock.advance(Duration::from_secs(131)), &|entry, _| stop(entry), &|_, target| stop(target)];
-    for end in ends {
+fn a_tunnel_ends_when_one_of_its_servers_stops() {
+    for stops_entry in [true, false] {
         let (entry, target) = entry_and_target("");
         let mut client = outcome(request(&entry, Some("broker:1"))).unwrap();
         client.route("A");
-        end(&entry, &target);
+        let stopped = if stops_entry { &entry } else { &target };
+        _ = stopped._loops.first().block_on(stopped.server.shutdown());
         assert!(is_closed(client));
     }
 }

@@ -96,3 +96,62 @@ pub(crate) async fn write_all(stream: &TcpStream, mut rest: &[u8]) -> io::Result
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::task::{Context, Waker};
+
+    use rocketmq_env::{TimerId, VirtualClock};
+
+    use super::*;
+
+    /// The clock of a process that is paused just before one of its readings.
+    #[derive(Debug)]
+    struct PausingClock {
+        time: VirtualClock,
+        readings: AtomicUsize,
+        pause_before: usize,
+    }
+
+    impl Clock for PausingClock {
+        fn uptime(&self) -> Duration {
+            if self.readings.fetch_add(1, Ordering::Relaxed) == self.pause_before {
+                self.time.advance(MAX_STALL + STALL_TICK);
+            }
+            self.time.uptime()
+        }
+
+        fn now_ms(&self) -> i64 {
+            self.time.now_ms()
+        }
+
+        fn utc_offset_ms(&self, at_ms: i64) -> i64 {
+            self.time.utc_offset_ms(at_ms)
+        }
+
+        fn wake_at(&self, at: Duration, waker: Waker) -> TimerId {
+            self.time.wake_at(at, waker)
+        }
+
+        fn cancel(&self, timer: TimerId) {
+            self.time.cancel(timer);
+        }
+    }
+
+    #[test]
+    fn a_pause_is_noticed_between_any_two_readings_of_the_clock() {
+        for pause_before in 1..50 {
+            let pausing = Arc::new(PausingClock { time: VirtualClock::new(0), readings: 0.into(), pause_before });
+            let clock: Arc<dyn Clock> = pausing.clone();
+            let mut stalled = pin!(stalled(&clock));
+            let mut was_paused = false;
+            while !was_paused {
+                let is_noticed = stalled.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+                was_paused = pausing.readings.load(Ordering::Relaxed) > pause_before;
+                assert_eq!(is_noticed, was_paused, "with a pause before reading {pause_before}");
+                pausing.time.advance(STALL_TICK);
+            }
+        }
+    }
+}
