@@ -429,6 +429,27 @@ describe('MessageStore', () => {
     await assert.rejects(bodies(store.log()), StoreError)
   })
 
+  it('reads past an inner batch that cannot be unwrapped', async () => {
+    using directory = new TemporaryDirectory()
+    await using written = await MessageStore.open({ directory: directory.path, ...SMALL })
+    const messages = numbered(3)
+    const results = await written.putBatch(messages)
+    await written.close()
+    // Only Apache's store writes these flags, and it has no checksums.
+    rmSync(join(directory.path, 'checksums'), { recursive: true })
+    const wrappedInnerBatch = Buffer.of(0, 0, 0, 0xc0)
+    const sysFlagAt = results[1]!.commitLogOffset.toNumber() + 36
+    const file = openSync(join(directory.path, 'commitlog', '0'.repeat(20)), 'r+')
+    writeSync(file, wrappedInnerBatch, 0, 4, sysFlagAt)
+    closeSync(file)
+
+    await using store = await MessageStore.open({ directory: directory.path, ...SMALL })
+    assert.deepEqual(
+      await bodies(store.log()),
+      messages.map(({ body }) => body)
+    )
+  })
+
   it('has no queue of a message that was refused', async () => {
     using directory = new TemporaryDirectory()
     await using store = await MessageStore.open({ directory: directory.path, maxMessageBytes: 10 })
