@@ -19,9 +19,10 @@ export async function examineCluster(
   report(await examineBrokers(admin, brokers))
   // Controllers explain why no broker is registered, too. A name server that is down has its own finding.
   if (findings.some(({ level }) => level === 'ok')) report(await examineReplication(admin, brokers))
-  // Only brokers have that state. A proxy lists none, and neither does a name server that is down.
-  if (brokers.length > 0) report(await examineClusterState(admin).catch(unexamined('the state of the cluster')))
+  // Only brokers have the rest. A proxy lists none, and neither does a name server that is down.
+  if (brokers.length === 0) return { hasBrokers: false, isProxy }
+  report(await examineClusterState(admin).catch(unexamined('the state of the cluster')))
   report(await examineQuotas(admin))
   report(await examineSchedules(admin))
-  return { hasBrokers: brokers.length > 0, isProxy }
+  return { hasBrokers: true, isProxy }
 }
