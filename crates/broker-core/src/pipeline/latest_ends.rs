@@ -12,13 +12,7 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::MessageRecord;
 
 use crate::lanes::blocking::check_may_block;
-use crate::message::half_message::origin;
-
-/// Minimum number of outcomes remembered.
-const REMEMBERED: usize = 65_536;
-
-/// A half message's original offset and born time.
-type Key = (i64, i64);
+use crate::message::half_message::{REMEMBERED_ENDS, TransactionKey};
 
 /// Recent transaction outcomes.
 #[derive(Debug, Default)]
@@ -31,9 +25,9 @@ pub(crate) struct LatestEnds {
 struct State {
     /// The transaction flag of each outcome, in the current and the previous generation. The older one is evicted as a
     /// whole.
-    outcomes: [HashMap<Key, i32>; 2],
+    outcomes: [HashMap<TransactionKey, i32>; 2],
     /// The transactions whose end is being stored.
-    claimed: HashSet<Key>,
+    claimed: HashSet<TransactionKey>,
 }
 
 /// What a request to end a transaction finds.
@@ -47,7 +41,7 @@ pub(crate) enum Transaction<'a> {
 /// The sole right to end a transaction. If it is dropped before [`stored`](Self::stored), the transaction stays open.
 pub(crate) struct Claim<'a> {
     ends: &'a LatestEnds,
-    key: Key,
+    key: TransactionKey,
     is_stored: bool,
 }
 
@@ -55,7 +49,7 @@ impl LatestEnds {
     /// Claims a transaction for the outcome `flag`, unless it has ended. While another request holds the claim, this
     /// [would block](crate::lanes::blocking).
     pub(crate) fn claim(&self, half: &MessageRecord<'_>, flag: i32) -> Result<Transaction<'_>, Refusal> {
-        let key = (origin(half), half.born_timestamp);
+        let key = TransactionKey::of(half);
         let mut state = self.state.lock();
         while state.claimed.contains(&key) {
             check_may_block()?;
@@ -65,7 +59,7 @@ impl LatestEnds {
         if let Some(known) = newest.get(&key).or_else(|| before.get(&key)) {
             return Ok(Transaction::Ended(*known));
         }
-        if newest.len() >= REMEMBERED {
+        if newest.len() >= REMEMBERED_ENDS {
             *before = mem::take(newest);
         }
         // The outcome is noted before it is stored. If it were noted afterwards, a truncation in between could remove

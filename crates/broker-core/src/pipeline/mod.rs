@@ -4,6 +4,7 @@
 pub(crate) mod change_log;
 pub(crate) mod confirm;
 pub(crate) mod delivery;
+mod inherited_ends;
 pub(crate) mod latest_ends;
 mod lite_log;
 pub(crate) mod routing;

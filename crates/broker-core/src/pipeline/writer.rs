@@ -15,6 +15,7 @@ use rocketmq_env::{Clock, Clocks};
 use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
+use super::inherited_ends::InheritedEnds;
 use super::latest_ends::LatestEnds;
 use crate::acks::{OnAck, PendingAcks};
 use crate::deduplication::Deduplication;
@@ -89,6 +90,7 @@ pub struct Writer {
     pub(crate) deduplication: Deduplication,
     pub(crate) lite: Arc<Lite>,
     pub(crate) latest_ends: LatestEnds,
+    pub(crate) inherited_ends: InheritedEnds,
     pub(crate) store_times: StoreTimes,
     pub(crate) doubts: Doubts,
     /// Timer slots that take no more messages, as time / precision.
@@ -131,6 +133,7 @@ impl Writer {
             deduplication,
             lite,
             latest_ends: LatestEnds::default(),
+            inherited_ends: InheritedEnds::default(),
             store_times: StoreTimes::default(),
             doubts,
             congested_slots: Mutex::default(),

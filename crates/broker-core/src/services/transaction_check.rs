@@ -214,6 +214,7 @@ impl DerivedState for Transactions {
         if occasion == Occasion::Truncation {
             writer.latest_ends.clear();
         }
+        writer.inherited_ends.reset(&writer.store);
         Ok(())
     }
 }

@@ -188,6 +188,30 @@ fn a_transaction_ends_once() {
     assert_eq!(bodies(&mut peer, "T", 1), ["committed"]);
 }
 
+#[test]
+fn a_transaction_that_has_ended_before_a_restart_does_not_end_again() {
+    let (clock, server) = start(|_| {});
+    let mut peer = server.connect();
+    let checked = Half::send(&mut peer, &clock, "checked", "");
+    let asked = Half::asked_for(&next_question(&mut peer, &clock));
+    asked.commit(&mut peer);
+    let rolled_back = Half::send(&mut peer, &clock, "rolled back", "");
+    rolled_back.roll_back(&mut peer);
+    let open = Half::send(&mut peer, &clock, "open", "");
+
+    let (_, directory) = server.stop();
+    let server = TestBroker::start_in(directory, Arc::new(OsFs), clock, |_| {});
+    let mut peer = server.connect();
+    // From the newest to the oldest, so that each needs op messages that have not been read.
+    open.commit(&mut peer);
+    assert_eq!(rolled_back.end(&mut peer, sys_flag::TRANSACTION_COMMIT).code, response_code::ILLEGAL_OPERATION);
+    for half in [&asked, &checked, &open] {
+        half.commit(&mut peer);
+        assert_eq!(half.end(&mut peer, sys_flag::TRANSACTION_ROLLBACK).code, response_code::ILLEGAL_OPERATION);
+    }
+    assert_eq!(bodies(&mut peer, "T", 1), ["checked", "open"]);
+}
+
 /// Commits a transaction over all these connections at the same time. Returns the codes of the responses.
 fn commit_together(half: &Half, peers: &mut [Peer; 4]) -> [i32; 4] {
     let barrier = Barrier::new(peers.len());

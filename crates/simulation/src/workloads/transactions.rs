@@ -16,14 +16,19 @@ use crate::kernel::random;
 
 const TOPIC: &str = "Payments";
 
+/// The queue offset of a half message, and its position in the log.
+type Place = (i64, i64);
+
 struct Transactions {
     ledger: Ledger,
     committed: BTreeSet<String>,
+    /// Those whose rollback was acknowledged.
+    rolled_back: Vec<Place>,
 }
 
 pub(super) fn set_up(client: &mut Client) -> Attempt<Box<dyn Workload>> {
     create_topic(client, TOPIC, 1, "")?;
-    Ok(Box::new(Transactions { ledger: Ledger::new(TOPIC, 1), committed: BTreeSet::new() }))
+    Ok(Box::new(Transactions { ledger: Ledger::new(TOPIC, 1), committed: BTreeSet::new(), rolled_back: Vec::new() }))
 }
 
 impl Transactions {
@@ -43,25 +48,33 @@ impl Transactions {
             return self.answer_checks(client);
         }
         let (_, position) = decode_offset_id(response.text("msgId")).unwrap();
-        self.end(client, &message.name, (response.number("queueOffset"), position), false)
+        let place = (response.number("queueOffset"), position);
+        if self.committed.contains(&message.name) || random::one_in(3) {
+            return self.end(client, &message.name, place, false);
+        }
+        trace!("rolls back {} at {place:?}, and waits for the response", message.name);
+        with_end_fields(place, TRANSACTION_ROLLBACK, false, |fields| client.call(END_TRANSACTION, fields, &[]))?;
+        self.rolled_back.push(place);
+        Ok(())
     }
 
-    fn end(&self, client: &mut Client, name: &str, (offset, position): (i64, i64), is_checked: bool) -> Attempt {
+    fn end(&self, client: &mut Client, name: &str, place: Place, is_checked: bool) -> Attempt {
         let commits = self.committed.contains(name);
-        trace!("{} {name} at {offset}", if commits { "commits" } else { "rolls back" });
-        let fields: &Fields<'_> = &[
-            ("producerGroup", &PRODUCER_GROUP),
-            ("tranStateTableOffset", &offset),
-            ("commitLogOffset", &position),
-            ("commitOrRollback", &if commits { TRANSACTION_COMMIT } else { TRANSACTION_ROLLBACK }),
-            ("fromTransactionCheck", &is_checked),
-        ];
+        trace!("{} {name} at {place:?}", if commits { "commits" } else { "rolls back" });
+        let flag = if commits { TRANSACTION_COMMIT } else { TRANSACTION_ROLLBACK };
         // Another producer of the group may answer a check at the same moment, so that two ends race in the broker.
         if random::one_in(4) {
-            client.connection()?.oneway(END_TRANSACTION, fields, &[])?;
+            end_oneway(client, place, flag, is_checked)?;
             client.disconnect();
         }
-        client.connection()?.oneway(END_TRANSACTION, fields, &[])
+        end_oneway(client, place, flag, is_checked)
+    }
+
+    /// An acknowledged rollback holds on every later master, so the message stays forbidden.
+    fn commit_too_late(&self, client: &mut Client) -> Attempt {
+        let place = random::pick(&self.rolled_back);
+        trace!("commits at {place:?}, which was rolled back");
+        end_oneway(client, place, TRANSACTION_COMMIT, false)
     }
 
     fn answer_checks(&self, client: &mut Client) -> Attempt {
@@ -76,11 +89,27 @@ impl Transactions {
     }
 }
 
+fn with_end_fields<T>(place: Place, flag: i32, is_checked: bool, send: impl FnOnce(&Fields<'_>) -> T) -> T {
+    let (offset, position) = place;
+    send(&[
+        ("producerGroup", &PRODUCER_GROUP),
+        ("tranStateTableOffset", &offset),
+        ("commitLogOffset", &position),
+        ("commitOrRollback", &flag),
+        ("fromTransactionCheck", &is_checked),
+    ])
+}
+
+fn end_oneway(client: &mut Client, place: Place, flag: i32, is_checked: bool) -> Attempt {
+    with_end_fields(place, flag, is_checked, |fields| client.connection()?.oneway(END_TRANSACTION, fields, &[]))
+}
+
 impl Workload for Transactions {
     fn step(&mut self, client: &mut Client) -> Attempt {
-        match random::number(0..4) {
+        match random::number(0..5) {
             0 => self.answer_checks(client),
             1 => self.ledger.follow(client).map(drop),
+            2 if !self.rolled_back.is_empty() => self.commit_too_late(client),
             _ => self.begin(client),
         }
     }

@@ -11,7 +11,7 @@ use crate::deduplication::marks::mark_committed;
 use crate::message::batch::InnerMessage;
 use crate::message::destination::destination;
 use crate::message::duplicates::Checks;
-use crate::message::half_message::{immunity_ms, origin};
+use crate::message::half_message::{immunity_ms, op_properties, origin};
 use crate::names;
 use crate::ops::access::visit_record;
 use crate::pipeline::delivery::{Delivery, read_record};
@@ -76,7 +76,11 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
     let found = half.as_ref().and_then(|half| Some((half, destination(&half.properties)?)));
     let (half, (topic, _)) = found.ok_or_else(|| Refusal::system_error("Find prepared transaction message failed"))?;
     check_end(core, end, half)?;
-    let claim = match core.writer.latest_ends.claim(half, flag)? {
+    let transaction = match core.writer.inherited_ends.outcome(&core.store, half)? {
+        Some(known) => Transaction::Ended(known),
+        None => core.writer.latest_ends.claim(half, flag)?,
+    };
+    let claim = match transaction {
         Transaction::Open(claim) => claim,
         // The first end may still wait for the disk or the slaves, so the ticket covers the whole log.
         Transaction::Ended(known) if known == flag => return Ok(core.writer.ticket(core.store.max_physical_offset())),
@@ -86,7 +90,7 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
             return Err(Refusal::new(response_code::ILLEGAL_OPERATION, remark));
         }
     };
-    let ticket = store_end(core, half, is_commit)?;
+    let ticket = store_end(core, half, flag)?;
     claim.stored();
     core.stats.half_messages.lock().add(topic, -1, core.clock.now_ms());
     if let Some(topic) = core.meta.topics.select(topic) {
@@ -100,7 +104,8 @@ pub fn end(core: &Core, end: &EndRequest<'_>) -> Result<Ticket, Refusal> {
     Ok(ticket)
 }
 
-fn store_end(core: &Core, half: &MessageRecord<'_>, is_commit: bool) -> Result<Ticket, Refusal> {
+fn store_end(core: &Core, half: &MessageRecord<'_>, flag: i32) -> Result<Ticket, Refusal> {
+    let is_commit = flag == sys_flag::TRANSACTION_COMMIT;
     let mut delivery = Delivery::new(&core.writer);
     if is_commit && let Some((topic, queue_id)) = delivery.destination(half) {
         let mut text = half.properties.to_string();
@@ -122,9 +127,9 @@ fn store_end(core: &Core, half: &MessageRecord<'_>, is_commit: bool) -> Result<T
     if origin(half) != half.queue_offset {
         ended.push_str(&format!("{},", origin(half)));
     }
-    // `TransactionalMessageUtil#REMOVE_TAG`
-    let (tag, host) = ("TAGS\u{1}d\u{2}".to_owned(), core.meta.advertised().store_host);
-    let op = InnerMessage::new(names::TRANS_OP_TOPIC, ended.as_bytes(), tag, host, core.clock.now_ms());
+    let text = op_properties(half, flag);
+    let host = core.meta.advertised().store_host;
+    let op = InnerMessage::new(names::TRANS_OP_TOPIC, ended.as_bytes(), text, host, core.clock.now_ms());
     delivery.add(InnerMessage { queue_id: half.queue_id, is_counted: false, ..op })?;
     delivery.commit()
 }
