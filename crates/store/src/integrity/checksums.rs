@@ -134,18 +134,53 @@ impl StoredChecksums {
         Slots { cursor: self.slots.reader().cursor(), valid: self.valid.clone() }
     }
 
+    /// The place of the last record in a part of the log that does not match its checksum.
+    fn last_contradicted(&self, log: &LogReader, part: Range<u64>) -> Result<Option<Range<u64>>, LogError> {
+        let mut slots = self.cursor();
+        let mut last = Ok(None);
+        let mut at = part.start;
+        while at < part.end && last.is_ok() && slots.at(at.max(log.start()))?.is_some() {
+            let step = STEP_BYTES.min(part.end - at);
+            let has_more = walk(log, &mut at, step, |record| {
+                let position = record.physical_offset() as u64;
+                match slots.contradict(record) {
+                    Ok(false) => {}
+                    Ok(true) => last = Ok(Some(position..position + record.record.len() as u64)),
+                    Err(error) => last = Err(error),
+                }
+                last.is_ok()
+            })?;
+            if !has_more {
+                break;
+            }
+        }
+        last
+    }
+
     /// Continues them for the recovered log. Without usable ones, they begin with the first record from `from` on.
     ///
     /// A power cut may have taken any of those that were not saved, so they are computed again. That would make a
-    /// damaged record look intact, so they stay as they are up to the end of the `damage` that recovery has found.
-    pub(crate) fn resume(self, log: &LogReader, from: u64, damage: &[Range<u64>]) -> Result<Checksums, StoreError> {
+    /// damaged record look intact, so they stay as they are up to the end of the last damage. Recovery has read the log
+    /// from `scanned_from` on, and has found the `damage` there.
+    pub(crate) fn resume(
+        self,
+        log: &LogReader,
+        from: u64,
+        scanned_from: u64,
+        damage: &[Range<u64>],
+    ) -> Result<Checksums, StoreError> {
+        // The checkpoint of the queues can be ahead of the saved checksums, and recovery has not read what lies between.
+        let unsaved_from = self.saved.map_or(from, |saved| saved.last.end());
+        let unscanned_damage = self.last_contradicted(log, unsaved_from..scanned_from)?;
+        let damage = unscanned_damage.iter().chain(damage);
+
         let Self { mut slots, valid, file, saved } = self;
         let saved = match saved {
             Some(saved) if saved.last.is_in(log)? => Some(saved),
             _ => None,
         };
         let mut last = saved.map(|saved| saved.last);
-        for range in damage.iter().filter(|range| !valid.is_empty() && slot_of(range.end) <= valid.end) {
+        for range in damage.filter(|range| !valid.is_empty() && slot_of(range.end) <= valid.end) {
             if last.is_none_or(|last| last.end() < range.end) {
                 last = Mark::at(log, range.start, range.end - range.start)?.or(last);
             }

@@ -381,7 +381,7 @@ impl Parts {
         // Of the last file, what recovery has read is still in memory.
         let in_memory = scanned_from.max(log.end() - log.end() % config.commit_log_segment_bytes);
         let from = in_memory.min(log.end().saturating_sub(FIRST_CHECKSUMS_BYTES)).max(log.start());
-        let checksums = checksums.resume(&log, from, &self.losses.ranges)?;
+        let checksums = checksums.resume(&log, from, scanned_from, &self.losses.ranges)?;
         let damage_file = DamageFile::load(fs, &config.root)?;
         let integrity = Integrity::new(log, checksums, damage_file, &config.message_delay_levels);
         integrity.note_known_damage(scanned_from, &self.losses.ranges, self.losses.unidentified())?;

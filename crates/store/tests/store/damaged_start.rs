@@ -25,6 +25,8 @@ enum Stop {
     PowerCut,
     /// After the queues were written, but before the checkpoint knew.
     KillWithQueues,
+    /// After the checkpoint knew of the queues, but before the checksums were saved.
+    KillWithCheckpoint,
 }
 
 #[derive(Debug, Clone)]
@@ -69,13 +71,20 @@ impl Scene {
         sent.extend((2..COUNT).map(|number| send(&store, number)));
         store.flush().unwrap();
         let before_queues = fs.read(checkpoint, 4096).unwrap();
+        let saved_checksums = Path::new("/store/checksums.json");
+        let before_checksums = fs.read(saved_checksums, 4096).unwrap();
         match stop {
-            Stop::Clean | Stop::KillWithQueues => store.close().unwrap(),
+            Stop::Clean | Stop::KillWithQueues | Stop::KillWithCheckpoint => store.close().unwrap(),
             Stop::Kill | Stop::PowerCut => fs.kill_process(),
         }
         drop(store);
         if stop == Stop::KillWithQueues {
             fs.open(checkpoint, OpenMode::ReadWrite).unwrap().write_all_at(&before_queues, 0).unwrap();
+            drop(fs.open(Path::new("/store/abort"), OpenMode::CreateNew).unwrap());
+        }
+        if stop == Stop::KillWithCheckpoint {
+            fs.remove_file(saved_checksums).unwrap();
+            fs.open(saved_checksums, OpenMode::CreateNew).unwrap().write_all_at(&before_checksums, 0).unwrap();
             drop(fs.open(Path::new("/store/abort"), OpenMode::CreateNew).unwrap());
         }
         if stop == Stop::PowerCut {
@@ -301,6 +310,17 @@ fn damage_that_only_a_checksum_shows_is_still_known_after_a_second_kill() {
         store.flush().unwrap();
         scene.fs.kill_process();
     }
+}
+
+#[test]
+fn a_damaged_head_gets_no_new_checksum_although_recovery_begins_behind_it() {
+    const BORN_TIMESTAMP_AT: i64 = 40;
+    let scene = Scene::stopped(Stop::KillWithCheckpoint);
+    scene.flip(scene.sent[10].record.start + BORN_TIMESTAMP_AT, 1);
+    let store = open(&scene.fs);
+    send(&store, COUNT);
+    store.close().unwrap();
+    scene.assert_lacks(&open(&scene.fs), &[10], "after a kill and a clean stop");
 }
 
 #[test]
