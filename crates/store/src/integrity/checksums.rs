@@ -169,7 +169,7 @@ impl StoredChecksums {
         scanned_from: u64,
         damage: &[Range<u64>],
     ) -> Result<Checksums, StoreError> {
-        // The checkpoint of the queues can be ahead of the saved checksums, and recovery has not read what lies between.
+        // The queues' checkpoint can be ahead of the saved checksums, and recovery has not read what lies between.
         let unsaved_from = self.saved.map_or(from, |saved| saved.last.end());
         let unscanned_damage = self.last_contradicted(log, unsaved_from..scanned_from)?;
         let damage = unscanned_damage.iter().chain(damage);
