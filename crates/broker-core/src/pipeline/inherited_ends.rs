@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 use rocketmq_codec::Refusal;
-use rocketmq_codec::message::MessageRecord;
+use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_store::{MessageStore, StoreError};
 
-use super::delivery::{first_offset_from, read_record, visit_entries};
+use super::delivery::{first_offset_from, visit_entries};
 use crate::error::Attempt;
 use crate::lanes::blocking::check_may_block;
 use crate::message::half_message::{REMEMBERED_ENDS, TransactionKey, origin, outcome_of};
@@ -83,7 +83,13 @@ impl Scan {
             if entry.queue_offset >= wanted.end {
                 return Ok(false);
             }
-            if let Some(op) = read_record(store, entry.physical_offset, &mut buffer)? {
+            buffer.clear();
+            match store.record_at(entry.physical_offset, &mut buffer) {
+                // Its transaction counts as open. Waiting for the repair would refuse the commits of all older ones.
+                Err(StoreError::Repairing { .. }) => return Ok(true),
+                read => read?,
+            };
+            if let Ok((op, _)) = decode_record(&buffer, false) {
                 self.outcomes.extend(outcome_of(&op));
             }
             Ok(true)

@@ -212,6 +212,26 @@ fn a_transaction_that_has_ended_before_a_restart_does_not_end_again() {
     assert_eq!(bodies(&mut peer, "T", 1), ["checked", "open"]);
 }
 
+#[test]
+fn a_damaged_end_of_another_transaction_does_not_hold_up_a_commit() {
+    const BORN_TIMESTAMP_AT: u64 = 40;
+    let faults = FaultFs::new();
+    let clock = Arc::new(VirtualClock::new(START_MS));
+    let server = TestBroker::start_in(Arc::new(TempDir::new().unwrap()), faults.process(), clock.clone(), |_| {});
+    let mut peer = server.connect();
+    let open = Half::send(&mut peer, &clock, "open", "");
+    Half::send(&mut peer, &clock, "other", "").roll_back(&mut peer);
+    let op_at = peer.pull("RMQ_SYS_TRANS_OP_HALF_TOPIC", 0, 0, "*").records()[0].physical_offset as u64;
+
+    let (_, directory) = server.stop();
+    let log_file = directory.path().join("commitlog").join("0".repeat(20));
+    let server = TestBroker::start_in(directory, faults.process(), clock, |_| {});
+    faults.corrupt(&log_file, op_at + BORN_TIMESTAMP_AT, 1).unwrap();
+    let mut peer = server.connect();
+    open.commit(&mut peer);
+    assert_eq!(bodies(&mut peer, "T", 1), ["open"]);
+}
+
 /// Commits a transaction over all these connections at the same time. Returns the codes of the responses.
 fn commit_together(half: &Half, peers: &mut [Peer; 4]) -> [i32; 4] {
     let barrier = Barrier::new(peers.len());
