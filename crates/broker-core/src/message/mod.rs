@@ -7,5 +7,6 @@ pub(crate) mod failure;
 pub(crate) mod half_message;
 pub(crate) mod origin;
 pub(crate) mod parsed_properties;
+pub(crate) mod queue_entries;
 pub(crate) mod sender_properties;
 pub(crate) mod stored_properties;

@@ -11,9 +11,10 @@ use rocketmq_codec::body::{MessageQueue, SubscriptionGroupConfig, TopicConfig, T
 use rocketmq_store::{Doubt, MessageStore};
 use serde::{Deserialize, Serialize};
 
-use super::delivery::{CHUNK, first_offset_from, read_record};
+use super::delivery::{CHUNK, read_record};
 use crate::error::store_error;
 use crate::message::batch::{Batch, InnerMessage};
+use crate::message::queue_entries::first_offset_from;
 use crate::meta::Meta;
 use crate::meta::creators::Kind;
 use crate::meta::generation::Generation;

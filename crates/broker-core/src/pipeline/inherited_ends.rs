@@ -13,10 +13,10 @@ use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_store::{MessageStore, StoreError};
 
-use super::delivery::{first_offset_from, visit_entries};
 use crate::error::Attempt;
 use crate::lanes::blocking::check_may_block;
 use crate::message::half_message::{REMEMBERED_ENDS, TransactionKey, origin, outcome_of};
+use crate::message::queue_entries::{first_offset_from, visit_entries};
 use crate::names::{TRANS_HALF_TOPIC, TRANS_OP_TOPIC};
 
 /// The outcomes in the part of the log that this master has not written.

@@ -8,9 +8,9 @@ use super::replay;
 use crate::derived::{DerivedState, Occasion, Presence};
 use crate::error::{Attempt, BrokerError};
 use crate::event::BrokerEvent;
+use crate::message::queue_entries::{first_offset_from, is_before};
 use crate::meta::progress::Progress;
 use crate::names::{self, CHANGE_TOPIC};
-use crate::pipeline::delivery::{first_offset_from, is_before};
 use crate::pipeline::writer::Writer;
 
 pub(super) const TOPICS: &str = "config/topics.json";

@@ -16,10 +16,11 @@ use crate::derived::{DerivedState, Occasion, Presence};
 use crate::error::BrokerError;
 use crate::event::BrokerEvent;
 use crate::message::batch::InnerMessage;
+use crate::message::queue_entries::is_before;
 use crate::meta::progress::Progress;
 use crate::names;
 use crate::names::RMQ_SYS_SCHEDULE_TOPIC as TOPIC;
-use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before};
+use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
 use crate::pipeline::routing::slot_start_ms;
 use crate::pipeline::writer::Writer;
 

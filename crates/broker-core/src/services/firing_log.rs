@@ -19,12 +19,13 @@ use crate::derived::{DerivedState, Presence};
 use crate::error::{Attempt, BrokerError, store_error};
 use crate::event::BrokerEvent;
 use crate::message::batch::{Batch, InnerMessage};
+use crate::message::queue_entries::{first_offset_from, is_before};
 use crate::meta::progress::Progress;
 use crate::meta::schedules::progress::{Fired, ScheduleProgress};
 use crate::names::FIRING_TOPIC;
 use crate::persist::checkpoint::{CheckpointFile, Reach};
 use crate::persist::follower::Follower;
-use crate::pipeline::delivery::{CHUNK, first_offset_from, is_before};
+use crate::pipeline::delivery::CHUNK;
 use crate::pipeline::writer::Writer;
 
 pub(crate) const FILE: &str = "config/scheduleProgress.json";

@@ -24,9 +24,10 @@ use crate::error::BrokerError;
 use crate::message::batch::InnerMessage;
 use crate::message::destination::destination;
 use crate::message::half_message::{checks, ended_by, immunity_ms, origin};
+use crate::message::queue_entries::is_before;
 use crate::names;
 use crate::names::{TRANS_CHECK_GROUP as GROUP, TRANS_HALF_TOPIC as HALVES, TRANS_OP_TOPIC as OPS};
-use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, is_before, read_record};
+use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, read_record};
 use crate::pipeline::writer::Writer;
 
 /// Half messages with no producer to check stay in place until each round has to scan this many entries after them.

@@ -5,7 +5,8 @@ use rocketmq_codec::Refusal;
 use super::in_flight::{Place, PopCheckpoint};
 use super::revive_log::{CHECKPOINT_LEAD_MS, Records};
 use super::{State, uptime_ms};
-use crate::pipeline::delivery::{CHUNK, first_offset_from, is_before};
+use crate::message::queue_entries::{first_offset_from, is_before};
+use crate::pipeline::delivery::CHUNK;
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 

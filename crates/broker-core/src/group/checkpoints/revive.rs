@@ -21,8 +21,9 @@ use crate::group::{attempts, limits, retries};
 use crate::message::batch::InnerMessage;
 use crate::message::failure;
 use crate::message::origin::Origin;
+use crate::message::queue_entries::first_offset_from;
 use crate::names;
-use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded, first_offset_from};
+use crate::pipeline::delivery::{CHUNK, Delivery, NotAdded};
 use crate::pipeline::writer::Writer;
 use crate::services::runner::Attempt;
 

@@ -10,8 +10,9 @@ use rocketmq_store::{MessageStore, StoreError};
 use super::in_flight::{InFlight, Place, PopCheckpoint, SourceName};
 use super::record::{ACK_TAG, AckRecord, BATCH_ACK_TAG, CHECKPOINT_TAG, COPIED_CHECKPOINT_TAG, CheckpointRecord};
 use crate::message::batch::InnerMessage;
+use crate::message::queue_entries::is_before;
 use crate::names;
-use crate::pipeline::delivery::{Delivery, is_before};
+use crate::pipeline::delivery::Delivery;
 use crate::pipeline::writer::{Ticket, Writer};
 
 /// Checkpoints go to a queue by their invisible time, up to these bounds in seconds. Apache's broker revives each queue

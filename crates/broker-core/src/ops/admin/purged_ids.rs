@@ -14,7 +14,7 @@ use crate::deduplication::release;
 use crate::error::Attempt;
 use crate::message::batch::Batch;
 use crate::message::origin::Origin;
-use crate::pipeline::delivery::visit_entries;
+use crate::message::queue_entries::visit_entries;
 
 /// By queue, the offset before which a group has received or skipped the messages.
 pub(super) type Received = BTreeMap<i32, i64>;

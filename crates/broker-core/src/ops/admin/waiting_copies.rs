@@ -13,9 +13,10 @@ use crate::error::Attempt;
 use crate::group::checkpoints::SourceName;
 use crate::group::retries;
 use crate::message::origin::Origin;
+use crate::message::queue_entries::visit_entries;
 use crate::names;
 use crate::ops::spent;
-use crate::pipeline::delivery::{read_record, visit_entries};
+use crate::pipeline::delivery::read_record;
 use crate::services::delay_levels;
 use crate::services::timer::Timers;
 
