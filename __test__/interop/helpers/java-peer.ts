@@ -27,11 +27,14 @@ export const PEER_JVM_FLAGS: readonly string[] = [
 /** The peer's classes, parsed and verified, which saves 40 % of the CPU time of a start. A JVM with other jars ignores it. */
 export const CLASS_ARCHIVE = join(cache, 'classes.jsa')
 
+/** A JVM that runs for seconds spends more on its optimizing compiler than it gains. */
+const NO_OPTIMIZER = '-XX:TieredStopAtLevel=1'
+
 /** Flags for a short-lived JVM of a test, where start-up time counts and throughput does not. */
 export const QUICK_JVM_FLAGS: readonly string[] = [
   '-Xmx256m',
   '-XX:+UseSerialGC',
-  '-XX:TieredStopAtLevel=1',
+  NO_OPTIMIZER,
   ...(existsSync(CLASS_ARCHIVE) ? [`-XX:SharedArchiveFile=${CLASS_ARCHIVE}`] : []),
   // Tests parse standard output, where the JVM would warn of an archive that it ignores.
   '-Xlog:disable',
@@ -55,8 +58,9 @@ async function fetchJars(pom: string, lib: string): Promise<void> {
   mkdirSync(partial, { recursive: true })
   const progress = setInterval(() => console.error(`  ${readdirSync(partial).length} jars ...`), 5_000)
   console.error(`Fetching Apache RocketMQ ${PEER_VERSION} with Maven, once, into ${lib}`)
+  const env = { ...process.env, MAVEN_OPTS: `${NO_OPTIMIZER} ${process.env['MAVEN_OPTS'] ?? ''}` }
   try {
-    await run('mvn', ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${partial}`])
+    await run('mvn', ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${partial}`], { env })
   } finally {
     clearInterval(progress)
   }
@@ -88,7 +92,7 @@ async function compile(sources: string, lib: string): Promise<string> {
   if (existsSync(classes)) return classes
   const partial = `${classes}.partial-${process.pid}`
   mkdirSync(partial, { recursive: true })
-  await run('javac', ['-nowarn', '-cp', join(lib, '*'), '-d', partial, ...files])
+  await run('javac', [`-J${NO_OPTIMIZER}`, '-nowarn', '-cp', join(lib, '*'), '-d', partial, ...files])
   publish(partial, classes)
   return classes
 }

@@ -38,7 +38,9 @@ export async function pythonSdkPath(): Promise<string> {
 /** The driver of the SDK for Go. Go fetches the modules on first use, and rebuilds it only after a change. */
 export async function goSdkDriver(): Promise<string> {
   const program = join(repositoryRoot(), '.cache', `go-sdk-driver${process.platform === 'win32' ? '.exe' : ''}`)
-  await promisify(execFile)('go', ['build', '-buildvcs=false', '-o', program, '.'], { cwd: join(drivers, 'go-sdk') })
+  // Without optimization and debug information, because it takes far longer to compile than it runs.
+  const flags = ['-buildvcs=false', '-gcflags=all=-N -l -dwarf=false', '-ldflags=-w']
+  await promisify(execFile)('go', ['build', ...flags, '-o', program, '.'], { cwd: join(drivers, 'go-sdk') })
   return program
 }
 
