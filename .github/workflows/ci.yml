@@ -16,7 +16,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  everything:
+  gate:
     strategy:
       fail-fast: false
       matrix:
@@ -29,12 +29,30 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      - uses: actions/setup-java@v5
-        with:
-          distribution: temurin
-          java-version: 17
+      - uses: ./.github/actions/interop-tools
+      - uses: Swatinem/rust-cache@v2
       - run: .ci/run
       - run: npm run lint:workflows
+
+  full:
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24, 26]
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v6
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      # The tests of backups install their S3 server with it.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/full
 
   # `.ci/run` has only the core of these tests.
   interop:
@@ -47,6 +65,7 @@ jobs:
           node-version: 24
           cache: npm
       - uses: ./.github/actions/interop-tools
+      - uses: Swatinem/rust-cache@v2
       - run: npm ci
       - run: npm run test:interop
 
@@ -64,6 +83,7 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
+      - uses: Swatinem/rust-cache@v2
       - run: npm ci
       - run: npm run test:ts
         env:
@@ -75,6 +95,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: jq -r '.napi.targets[]' package.json | xargs rustup target add
+      - uses: Swatinem/rust-cache@v2
       - run: npm run lint:targets
 
   long:
@@ -109,6 +130,7 @@ jobs:
           # Its addon and dist/ are complete, and the tests need the disk space.
           cargo clean
           echo "PREVIOUS_RELEASE=$PWD" >>"$GITHUB_ENV"
+      - uses: Swatinem/rust-cache@v2
       - run: npm ci
       - run: npm run test:long
 
