@@ -2,17 +2,17 @@ import { readFile } from 'node:fs/promises'
 import { unreadable } from '../errors.js'
 import { checkConf } from '../server/options.js'
 import { unicodeOf } from './encoding.js'
-import { printError } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 /**
  * The text of a broker.conf.
  * @throws Error when there is no such file
  * @throws ServerError, with file and line, for a malformed or unsupported setting
  */
-export async function readConf(file: string): Promise<string> {
+export async function readConf(terminal: Terminal, file: string): Promise<string> {
   const conf = await readUncheckedConf(file)
   checkConf(conf, file)
-  if (!/^\s*[^\s#!]/m.test(conf)) printError(`warning: ${file} has no setting, so all have their defaults`)
+  if (!/^\s*[^\s#!]/m.test(conf)) terminal.printError(`warning: ${file} has no setting, so all have their defaults`)
   return conf
 }
 

@@ -8,7 +8,7 @@ import { toError } from '../errors.js'
 import { span } from '../format.js'
 import type { NodeBrokers } from '../server/node-brokers.js'
 import { pause, timers } from '../timers.js'
-import { print } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 /** With the shutdown after it, this fits into the 10 s that Docker allows by default. */
 const HAND_OVER_TIMEOUT_MS = 5_000
@@ -17,16 +17,20 @@ const HAND_OVER_TIMEOUT_MS = 5_000
  * Hands over the node's masters, and waits up to `clientsTimeoutMs` for Apache's clients. It never rejects: the stop
  * has to go on.
  */
-export async function drainBeforeStop(brokers: NodeBrokers, clientsTimeoutMs: number): Promise<void> {
+export async function drainBeforeStop(
+  terminal: Terminal,
+  brokers: NodeBrokers,
+  clientsTimeoutMs: number
+): Promise<void> {
   try {
-    const { handedOver } = await drainOwnNode(brokers, clientsTimeoutMs)
-    if (handedOver.length > 0) print(`handed over ${handedOver.join(', ')}`)
+    const { handedOver } = await drainOwnNode(terminal, brokers, clientsTimeoutMs)
+    if (handedOver.length > 0) terminal.print(`handed over ${handedOver.join(', ')}`)
   } catch (error) {
-    print(`stopping without a complete hand-over: ${toError(error).message}`)
+    terminal.print(`stopping without a complete hand-over: ${toError(error).message}`)
   }
 }
 
-async function drainOwnNode(brokers: NodeBrokers, clientsTimeoutMs: number): Promise<DrainResult> {
+async function drainOwnNode(terminal: Terminal, brokers: NodeBrokers, clientsTimeoutMs: number): Promise<DrainResult> {
   const progress = new Drain()
   let servesClients = false
   for (let reported: string | undefined; ; await pause(POLL_MS)) {
@@ -43,7 +47,7 @@ async function drainOwnNode(brokers: NodeBrokers, clientsTimeoutMs: number): Pro
     servesClients = node.leads.length === 0 && clientsNeedMs !== 0
     if (elapsedMs >= HAND_OVER_TIMEOUT_MS && !servesClients)
       throw new Error(`it has waited ${span(elapsedMs)} for ${outcome}`)
-    if (outcome !== reported) print(`waiting for ${outcome}`)
+    if (outcome !== reported) terminal.print(`waiting for ${outcome}`)
     reported = outcome
   }
 }

@@ -10,7 +10,7 @@ import { brokerConf } from '../server/broker.js'
 import type { ServerOptions } from '../server/options.js'
 import type { ServerCredentials } from '../server/security-options.js'
 import { type VariablesScript, variablesScripts } from './shell.js'
-import { print } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 /** Clients pin the certificate and ask for this name, so it stays valid when the broker's address changes. */
 const SERVER_NAME = 'localhost'
@@ -92,18 +92,18 @@ export class SecureSetup {
   }
 
   /** Continues the startup banner. The password is shown once, and only on a terminal: other output ends up in logs. */
-  printClientOptions(nameServer: string): void {
+  printClientOptions(terminal: Terminal, nameServer: string): void {
     const { accessKey, secretKey } = this.admin
-    const password = this.#isNew && process.stdout.isTTY ? `'${secretKey}'` : 'process.env.ROCKETMQ_SECRET_KEY'
+    const password = this.#isNew && terminal.stdout.isTTY ? `'${secretKey}'` : 'process.env.ROCKETMQ_SECRET_KEY'
     const tls = this.#certificate ? `{ ca: ${inspect(this.#certificate)}, servername: '${SERVER_NAME}' }` : 'true'
-    print(`                credentials: { accessKey: '${accessKey}', secretKey: ${password} },`)
-    print(`                tls: ${tls}`)
+    terminal.print(`                credentials: { accessKey: '${accessKey}', secretKey: ${password} },`)
+    terminal.print(`                tls: ${tls}`)
     const scripts = this.#clientScripts(nameServer)
     for (const [index, { shell, command }] of scripts.entries()) {
-      if (scripts.length === 1) print(`  try           ${command}  # sets ROCKETMQ_SECRET_KEY and more`)
-      else print(`  ${(index === 0 ? 'try' : '').padEnd(14)}${`${shell}:`.padEnd(12)}${command}`)
+      if (scripts.length === 1) terminal.print(`  try           ${command}  # sets ROCKETMQ_SECRET_KEY and more`)
+      else terminal.print(`  ${(index === 0 ? 'try' : '').padEnd(14)}${`${shell}:`.padEnd(12)}${command}`)
     }
-    print('                npx rocketmq-native send -t TopicTest hello')
+    terminal.print('                npx rocketmq-native send -t TopicTest hello')
   }
 }
 

@@ -21,7 +21,7 @@ import {
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { quotedAddress } from './shell.js'
 import { counted, grouped } from '../format.js'
-import { ignoreOutputErrors, print, stopSignal, untilStopped } from './terminal.js'
+import { type Terminal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 interface Options extends ConsoleCommandOptions, TlsFlags, LogFlags {
@@ -72,7 +72,7 @@ cluster first hands its masters over, which takes 5 s at most. The broker keeps
 running if its output cannot be written.`
 
 /** `rocketmq-native broker` */
-export function brokerCommand(): Command {
+export function brokerCommand(terminal: Terminal): Command {
   const command = new Command('broker')
     .summary('start a name server and a broker in one process')
     .description('Starts a name server and a broker in one process.')
@@ -120,12 +120,12 @@ export function brokerCommand(): Command {
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
   return addConsoleOptions(command, 'port of the web console, 0 for any free one (default: off)')
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: Options) => run(terminal, options))
 }
 
-async function run(options: Options): Promise<void> {
-  const stop = stopSignal()
-  ignoreOutputErrors()
+async function run(terminal: Terminal, options: Options): Promise<void> {
+  const stop = terminal.stopSignal()
+  terminal.ignoreOutputErrors()
   const { startServer } = await import('../server/server.js')
   const { readConf } = await import('./broker-conf.js')
   // An upgrade may have replaced the files by the time of the stop.
@@ -134,10 +134,10 @@ async function run(options: Options): Promise<void> {
   const { DEFAULT_DATA_DIR } = await import('../data-directory/locate.js')
   // With --data, it matters whether the file itself names a directory.
   const defaults = DEFAULT_PORT + (options.data === undefined ? `storePathRootDir=${DEFAULT_DATA_DIR}\n` : '')
-  const log = await ServerLog.start(options)
-  const recovery = new RecoveryDisplay(process.stderr)
+  const log = await ServerLog.start(terminal, options)
+  const recovery = new RecoveryDisplay(terminal.stderr)
   const given: ServerOptions = {
-    ...securityOptions(options),
+    ...securityOptions(terminal, options),
     host: options.host,
     port: options.port,
     nameServerPort: options.nameServerPort,
@@ -153,7 +153,7 @@ async function run(options: Options): Promise<void> {
     standby: options.standby,
     config: { brokerName: options.brokerName },
     replicaGroups: options.replicaGroups,
-    configText: defaults + (options.config === undefined ? '' : await readConf(options.config)),
+    configText: defaults + (options.config === undefined ? '' : await readConf(terminal, options.config)),
     onRecovery: recovery.update
   }
   const secure = await SecureSetup.open(given, options.secure === true)
@@ -165,36 +165,38 @@ async function run(options: Options): Promise<void> {
   let page: Console | undefined
   try {
     await secure?.writeClientScripts(nameServer)
-    page = await serveConsole(server, options, secure)
+    page = await serveConsole(terminal, server, options, secure)
   } catch (error) {
     await server.shutdown()
     throw error
   }
-  log.warn([...server.warnings, ...ignoredNameServer(server, nameServer)])
-  printBanner(server, nameServer, page, secure)
+  log.warn([...server.warnings, ...ignoredNameServer(terminal, server, nameServer)])
+  printBanner(terminal, server, nameServer, page, secure)
   log.show()
   await Promise.race([untilStopped(stop), server.panicked])
   if (stop.aborted) {
-    print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
-    await drainBeforeStop(server.nodeBrokers, options.drainTimeout ?? 0)
+    terminal.print(`stopping (${stop.reason}): finishing the requests in flight, flushing`)
+    await drainBeforeStop(terminal, server.nodeBrokers, options.drainTimeout ?? 0)
   }
   await page?.close()
-  for (const line of shutdownLines(await server.shutdown())) print(line)
+  for (const line of shutdownLines(await server.shutdown())) terminal.print(line)
 }
 
-function securityOptions(options: Options): ServerOptions {
+function securityOptions(terminal: Terminal, options: Options): ServerOptions {
   const { auth, aclFile, nameServerCa, allowUnsecured } = options
   return {
     allowUnsecured,
     allowTunnels: options.allowTunnels,
-    tls: { ...tlsOptions(options), nameServerCa },
-    auth: auth || aclFile !== undefined ? { admin: auth && credentialsFromEnv('ROCKETMQ'), aclFile } : undefined,
-    nameServerCredentials: nodeCredentialsFromEnv()
+    tls: { ...tlsOptions(terminal, options), nameServerCa },
+    auth:
+      auth || aclFile !== undefined ? { admin: auth && credentialsFromEnv(terminal, 'ROCKETMQ'), aclFile } : undefined,
+    nameServerCredentials: nodeCredentialsFromEnv(terminal)
   }
 }
 
 /** Starts the console, if a flag asks for it. */
 async function serveConsole(
+  terminal: Terminal,
   server: Server,
   options: Options,
   secure: SecureSetup | undefined
@@ -202,16 +204,23 @@ async function serveConsole(
   if (!Object.keys(options).some(flag => flag.startsWith('console'))) return undefined
   // Its connections may take descriptors that are kept for the store. A browser opens up to six.
   const maxConnections = 48
-  return startConsole([server.nameServerAddress], options, consoleConnection(server, options, secure), maxConnections)
+  return startConsole(
+    terminal,
+    [server.nameServerAddress],
+    options,
+    consoleConnection(terminal, server, options, secure),
+    maxConnections
+  )
 }
 
 /** The connection settings from the environment, or else those that reach this broker. */
 function consoleConnection(
+  terminal: Terminal,
   { security, hasNameServer }: Server,
   options: Options,
   secure: SecureSetup | undefined
 ): Connection {
-  const { credentials = secure?.admin, tls } = connectionOf({})
+  const { credentials = secure?.admin, tls } = connectionOf({}, terminal.env)
   if (security.requiresCredentials && (credentials === undefined || options.consoleLogin === undefined)) {
     throw new Error(
       credentials === undefined
@@ -228,13 +237,18 @@ function consoleConnection(
 }
 
 /** Apache's broker registers with NAMESRV_ADDR. Here clients on the same machine set it too, so only -n does that. */
-function ignoredNameServer({ hasNameServer, nameServerAddress }: Server, forOthers: string): string[] {
-  const named = process.env['NAMESRV_ADDR']?.replace('localhost:', '127.0.0.1:')
+function ignoredNameServer(
+  terminal: Terminal,
+  { hasNameServer, nameServerAddress }: Server,
+  forOthers: string
+): string[] {
+  const named = terminal.env['NAMESRV_ADDR']?.replace('localhost:', '127.0.0.1:')
   if (!hasNameServer || !named || [nameServerAddress, forOthers].includes(named)) return []
   return ['NAMESRV_ADDR is ignored, and the broker has its own name server: pass -n "$NAMESRV_ADDR" to register there']
 }
 
 function printBanner(
+  terminal: Terminal,
   server: Server,
   nameServer: string,
   page: Console | undefined,
@@ -242,32 +256,33 @@ function printBanner(
 ): void {
   const { tlsMode, requiresCredentials } = server.security
 
-  print(`rocketmq-native ${VERSION}`)
-  print()
-  print(`  name server   ${nameServer}${server.hasNameServer ? '' : ' (external)'}`)
+  terminal.print(`rocketmq-native ${VERSION}`)
+  terminal.print()
+  terminal.print(`  name server   ${nameServer}${server.hasNameServer ? '' : ' (external)'}`)
   for (const { brokerName, address } of server.brokers) {
-    print(`  broker        ${address}${server.brokers.length > 1 ? ` (${brokerName})` : ''}`)
+    terminal.print(`  broker        ${address}${server.brokers.length > 1 ? ` (${brokerName})` : ''}`)
   }
-  printOutside(server)
-  if (server.grpcAddress !== undefined) print(`  gRPC          ${server.grpcAddress}`)
-  if (server.metricsAddress !== undefined) print(`  metrics       http://${server.metricsAddress}/metrics`)
-  print(`  data          ${resolve(server.dataDir)}`)
-  if (page !== undefined) print(`  console       ${page.url}`)
+  printOutside(terminal, server)
+  if (server.grpcAddress !== undefined) terminal.print(`  gRPC          ${server.grpcAddress}`)
+  if (server.metricsAddress !== undefined) terminal.print(`  metrics       http://${server.metricsAddress}/metrics`)
+  terminal.print(`  data          ${resolve(server.dataDir)}`)
+  if (page !== undefined) terminal.print(`  console       ${page.url}`)
   if (requiresCredentials || tlsMode !== 'permissive') {
-    print(`  security      TLS ${tlsMode}, ${requiresCredentials ? '' : 'no '}credentials required`)
+    terminal.print(`  security      TLS ${tlsMode}, ${requiresCredentials ? '' : 'no '}credentials required`)
   }
-  print(`  clients       namesrvAddr: '${nameServer}'${secure === undefined ? '' : ','}`)
-  if (secure !== undefined) secure.printClientOptions(nameServer)
-  else print(`  try           npx rocketmq-native send -n ${quotedAddress(nameServer)} -t TopicTest hello`)
-  print()
-  print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
+  terminal.print(`  clients       namesrvAddr: '${nameServer}'${secure === undefined ? '' : ','}`)
+  if (secure !== undefined) secure.printClientOptions(terminal, nameServer)
+  else terminal.print(`  try           npx rocketmq-native send -n ${quotedAddress(nameServer)} -t TopicTest hello`)
+  terminal.print()
+  terminal.print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
 }
 
-function printOutside({ brokers, outsideNameServerPort }: Server): void {
-  if (outsideNameServerPort !== undefined) print(`  outside       name server on port ${outsideNameServerPort}`)
+function printOutside(terminal: Terminal, { brokers, outsideNameServerPort }: Server): void {
+  if (outsideNameServerPort !== undefined)
+    terminal.print(`  outside       name server on port ${outsideNameServerPort}`)
   for (const { brokerName, outsideAddress } of brokers) {
     if (outsideAddress === undefined) continue
-    print(`  outside       broker at ${outsideAddress}${brokers.length > 1 ? ` (${brokerName})` : ''}`)
+    terminal.print(`  outside       broker at ${outsideAddress}${brokers.length > 1 ? ` (${brokerName})` : ''}`)
   }
 }
 

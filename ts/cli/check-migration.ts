@@ -4,7 +4,7 @@ import type { StorePaths } from '../data-directory/locate.js'
 import { counted } from '../format.js'
 import { type AdminCommandOptions, adminCommand, withAdmin } from './admin/command.js'
 import { directoryPath } from './arguments.js'
-import { print, printBeside } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
   readonly config?: string
@@ -32,31 +32,31 @@ const MARKS = { works: 'works  ', differs: 'differs', refused: 'REFUSED' } as co
 const INDENT = ' '.repeat(8)
 
 /** `rocketmq-native check-migration` */
-export function checkMigrationCommand(): Command {
+export function checkMigrationCommand(terminal: Terminal): Command {
   return adminCommand('check-migration', "list what a move from Apache's brokers would change")
     .option('-c, --config <file>', 'the broker.conf of one of them')
     .option('--data <dir>', 'its data directory (default: as for the command broker)', directoryPath)
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: Options) => run(terminal, options))
 }
 
-async function run(options: Options): Promise<void> {
+async function run(terminal: Terminal, options: Options): Promise<void> {
   const items = await ((options.config ?? options.data) === undefined
-    ? withAdmin(options, ofCluster)
+    ? withAdmin(terminal, options, ofCluster)
     : ofFiles(options))
   const count = (verdict: Item['verdict']): number => items.filter(item => item.verdict === verdict).length
-  if (count('refused') > 0) process.exitCode = 1
-  if (options.json) return print(JSON.stringify(items))
+  if (count('refused') > 0) terminal.exitCode = 1
+  if (options.json) return terminal.print(JSON.stringify(items))
   for (const [index, { subject, verdict, what, remedy }] of items.entries()) {
     if (subject !== items[index - 1]?.subject) {
-      if (index > 0) print()
-      print(subject)
+      if (index > 0) terminal.print()
+      terminal.print(subject)
     }
-    printBeside(`${MARKS[verdict]} `, what)
-    if (remedy !== undefined) printBeside(`${INDENT}-> `, remedy)
+    terminal.printBeside(`${MARKS[verdict]} `, what)
+    if (remedy !== undefined) terminal.printBeside(`${INDENT}-> `, remedy)
   }
-  print()
-  print(`${counted(count('refused'), 'refusal')}, ${counted(count('differs'), 'difference')}`)
+  terminal.print()
+  terminal.print(`${counted(count('refused'), 'refusal')}, ${counted(count('differs'), 'difference')}`)
 }
 
 async function examine(subject: string, settings: string, topics?: Buffer): Promise<Item[]> {

@@ -2,7 +2,6 @@ import { Command, Option } from 'commander'
 import type { SessionCredentialsInit } from '../remoting/session-credentials.js'
 import type { TlsOptions } from '../remoting/tls-settings.js'
 import { addresses } from './arguments.js'
-import { setNameServerSource } from './terminal.js'
 
 /** The flags of every command that connects to a cluster. */
 export interface ConnectionFlags {
@@ -51,7 +50,7 @@ export function clientCommand(name: string): Command {
   for (const [flags, description] of Object.entries(SECURITY_FLAGS)) {
     command.addOption(new Option(flags, description).helpGroup('Credentials and TLS:'))
   }
-  return command.hook('preAction', () => setNameServerSource(command.getOptionValueSource('nameServer')))
+  return command
 }
 
 /**
@@ -59,7 +58,7 @@ export function clientCommand(name: string): Command {
  *
  * @throws Error when a flag gives half of the credentials, or ROCKETMQ_TLS or ROCKETMQ_TUNNEL is not a boolean
  */
-export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.ProcessEnv = process.env): Connection {
+export function connectionOf(flags: Partial<ConnectionFlags>, env: NodeJS.ProcessEnv): Connection {
   const variable = (name: string): string | undefined => env[`ROCKETMQ_${name}`] || undefined
   const { accessKey = variable('ACCESS_KEY'), secretKey = variable('SECRET_KEY') } = flags
   const credentials = accessKey && secretKey ? { accessKey, secretKey } : undefined

@@ -6,7 +6,7 @@ import { port } from './arguments.js'
 import type { Connection, ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { isLoopback } from '../doctor/loopback.js'
-import { ignoreOutputErrors, print, printError, stopSignal, untilStopped } from './terminal.js'
+import { type Terminal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 /** Options of the console; `broker` has them too. */
@@ -26,13 +26,13 @@ Without --console-login, anyone who reaches the port can read all messages, and
 with --console-write also replay, publish, reset offsets and change schedules.`
 
 /** `rocketmq-native console` */
-export function consoleCommand(): Command {
+export function consoleCommand(terminal: Terminal): Command {
   const command = clientCommand('console')
     .summary('serve the web console')
     .description('Serves the web console: problems, topics, groups, messages and brokers.')
   return addConsoleOptions(command, `console port, 0 for any free one (default: ${DEFAULT_PORT})`)
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: ConsoleCommandOptions & ConnectionFlags) => run(terminal, options))
 }
 
 /** Adds the console options to a command. */
@@ -52,13 +52,14 @@ export function addConsoleOptions(command: Command, portText: string): Command {
  * @param connection how it connects to the cluster; by default from the environment
  */
 export async function startConsole(
+  terminal: Terminal,
   nameServers: readonly string[],
   options: ConsoleCommandOptions,
-  connection: Connection = connectionOf({}),
+  connection: Connection = connectionOf({}, terminal.env),
   maxConnections?: number
 ): Promise<Console> {
   const { consolePort = DEFAULT_PORT, consoleHost: host = '127.0.0.1', consoleWrite: write = false } = options
-  const [login, https] = [loginOf(options), await httpsOf(options)]
+  const [login, https] = [loginOf(terminal, options), await httpsOf(terminal, options)]
   const { Admin } = await import('../admin/admin.js')
   const { Console } = await import('../console/console.js')
   // The page shows what fails.
@@ -67,21 +68,24 @@ export async function startConsole(
   if (isLoopback(host)) return page
   const reachable = 'warning: the console is reachable from the network'
   if (login === undefined)
-    printError(`${reachable} without a login, so anyone can read all messages; use --console-login`)
+    terminal.printError(`${reachable} without a login, so anyone can read all messages; use --console-login`)
   else if (https === undefined)
-    printError(`${reachable} over HTTP, so its password travels in plain text; use --console-cert`)
+    terminal.printError(`${reachable} over HTTP, so its password travels in plain text; use --console-cert`)
   return page
 }
 
-function loginOf({ consoleLogin: username }: ConsoleCommandOptions): ConsoleOptions['login'] {
-  const password = process.env['ROCKETMQ_CONSOLE_PASSWORD']
+function loginOf(terminal: Terminal, { consoleLogin: username }: ConsoleCommandOptions): ConsoleOptions['login'] {
+  const password = terminal.env['ROCKETMQ_CONSOLE_PASSWORD']
   if (username === undefined && !password) return undefined
   if (!username || !password)
     throw new Error('a console login needs both --console-login and ROCKETMQ_CONSOLE_PASSWORD')
   return { username, password }
 }
 
-async function httpsOf({ consoleCert, consoleKey }: ConsoleCommandOptions): Promise<ConsoleOptions['https']> {
+async function httpsOf(
+  terminal: Terminal,
+  { consoleCert, consoleKey }: ConsoleCommandOptions
+): Promise<ConsoleOptions['https']> {
   if (consoleCert === undefined && consoleKey === undefined) return undefined
   if (consoleCert === undefined || consoleKey === undefined)
     throw new Error('--console-cert and --console-key must be given together')
@@ -90,7 +94,7 @@ async function httpsOf({ consoleCert, consoleKey }: ConsoleCommandOptions): Prom
     throw new Error('--console-cert and --console-key take file names')
   const { createSecureContext } = await import('node:tls')
   try {
-    const passphrase = process.env['ROCKETMQ_TLS_PASSPHRASE'] || undefined
+    const passphrase = terminal.env['ROCKETMQ_TLS_PASSPHRASE'] || undefined
     const pair = { cert: readFileSync(consoleCert), key: readFileSync(consoleKey), passphrase }
     createSecureContext(pair)
     return pair
@@ -102,16 +106,16 @@ async function httpsOf({ consoleCert, consoleKey }: ConsoleCommandOptions): Prom
   }
 }
 
-async function run(options: ConsoleCommandOptions & ConnectionFlags): Promise<void> {
-  const stop = stopSignal()
-  ignoreOutputErrors()
-  const page = await startConsole(options.nameServer, options, connectionOf(options))
-  print(`rocketmq-native ${VERSION}`)
-  print()
-  print(`  name server   ${options.nameServer.join(';')}`)
-  print(`  console       ${page.url}`)
-  print()
-  print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
+async function run(terminal: Terminal, options: ConsoleCommandOptions & ConnectionFlags): Promise<void> {
+  const stop = terminal.stopSignal()
+  terminal.ignoreOutputErrors()
+  const page = await startConsole(terminal, options.nameServer, options, connectionOf(options, terminal.env))
+  terminal.print(`rocketmq-native ${VERSION}`)
+  terminal.print()
+  terminal.print(`  name server   ${options.nameServer.join(';')}`)
+  terminal.print(`  console       ${page.url}`)
+  terminal.print()
+  terminal.print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
   await untilStopped(stop)
   await page.close()
 }

@@ -7,7 +7,7 @@ import { BrokerError } from '../errors.js'
 import { counted } from '../format.js'
 import { ResponseCode } from '../remoting/request-code.js'
 import { jsonOf } from './message-json.js'
-import { exitOnOutputError, print, printError, stopSignal, untilStopped, warn } from './terminal.js'
+import { type Terminal, untilStopped } from './terminal.js'
 
 interface Options extends ConnectionFlags {
   readonly topic: string
@@ -24,7 +24,7 @@ The broker stores the group's offsets, so the next run resumes where this one
 stopped, and concurrent runs share the messages.`
 
 /** `rocketmq-native consume` */
-export function consumeCommand(): Command {
+export function consumeCommand(terminal: Terminal): Command {
   return clientCommand('consume')
     .summary('print messages as they arrive')
     .description('Joins a consumer group and prints messages as they arrive.')
@@ -35,23 +35,23 @@ export function consumeCommand(): Command {
     .option('--count <n>', 'stop after this many messages', whole(1, Number.MAX_SAFE_INTEGER))
     .option('--json', 'print each message with its metadata as a line of JSON')
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: Options) => run(terminal, options))
 }
 
-async function run(options: Options): Promise<void> {
-  const stop = stopSignal()
-  exitOnOutputError()
+async function run(terminal: Terminal, options: Options): Promise<void> {
+  const stop = terminal.stopSignal()
+  terminal.exitOnOutputError()
   const { PushConsumer } = await import('../consumer/push-consumer.js')
   let refusals: [error: Error, doing: string][] | undefined = []
   await using consumer = new PushConsumer({
     namesrvAddr: options.nameServer,
     consumerGroup: options.group,
-    ...connectionOf(options),
+    ...connectionOf(options, terminal.env),
     consumeFromWhere: options.fromFirst ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
     onError: (error, doing) => {
       const isRefusal = error instanceof BrokerError && error.responseCode === ResponseCode.NO_PERMISSION
       if (isRefusal && refusals !== undefined) refusals.push([error, doing])
-      else warn(error, doing)
+      else terminal.warn(error, doing)
     }
   })
   const enough = new AbortController()
@@ -59,7 +59,7 @@ async function run(options: Options): Promise<void> {
   let printed = 0
   consumer.subscribe(options.topic, options.tags)
   consumer.registerMessageListener(([message]) => {
-    print(format(message!))
+    terminal.print(format(message!))
     if (++printed !== options.count) return
     // Shuts down at once, so that no further message is committed without being printed.
     void consumer.shutdown()
@@ -69,11 +69,11 @@ async function run(options: Options): Promise<void> {
   // One broker may refuse while another has queues to read.
   if (refusals.length > 0 && !consumer.assignedMessageQueues.some(({ topic }) => topic === options.topic))
     throw refusals[0]![0]
-  for (const [error, doing] of refusals) warn(error, doing)
+  for (const [error, doing] of refusals) terminal.warn(error, doing)
   refusals = undefined
   await untilStopped(AbortSignal.any([stop, enough.signal]))
   await consumer.shutdown()
-  printError(`consumed ${counted(printed, 'message')}`)
+  terminal.printError(`consumed ${counted(printed, 'message')}`)
 }
 
 function textLine(message: MessageExt): string {

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 import { addresses, whole } from './arguments.js'
 import { MIN_BODY_BYTES } from './demo/body.js'
 import type { DemoOptions } from './demo/run.js'
-import { failUnlessReaderLeft, outputSignal, stopSignal } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 const NOTES = `
 Starts a temporary server (about 300 bytes of disk per 128-byte message), or
@@ -11,7 +11,7 @@ an index and a checksum, so lost, corrupt and duplicate messages are detected.
 The exit code is 1 after loss or corruption.`
 
 /** `rocketmq-native demo` */
-export function demoCommand(): Command {
+export function demoCommand(terminal: Terminal): Command {
   return new Command('demo')
     .summary('send a million messages, read them back, check each')
     .description('Sends messages, reads them back, checks each of them, and prints the rates.')
@@ -21,14 +21,14 @@ export function demoCommand(): Command {
     .option('--consumers <n>', 'members of the consumer group', whole(1, 64), 2)
     .option('--name-server <list>', 'use this cluster (host:port;...) instead of a temporary one', addresses)
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: DemoOptions) => run(terminal, options))
 }
 
-async function run(options: DemoOptions): Promise<void> {
-  const output = outputSignal()
-  const stop = AbortSignal.any([stopSignal(), output])
+async function run(terminal: Terminal, options: DemoOptions): Promise<void> {
+  const output = terminal.outputSignal()
+  const stop = AbortSignal.any([terminal.stopSignal(), output])
   const { runDemo } = await import('./demo/run.js')
-  const isGood = await runDemo(options, stop)
-  if (output.aborted) failUnlessReaderLeft(output.reason as Error)
-  else if (!isGood) process.exitCode = 1
+  const isGood = await runDemo(terminal, options, stop)
+  if (output.aborted) terminal.failUnlessReaderLeft(output.reason as Error)
+  else if (!isGood) terminal.exitCode = 1
 }

@@ -5,7 +5,7 @@ import { whole } from './arguments.js'
 import type { Finding } from '../doctor/finding.js'
 import { unexamined } from '../doctor/finding.js'
 import { counted } from '../format.js'
-import { inFlagTerms, print, printBeside, printError } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
   readonly topic?: string
@@ -20,18 +20,18 @@ The exit code is 1 if it finds a fault.`
 const MARKS = { ok: 'ok     ', warning: 'warning', fault: 'FAULT  ' } as const
 
 /** `rocketmq-native doctor` */
-export function doctorCommand(): Command {
+export function doctorCommand(terminal: Terminal): Command {
   return adminCommand('doctor', 'find out why messages are not sent or not consumed')
     .option('-t, --topic <topic>', 'also check this topic')
     .option('-g, --group <group>', 'also check this consumer group')
     .option('--seconds <n>', 'how long to watch whether lag grows', whole(1, 3_600), 10)
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: Options) => run(terminal, options))
 }
 
-async function run(options: Options): Promise<void> {
+async function run(terminal: Terminal, options: Options): Promise<void> {
   const { topic, group, seconds, json } = options
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     const [{ examineCluster }, { examineTopic }, { examineGroup, examineGroupAtProxy }] = await Promise.all([
       import('../doctor/cluster.js'),
       import('../doctor/topic.js'),
@@ -42,8 +42,8 @@ async function run(options: Options): Promise<void> {
       all.push(...findings)
       if (json) return
       for (const { level, what, advice } of findings) {
-        printBeside(`${MARKS[level]} `, inFlagTerms(what))
-        if (advice !== undefined) printBeside('        -> ', advice)
+        terminal.printBeside(`${MARKS[level]} `, terminal.inFlagTerms(what))
+        if (advice !== undefined) terminal.printBeside('        -> ', advice)
       }
     }
     const { hasBrokers, isProxy } = await examineCluster(admin, report)
@@ -51,17 +51,17 @@ async function run(options: Options): Promise<void> {
       report(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
     }
     if (hasBrokers && group !== undefined) {
-      if (process.stderr.isTTY) printError(`        watching group ${group} for ${seconds} s`)
+      if (terminal.stderr.isTTY) terminal.printError(`        watching group ${group} for ${seconds} s`)
       report(await examineGroup(admin, group, topic, seconds * 1_000).catch(unexamined(`group ${group}`)))
     } else if (isProxy && group !== undefined) {
       report(await examineGroupAtProxy(admin, group).catch(unexamined(`group ${group}`)))
     }
     const count = (level: Finding['level']): number => all.filter(each => each.level === level).length
-    if (json) print(JSON.stringify(all))
+    if (json) terminal.print(JSON.stringify(all))
     else {
-      print()
-      print(`${counted(count('fault'), 'fault')}, ${counted(count('warning'), 'warning')}`)
+      terminal.print()
+      terminal.print(`${counted(count('fault'), 'fault')}, ${counted(count('warning'), 'warning')}`)
     }
-    if (count('fault') > 0) process.exitCode = 1
+    if (count('fault') > 0) terminal.exitCode = 1
   })
 }

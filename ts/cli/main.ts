@@ -1,114 +1,22 @@
 #!/usr/bin/env node
-import { Command, CommanderError } from 'commander'
-import { aclCommand } from './admin/acl.js'
-import { applyCommand, describeCommand } from './admin/apply.js'
-import { chooseCommand } from './admin/choose.js'
-import { clusterCommand } from './admin/cluster.js'
-import { configCommand } from './admin/config.js'
-import { deadLettersCommand } from './admin/dead-letters.js'
-import { drainCommand } from './admin/drain.js'
-import { groupsCommand } from './admin/groups.js'
-import { lagCommand } from './admin/lag.js'
-import { liteCommand } from './admin/lite.js'
-import { messagesCommand } from './admin/messages.js'
-import { offsetsCommand } from './admin/offsets.js'
-import { peersCommand } from './admin/peers.js'
-import { quotasCommand } from './admin/quotas.js'
-import { readyCommand } from './admin/ready.js'
-import { replicasCommand } from './admin/replicas.js'
-import { schedulesCommand } from './admin/schedules.js'
-import { topicsCommand } from './admin/topics.js'
-import { usersCommand } from './admin/users.js'
-import { backupCommand, backupKeyCommand } from './backup/backup.js'
-import { restoreCommand } from './backup/restore.js'
-import { snapshotsCommand } from './backup/snapshots.js'
-import { brokerCommand } from './broker.js'
-import { checkMigrationCommand } from './check-migration.js'
-import { consumeCommand } from './consume.js'
-import { consoleCommand } from './console.js'
-import { demoCommand } from './demo.js'
-import { doctorCommand } from './doctor.js'
-import { addHelpCommand } from './help.js'
-import { addNamespaceFlag } from './namespace.js'
-import { namesrvCommand } from './namesrv.js'
-import { sendCommand } from './send.js'
-import { siteCommand } from './site.js'
-import { storeCommand } from './store.js'
-import { fail, exitOnOutputError } from './terminal.js'
-import { VERSION } from './version.js'
+/** The command line as a process. */
+import type { Io } from './io.js'
+import { run } from './run.js'
+import { stopSignal } from './signals.js'
 
-/**
- * The command line. Commands load their dependencies when they run, so that a broker starts without the client and `--help`
- * without the addon.
- *
- * @packageDocumentation
- */
-
-const program = new Command('rocketmq-native')
-  .description('Apache RocketMQ for Node.js: client and server, native, with no JVM.')
-  .version(VERSION, '-v, --version', 'print the version')
-  .helpOption('-h, --help', 'print this help')
-  .addHelpText(
-    'after',
-    `
-Examples:
-  rocketmq-native broker                       start a name server and a broker
-  rocketmq-native send -t TopicTest hello      send one message
-  rocketmq-native consume -t TopicTest -g me   print messages as they arrive
-  rocketmq-native demo                         send and verify a million messages`
-  )
-const servers = [brokerCommand(), namesrvCommand(), sendCommand(), consumeCommand(), demoCommand(), storeCommand()]
-const administration = [
-  clusterCommand(),
-  replicasCommand(),
-  peersCommand(),
-  readyCommand(),
-  drainCommand(),
-  backupCommand(),
-  backupKeyCommand(),
-  snapshotsCommand(),
-  restoreCommand(),
-  siteCommand(),
-  applyCommand(),
-  describeCommand(),
-  topicsCommand(),
-  groupsCommand(),
-  lagCommand(),
-  liteCommand(),
-  offsetsCommand(),
-  messagesCommand(),
-  deadLettersCommand(),
-  schedulesCommand(),
-  configCommand(),
-  usersCommand(),
-  aclCommand(),
-  quotasCommand(),
-  chooseCommand(),
-  doctorCommand(),
-  checkMigrationCommand(),
-  consoleCommand()
-]
-for (const command of servers) program.addCommand(command)
-for (const command of administration) program.addCommand(command.helpGroup('Administration:'))
-for (const command of program.commands) command.helpOption('-h, --help', 'print this help')
-addNamespaceFlag(program)
-addHelpCommand(program)
-/** Prints help or the version. A reader such as `head` may close the pipe early. */
-function writeOut(text: string): void {
-  exitOnOutputError()
-  process.stdout.write(text)
-}
-for (const command of [program, ...program.commands, ...program.commands.flatMap(({ commands }) => commands)]) {
-  command.exitOverride().configureOutput({ writeOut, outputError: text => void text })
+const io: Io = {
+  // Node.js opens it on first use, and most commands leave it alone.
+  get stdin() {
+    return process.stdin
+  },
+  stdout: process.stdout,
+  stderr: process.stderr,
+  env: process.env,
+  stopSignal,
+  onOutputError: listener => process.stdout.on('error', listener),
+  onFatal: exitCode => process.exit(exitCode)
 }
 
 // A failure to write to stderr cannot be reported anywhere.
 process.stderr.on('error', () => undefined)
-program.parseAsync().catch((error: unknown) => {
-  const isCommander = error instanceof CommanderError
-  // `--help` and `--version` end here too, after printing.
-  if (isCommander && error.exitCode === 0) return
-  // A call without a command has printed the help.
-  if (isCommander && error.code === 'commander.help') process.exit(1)
-  fail(error)
-})
+void run(process.argv.slice(2), io).then(exitCode => (process.exitCode = exitCode))

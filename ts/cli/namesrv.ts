@@ -3,7 +3,7 @@ import { hosts, port } from './arguments.js'
 import { type TlsFlags, addSecurityFlags, nodeCredentialsFromEnv, tlsOptions } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { counted } from '../format.js'
-import { ignoreOutputErrors, print, stopSignal, untilStopped } from './terminal.js'
+import { type Terminal, untilStopped } from './terminal.js'
 import { VERSION } from './version.js'
 
 interface Options extends TlsFlags, LogFlags {
@@ -24,7 +24,7 @@ Ctrl-C, SIGTERM and SIGHUP stop it after pending responses are sent. It keeps
 running if its output cannot be written.`
 
 /** `rocketmq-native namesrv` */
-export function namesrvCommand(): Command {
+export function namesrvCommand(terminal: Terminal): Command {
   const command = new Command('namesrv')
     .summary('start a standalone name server')
     .description('Starts a standalone name server, for brokers in other processes.')
@@ -43,15 +43,15 @@ export function namesrvCommand(): Command {
     '-c, --config <file>': 'security settings in the format of a broker.conf'
   })
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: Options) => run(terminal, options))
 }
 
-async function run({ host, port: listenPort, data, config, ...flags }: Options): Promise<void> {
-  const stop = stopSignal()
-  ignoreOutputErrors()
+async function run(terminal: Terminal, { host, port: listenPort, data, config, ...flags }: Options): Promise<void> {
+  const stop = terminal.stopSignal()
+  terminal.ignoreOutputErrors()
   const { NameServer } = await import('../server/name-server.js')
   const { readConf } = await import('./broker-conf.js')
-  const log = await ServerLog.start(flags)
+  const log = await ServerLog.start(terminal, flags)
   const nameServer = await NameServer.start({
     host,
     port: listenPort,
@@ -60,18 +60,19 @@ async function run({ host, port: listenPort, data, config, ...flags }: Options):
     peers: flags.peers,
     advertise: flags.advertise,
     allowTunnels: flags.allowTunnels,
-    tls: tlsOptions(flags),
-    credentials: nodeCredentialsFromEnv(),
-    configText: config === undefined ? undefined : await readConf(config)
+    tls: tlsOptions(terminal, flags),
+    credentials: nodeCredentialsFromEnv(terminal),
+    configText: config === undefined ? undefined : await readConf(terminal, config)
   })
   log.warn(nameServer.warnings)
   log.show()
-  print(`rocketmq-native ${VERSION}`)
-  print()
-  print(`  name server   ${nameServer.address}`)
-  if (nameServer.outsidePort !== undefined) print(`  outside       name server on port ${nameServer.outsidePort}`)
-  print()
-  print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
+  terminal.print(`rocketmq-native ${VERSION}`)
+  terminal.print()
+  terminal.print(`  name server   ${nameServer.address}`)
+  if (nameServer.outsidePort !== undefined)
+    terminal.print(`  outside       name server on port ${nameServer.outsidePort}`)
+  terminal.print()
+  terminal.print(`ready in ${Math.round(performance.now())} ms, Ctrl-C stops`)
   await Promise.race([untilStopped(stop), nameServer.panicked])
-  print(`stopped: ${counted(await nameServer.shutdown(), 'connection')} closed`)
+  terminal.print(`stopped: ${counted(await nameServer.shutdown(), 'connection')} closed`)
 }

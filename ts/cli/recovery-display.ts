@@ -1,5 +1,5 @@
-import type { WriteStream } from 'node:tty'
 import type { RecoveryProgress } from '../server/options.js'
+import type { Output } from './io.js'
 import { percentOf, progressLine, secondsLeft } from './progress-line.js'
 import { grouped, size } from '../format.js'
 
@@ -12,7 +12,7 @@ const PHASES = {
   commitLog: { title: 'recovering the commit log', format: size }
 }
 
-type Out = Pick<WriteStream, 'isTTY' | 'write'> & Partial<Pick<WriteStream, 'columns'>>
+type Out = Pick<Output, 'isTTY' | 'columns' | 'write'>
 
 /** Shows the recovery of a store that takes longer than a second: a bar on a terminal, a line every few seconds elsewhere. */
 export class RecoveryDisplay {

@@ -7,7 +7,7 @@ import type { ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { inUtf8 } from './encoding.js'
 import { linesOf } from './lines.js'
-import { exitOnOutputError, print, printError, warn } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 interface Options extends ConnectionFlags {
   readonly topic: string
@@ -32,7 +32,7 @@ byte for byte. Input with a byte-order mark is converted to UTF-8. It prints one
 line per message: status, message id, broker, queue id and queue offset.`
 
 /** `rocketmq-native send` */
-export function sendCommand(): Command {
+export function sendCommand(terminal: Terminal): Command {
   return clientCommand('send')
     .summary('send messages')
     .description('Sends messages one at a time, and prints the result of each.')
@@ -63,11 +63,11 @@ export function sendCommand(): Command {
       encoding
     )
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((body: string | undefined, options: Options) => run(terminal, body, options))
 }
 
-async function run(body: string | undefined, options: Options): Promise<void> {
-  exitOnOutputError()
+async function run(terminal: Terminal, body: string | undefined, options: Options): Promise<void> {
+  terminal.exitOnOutputError()
   for (const text of [
     body,
     options.tags,
@@ -85,26 +85,26 @@ async function run(body: string | undefined, options: Options): Promise<void> {
   await using producer = new Producer({
     namesrvAddr: options.nameServer,
     producerGroup: options.group,
-    ...connectionOf(options),
-    onError: warn
+    ...connectionOf(options, terminal.env),
+    onError: terminal.warn
   })
   await producer.start()
   if (body !== undefined) {
-    await send(producer, body, options)
+    await send(terminal, producer, body, options)
     return
   }
   let hasWarned = false
-  for await (const line of linesOf(inUtf8(process.stdin, options.encoding), producer.options.maxMessageSize)) {
+  for await (const line of linesOf(inUtf8(terminal.stdin, options.encoding), producer.options.maxMessageSize)) {
     if (line.length === 0) continue
     if (!hasWarned && !isUtf8(line)) {
       hasWarned = true
-      printError('a line is not valid UTF-8 and was sent unchanged; use --encoding to convert it')
+      terminal.printError('a line is not valid UTF-8 and was sent unchanged; use --encoding to convert it')
     }
-    await send(producer, line, options)
+    await send(terminal, producer, line, options)
   }
 }
 
-async function send(producer: Producer, body: string | Buffer, options: Options): Promise<void> {
+async function send(terminal: Terminal, producer: Producer, body: string | Buffer, options: Options): Promise<void> {
   const {
     topic,
     tags,
@@ -134,6 +134,6 @@ async function send(producer: Producer, body: string | Buffer, options: Options)
   for (let i = 0; i < count; i++) {
     const { sendStatus, msgId, messageQueue, queueOffset, duplicate } = await producer.send(message)
     const place = `${messageQueue.brokerName} ${messageQueue.queueId} ${queueOffset.toString()}`
-    print(`${sendStatus} ${msgId} ${place}${duplicate === true ? ' duplicate' : ''}`)
+    terminal.print(`${sendStatus} ${msgId} ${place}${duplicate === true ? ' duplicate' : ''}`)
   }
 }

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { NodeCredentials, ServerCredentials, ServerTlsOptions } from '../server/security-options.js'
+import type { Terminal } from './terminal.js'
 
 /** The TLS flags of `broker` and `namesrv`. */
 export interface TlsFlags {
@@ -31,12 +32,12 @@ export function addSecurityFlags(command: Command, own: Readonly<Record<string, 
 }
 
 /** The server option `tls` for these flags. */
-export function tlsOptions(flags: TlsFlags): ServerTlsOptions {
+export function tlsOptions(terminal: Terminal, flags: TlsFlags): ServerTlsOptions {
   return {
     mode: flags.tlsMode,
     cert: flags.tlsCert,
     key: flags.tlsKey,
-    passphrase: (flags.tlsKey && process.env['ROCKETMQ_TLS_PASSPHRASE']) || undefined,
+    passphrase: (flags.tlsKey && terminal.env['ROCKETMQ_TLS_PASSPHRASE']) || undefined,
     ca: flags.tlsCa,
     clientAuth: flags.tlsClientAuth,
     configFile: flags.tlsConfig
@@ -48,17 +49,19 @@ export function tlsOptions(flags: TlsFlags): ServerTlsOptions {
  *
  * @throws Error if one is set and either is empty: a secret that failed to load must not leave a server open
  */
-export function credentialsFromEnv(prefix: string): ServerCredentials | undefined {
+export function credentialsFromEnv(terminal: Terminal, prefix: string): ServerCredentials | undefined {
   const names = [`${prefix}_ACCESS_KEY`, `${prefix}_SECRET_KEY`]
-  const [accessKey, secretKey] = names.map(name => process.env[name])
+  const [accessKey, secretKey] = names.map(name => terminal.env[name])
   if (accessKey && secretKey) return { accessKey, secretKey }
   if (accessKey === undefined && secretKey === undefined) return undefined
   throw new Error(`${names.join(' and ')} must both have a value`)
 }
 
 /** The servers' own credentials, with the second pair of a rotation. @throws Error if a pair is incomplete, or only the second is set */
-export function nodeCredentialsFromEnv(): NodeCredentials | undefined {
-  const [first, alsoAccept] = ['ROCKETMQ_NAMESRV', 'ROCKETMQ_NAMESRV_ALSO'].map(credentialsFromEnv)
+export function nodeCredentialsFromEnv(terminal: Terminal): NodeCredentials | undefined {
+  const [first, alsoAccept] = ['ROCKETMQ_NAMESRV', 'ROCKETMQ_NAMESRV_ALSO'].map(prefix =>
+    credentialsFromEnv(terminal, prefix)
+  )
   if (alsoAccept === undefined) return first
   if (first === undefined) throw new Error('ROCKETMQ_NAMESRV_ALSO_ACCESS_KEY needs ROCKETMQ_NAMESRV_ACCESS_KEY')
   return { ...first, alsoAccept }

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander'
-import { printError } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 /** The flags that `addLogFlags` adds. */
 export interface LogFlags {
@@ -37,16 +37,18 @@ export function addLogFlags(command: Command): Command {
 
 /** Prints the log of this process's servers to stderr. Lines are held until `show()`, so that they follow the banner. */
 export class ServerLog {
+  readonly #terminal: Terminal
   readonly #flags: LogFlags
   #held: string[] | undefined = []
 
-  private constructor(flags: LogFlags) {
+  private constructor(terminal: Terminal, flags: LogFlags) {
+    this.#terminal = terminal
     this.#flags = flags
   }
 
-  static async start(flags: LogFlags): Promise<ServerLog> {
+  static async start(terminal: Terminal, flags: LogFlags): Promise<ServerLog> {
     const { startLogging } = await import('../native.js')
-    const log = new ServerLog(flags)
+    const log = new ServerLog(terminal, flags)
     startLogging(flags.logLevel, line => {
       const { span, spans: _, ...record } = JSON.parse(line) as NativeRecord
       log.#add({ ...record, broker: span?.broker })
@@ -58,12 +60,12 @@ export class ServerLog {
   warn(warnings: readonly string[]): void {
     for (const message of this.#flags.logLevel === 'error' ? [] : warnings) {
       if (this.#flags.logFormat === 'json') this.#add({ level: 'WARN', message, event: 'startup_warning' })
-      else printError(`warning: ${message}`)
+      else this.#terminal.printError(`warning: ${message}`)
     }
   }
 
   show(): void {
-    for (const line of this.#held ?? []) printError(line)
+    for (const line of this.#held ?? []) this.#terminal.printError(line)
     this.#held = undefined
   }
 
@@ -71,7 +73,7 @@ export class ServerLog {
     const timestamp = new Date().toISOString()
     const line =
       this.#flags.logFormat === 'json' ? JSON.stringify({ timestamp, ...record }) : `${timestamp} ${text(record)}`
-    if (this.#held === undefined) printError(line)
+    if (this.#held === undefined) this.#terminal.printError(line)
     else this.#held.push(line)
   }
 }

@@ -2,9 +2,10 @@ import { Command } from 'commander'
 import { changeCommand, yesOption } from './admin/command.js'
 import { directoryPath } from './arguments.js'
 import { addHelpCommand } from './help.js'
+import type { Terminal } from './terminal.js'
 
 /** `rocketmq-native site`: one file a command in `site/`, loaded when it runs. */
-export function siteCommand(): Command {
+export function siteCommand(terminal: Terminal): Command {
   const site = new Command('site')
     .summary('let a second site take over, and the first rejoin')
     .description('Moves a cluster between two sites. Both commands work on the data directory of a stopped node.')
@@ -16,14 +17,14 @@ export function siteCommand(): Command {
       .option('--force', 'take over even if the first site still runs, which then stops')
       .addOption(yesOption())
       .action(async (directory: string, options: object) =>
-        (await import('./site/take-over.js')).takeOver(directory, options as never)
+        (await import('./site/take-over.js')).takeOver(terminal, directory, options as never)
       )
   )
   site.addCommand(
     changeCommand('rejoin', 'prepare a node of the lost site for the site at --name-server')
       .argument('<directory>', 'data directory of the node', directoryPath)
       .action(async (directory: string, options: object) =>
-        (await import('./site/rejoin.js')).rejoin(directory, options as never)
+        (await import('./site/rejoin.js')).rejoin(terminal, directory, options as never)
       )
   )
   addHelpCommand(site)

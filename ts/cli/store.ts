@@ -1,10 +1,10 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { whole } from './arguments.js'
 import { addHelpCommand } from './help.js'
-import { printError } from './terminal.js'
+import type { Terminal } from './terminal.js'
 
 /** `rocketmq-native store`: one file a command in `store/`, loaded when it runs. */
-export function storeCommand(): Command {
+export function storeCommand(terminal: Terminal): Command {
   const store = new Command('store')
     .summary('inspect the files of a stopped broker')
     .description(
@@ -17,23 +17,23 @@ export function storeCommand(): Command {
     return command.option('--json', 'print JSON')
   }
   add('ls', 'List topics, queues and files.').action(async (directory: string, options: { json?: boolean }) =>
-    (await import('./store/ls.js')).ls(directory, options)
+    (await import('./store/ls.js')).ls(terminal, directory, options)
   )
   add('stats', 'Print sizes, offsets and queue depths.').action(
     async (directory: string, options: { json?: boolean }) =>
-      (await import('./store/stats.js')).stats(directory, options)
+      (await import('./store/stats.js')).stats(terminal, directory, options)
   )
   add('verify', 'Check every record, and queues and index against the records; exit code 1 on faults.').action(
     async (directory: string, options: { json?: boolean }) =>
-      (await import('./store/verify.js')).verifyStore(directory, options)
+      (await import('./store/verify.js')).verifyStore(terminal, directory, options)
   )
   add('rebuild', 'Rebuild the consume queues and the index from the commit log.').action(
     async (directory: string, options: { json?: boolean }) =>
-      (await import('./store/rebuild.js')).rebuildStore(directory, options)
+      (await import('./store/rebuild.js')).rebuildStore(terminal, directory, options)
   )
   add('lite-queues', "Write the files that Apache's broker needs for lite topics.").action(
     async (directory: string, options: { json?: boolean }) =>
-      (await import('./store/lite-queues.js')).liteQueues(directory, options)
+      (await import('./store/lite-queues.js')).liteQueues(terminal, directory, options)
   )
   const cat = new Command('cat')
     .summary('Print messages, one JSON object per line.')
@@ -52,19 +52,20 @@ export function storeCommand(): Command {
         .default('text')
     )
     .action(async (directory: string, options: object) =>
-      (await import('./store/cat.js')).cat(directory, options as never)
+      (await import('./store/cat.js')).cat(terminal, directory, options as never)
     )
   store.addCommand(cat)
   addHelpCommand(store)
-  return store.hook('preAction', (_store, { args: [directory] }) => noteFurtherGroups(directory))
+  return store.hook('preAction', (_store, { args: [directory] }) => noteFurtherGroups(terminal, directory))
 }
 
 /** The directory of a node is the store of its first replica group only. */
-async function noteFurtherGroups(directory: string | undefined): Promise<void> {
+async function noteFurtherGroups(terminal: Terminal, directory: string | undefined): Promise<void> {
   if (directory === undefined) return
   const { groupDirectory, storedGroups } = await import('../data-directory/groups.js')
   const others = storedGroups(directory).map(index => groupDirectory(directory, index))
-  if (others.length > 0) printError(`note: this is the first replica group; the others are in ${others.join(', ')}`)
+  if (others.length > 0)
+    terminal.printError(`note: this is the first replica group; the others are in ${others.join(', ')}`)
 }
 
 const MAX_OFFSET = 2n ** 63n - 1n

@@ -31,7 +31,9 @@ describe('a declaration file', () => {
   }
 
   const plan = async (content: string | Buffer) =>
-    (await DeclarationFile.read(saved(content))).use(declaration => setup.admin.apply(declaration, { dryRun: true }))
+    (await DeclarationFile.read(saved(content), process)).use(declaration =>
+      setup.admin.apply(declaration, { dryRun: true })
+    )
 
   it('is planned, applied, described, and deleted from only on request', async () => {
     mkdirSync(join(directory.path, 'secrets'))

@@ -5,9 +5,11 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { startConsole } from '../../../ts/cli/console.js'
+import { Terminal } from '../../../ts/cli/terminal.js'
 import { Console } from '../../../ts/console/console.js'
 import { type Server, startServer } from '../../../ts/index.js'
 import { Cli } from '../../support/cli.js'
+import { MemoryIo } from '../../support/memory-io.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { tlsFixture } from '../../support/tls.js'
 
@@ -58,9 +60,9 @@ describe('the login of the console', () => {
 
   it('is missed at start-up when the console is reachable from the network', async t => {
     t.mock.method(Console, 'start', async () => undefined)
-    const write = t.mock.method(process.stderr, 'write', () => true)
-    await startConsole([server.nameServerAddress], { consoleHost: '0.0.0.0' })
-    assert.match(String(write.mock.calls[0]?.arguments[0]), /reachable from the network without a login/)
+    const io = new MemoryIo()
+    await startConsole(new Terminal(io), [server.nameServerAddress], { consoleHost: '0.0.0.0' })
+    assert.match(io.stderr.text, /reachable from the network without a login/)
   })
 })
 

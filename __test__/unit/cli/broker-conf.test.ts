@@ -3,9 +3,12 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { readConf } from '../../../ts/cli/broker-conf.js'
+import { Terminal } from '../../../ts/cli/terminal.js'
+import { MemoryIo } from '../../support/memory-io.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 
 const CONF = 'flushDiskType=SYNC_FLUSH\r\nstorePathRootDir=/données\r\n'
+const terminal = new Terminal(new MemoryIo())
 
 describe('a broker.conf', () => {
   it('is read in the encodings that editors save', async () => {
@@ -22,20 +25,19 @@ describe('a broker.conf', () => {
     }
     for (const [encoding, bytes] of Object.entries(saved)) {
       await writeFile(file, bytes)
-      assert.equal(await readConf(file), CONF, encoding)
+      assert.equal(await readConf(terminal, file), CONF, encoding)
     }
   })
 
-  it('without a setting is told of', async t => {
+  it('without a setting is told of', async () => {
     using directory = new TemporaryDirectory()
     const file = join(directory.path, 'broker.conf')
-    const written = t.mock.method(process.stderr, 'write', () => true)
+    const io = new MemoryIo()
     for (const conf of ['', ' # a=b\n\n! c=d', 'a=b', '# a\r  a=b']) {
       await writeFile(file, conf)
-      await readConf(file)
+      await readConf(new Terminal(io), file)
     }
-    assert.equal(written.mock.callCount(), 2)
-    assert.match(String(written.mock.calls[0]?.arguments[0]), /broker\.conf has no setting/)
+    assert.match(io.stderr.text, /^(.*broker\.conf has no setting.*\n){2}$/)
   })
 
   it('is refused with file and line', async () => {
@@ -43,8 +45,8 @@ describe('a broker.conf', () => {
     const file = join(directory.path, 'broker.conf')
     await writeFile(file, '# by hand\n\nlistenPort=many\n')
     const message = `${file}, line 3: listenPort=many: a port expected`
-    await assert.rejects(readConf(file), { code: 'RMQ_SERVER', message })
+    await assert.rejects(readConf(terminal, file), { code: 'RMQ_SERVER', message })
     await writeFile(file, 'brokerName=a\0b\n')
-    await assert.rejects(readConf(file), /line 1: .*save it as UTF-8/)
+    await assert.rejects(readConf(terminal, file), /line 1: .*save it as UTF-8/)
   })
 })

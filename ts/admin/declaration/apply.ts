@@ -12,6 +12,7 @@ import { onlyReproducible } from './reproducible.js'
 import { describeSchedules, scheduleEntry } from './schedules.js'
 import { type AdminParts, type Entry, type Step, Survey, mapInTurns, withoutDefaults } from './section.js'
 import { describeSettings, settingEntry } from './settings.js'
+import { SECRETS_ENV, type SecretScope } from './secrets.js'
 import { entriesAt, fieldsAt } from './shape.js'
 import { describeTopics, topicEntry } from './topics.js'
 import type { AnyKind, AppliedChange, ApplyOptions, Declaration, DescribeOptions } from './types.js'
@@ -36,10 +37,11 @@ const emitWarning = (warning: string): void => process.emitWarning(warning)
 export async function apply(
   admin: AdminParts,
   declaration: Declaration,
-  options: ApplyOptions<AnyKind>
+  options: ApplyOptions<AnyKind> & { readonly [SECRETS_ENV]?: SecretScope['env'] }
 ): Promise<AppliedChange<AnyKind>[]> {
   checkOptions(options)
-  const entries = readEntries(declaration, options.directory ?? '.', admin.caller())
+  const secrets = { directory: options.directory ?? '.', env: options[SECRETS_ENV] ?? process.env }
+  const entries = readEntries(declaration, secrets, admin.caller())
   const { onWarning = emitWarning } = options
   // The entries are planned again if a master moves.
   const reported = new Set<string>()
@@ -115,14 +117,14 @@ function checkOptions(options: ApplyOptions<AnyKind>): void {
  * The entries, in the order in which they are applied. An entry may depend on earlier sections, so deletions run in reverse order. The
  * caller's own user comes last, because it may lose its password or its permissions.
  */
-function readEntries(declaration: Declaration, directory: string, caller: string | undefined): Entry[] {
+function readEntries(declaration: Declaration, secrets: SecretScope, caller: string | undefined): Entry[] {
   if (declaration === null || declaration === undefined) throw mistake([], 'it is empty')
   const sections = fieldsAt([], declaration, SECTIONS)
   const named = (section: string, read: (path: Path, name: string, given: unknown) => Entry): Entry[] =>
     entriesAt([section], sections[section]).map(([name, given]) => read([section, name], name, given))
   const entries = [
     // Users come first, because clients send to a new broker as soon as it has their topic.
-    ...named('users', (path, name, given) => userEntry(path, name, given, directory)),
+    ...named('users', (path, name, given) => userEntry(path, name, given, secrets)),
     ...named('settings', settingEntry),
     ...named('topics', topicEntry),
     ...named('groups', groupEntry),

@@ -6,7 +6,7 @@ import type { Policy, User } from '../cluster-state/access.js'
 import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
 import { type Path, mistake } from './paths.js'
 import { describePolicy, planPolicies, readPolicies } from './policies.js'
-import { SECRET_FORMS, readSecret } from './secrets.js'
+import { SECRET_FORMS, type SecretScope, readSecret } from './secrets.js'
 import { type Entry, type Step, type Survey, differences, withoutDefaults } from './section.js'
 import { checkChoice, fieldsAt, isAbsent } from './shape.js'
 import type { ChangedSetting, Declared, UserDeclaration } from './types.js'
@@ -16,13 +16,13 @@ const FIELDS = { password: 'any', userType: 'text', userStatus: 'text', policies
 const NEW_PASSWORD: ChangedSetting = { name: 'password', from: undefined, to: undefined }
 
 /** @throws InvalidArgumentError */
-export function userEntry(path: Path, name: string, given: unknown, directory: string): Entry {
+export function userEntry(path: Path, name: string, given: unknown, secrets: SecretScope): Entry {
   if (name.trim() === '') throw mistake(path, 'a user needs a name')
   if (isAbsent(path, given)) return { path, isAbsent: true, plan: inEachSet(survey => planDeletion(survey, name)) }
   const { password: source, policies: listed, ...settings } = fieldsAt(path, given, FIELDS)
   checkChoice([...path, 'userType'], settings['userType'], ['Normal', 'Super'])
   checkChoice([...path, 'userStatus'], settings['userStatus'], ['enable', 'disable'])
-  const password = source === undefined ? undefined : readSecret([...path, 'password'], source, directory)
+  const password = source === undefined ? undefined : readSecret([...path, 'password'], source, secrets)
   const policies = readPolicies([...path, 'policies'], listed)
 
   const planUser = async (survey: Survey): Promise<Step[]> => {

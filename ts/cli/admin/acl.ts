@@ -3,6 +3,7 @@ import type { AccessRules } from '../../admin/cluster-state/access.js'
 import type { Admin } from '../../admin/admin.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
+import type { Terminal } from '../terminal.js'
 import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions, BrokerFlags } from './command.js'
 import {
@@ -10,7 +11,6 @@ import {
   adminCommand,
   changeCommand,
   confirm,
-  done,
   onBrokers,
   show,
   withAdmin,
@@ -35,13 +35,15 @@ Examples:
   rocketmq-native acl grant billing Topic:Orders Group:billing -a Sub,Get`
 
 /** `rocketmq-native acl` */
-export function aclCommand(): Command {
+export function aclCommand(terminal: Terminal): Command {
   const acl = new Command('acl')
     .summary('list, grant and revoke permissions')
     .description('Manages the policies of brokers with ACL 2.0, on masters and slaves.')
   addDefaultCommand(
     acl,
-    onBrokers(adminCommand('ls', 'list policies')).argument('[user]', 'only the policies of this user').action(list)
+    onBrokers(adminCommand('ls', 'list policies'))
+      .argument('[user]', 'only the policies of this user')
+      .action((user: string | undefined, options: Options) => list(terminal, user, options))
   )
   acl.addCommand(
     onBrokers(changeCommand('grant', 'set what a user may do with resources'))
@@ -51,14 +53,14 @@ export function aclCommand(): Command {
       .option('--from <list>', 'only from these addresses: 10.0.0.7,192.168.0.0/24', text => text.split(','))
       .option('--deny', 'forbid the actions instead')
       .addHelpText('after', EXAMPLES)
-      .action(grant)
+      .action((user: string, resources: string[], options: Options) => grant(terminal, user, resources, options))
   )
   acl.addCommand(
     onBrokers(changeCommand('revoke', 'remove policies of a user'))
       .argument('<user>')
       .argument('[resource...]', 'as acl ls prints them (default: all)', addResource)
       .addOption(yesOption())
-      .action(revoke)
+      .action((user: string, resources: string[], options: Options) => revoke(terminal, user, resources, options))
   )
   addHelpCommand(acl)
   return acl
@@ -83,8 +85,8 @@ async function rulesOf(admin: Admin, user: string | undefined, options: Options)
   return rules.filter(({ subject }) => user === undefined || subject === `User:${user}`)
 }
 
-async function list(user: string | undefined, options: Options): Promise<void> {
-  await withAdmin(options, admin => show(options, () => rulesOf(admin, user, options), policyLines))
+async function list(terminal: Terminal, user: string | undefined, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin => show(terminal, options, () => rulesOf(admin, user, options), policyLines))
 }
 
 function policyLines(rules: readonly AccessRules[], width: number): string[] {
@@ -100,17 +102,20 @@ function policyLines(rules: readonly AccessRules[], width: number): string[] {
   return tableOr('no policies', ['USER', 'RESOURCE', 'ACTIONS', 'DECISION', 'FROM'], rows, width)
 }
 
-async function grant(user: string, resources: string[], options: Options): Promise<void> {
+async function grant(terminal: Terminal, user: string, resources: string[], options: Options): Promise<void> {
   const { actions, from: sourceIps = [], deny } = options
   const policies = resources.map(
     resource => ({ resource, actions, sourceIps, decision: deny ? 'Deny' : 'Allow' }) as const
   )
-  warnOfOutdated(await withAdmin(options, admin => admin.access.allow(`User:${user}`, policies, whereOf(options))))
-  done(`user ${user} is ${deny ? 'denied' : 'allowed'} ${actions.join(', ')} on ${resources.join(', ')}`)
+  warnOfOutdated(
+    terminal,
+    await withAdmin(terminal, options, admin => admin.access.allow(`User:${user}`, policies, whereOf(options)))
+  )
+  terminal.printError(`user ${user} is ${deny ? 'denied' : 'allowed'} ${actions.join(', ')} on ${resources.join(', ')}`)
 }
 
-async function revoke(user: string, resources: string[] = [], options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function revoke(terminal: Terminal, user: string, resources: string[] = [], options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     // Brokers report success for a misspelt name, and the real policy would stay.
     const present = (await rulesOf(admin, user, options)).flatMap(({ policies }) => policies.map(each => each.resource))
     if (present.length === 0) throw new Error(`user ${user} has no policies`)
@@ -118,11 +123,11 @@ async function revoke(user: string, resources: string[] = [], options: Options):
     if (unknown !== undefined)
       throw new Error(`user ${user} has no policy for ${unknown}, only for ${present.join(', ')}`)
     if (resources.length === 0) {
-      await confirm(`Remove all policies of user ${user}?`, options)
-      warnOfOutdated(await admin.access.revoke(`User:${user}`, whereOf(options)))
+      await confirm(terminal, `Remove all policies of user ${user}?`, options)
+      warnOfOutdated(terminal, await admin.access.revoke(`User:${user}`, whereOf(options)))
     }
     for (const resource of resources)
-      warnOfOutdated(await admin.access.revoke(`User:${user}`, { ...whereOf(options), resource }))
+      warnOfOutdated(terminal, await admin.access.revoke(`User:${user}`, { ...whereOf(options), resource }))
   })
-  done(`the policies of user ${user} for ${resources.join(', ') || 'all resources'} were removed`)
+  terminal.printError(`the policies of user ${user} for ${resources.join(', ') || 'all resources'} were removed`)
 }

@@ -2,10 +2,10 @@ import { dirname } from 'node:path'
 import type { Command } from 'commander'
 import type { AnyKind, AppliedChange, ChangedSetting } from '../../admin/declaration/types.js'
 import { counted } from '../../format.js'
-import { print, printError } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, done, toJson, withAdmin } from './command.js'
+import { adminCommand, toJson, withAdmin } from './command.js'
 
 interface Options extends AdminCommandOptions {
   readonly cluster?: string
@@ -28,7 +28,7 @@ deleted. "rocketmq-native describe" prints what exists in this form:
       policies: [{ resource: Topic:Orders, actions: [Pub] }]`
 
 /** `rocketmq-native apply` */
-export function applyCommand(): Command {
+export function applyCommand(terminal: Terminal): Command {
   return inCluster(adminCommand('apply', 'create and change what a file declares'))
     .description(
       'Brings topics, groups, users, quotas, schedules and settings to what a file declares. It is safe to repeat.'
@@ -38,43 +38,56 @@ export function applyCommand(): Command {
     .option('--check', 'as --dry-run, and exit with 1 if anything differs')
     .option('--allow-deletions', 'also delete, and drop stored messages')
     .addHelpText('after', EXAMPLE)
-    .action(apply)
+    .action((file: string, options: Options) => apply(terminal, file, options))
 }
 
 /** `rocketmq-native describe` */
-export function describeCommand(): Command {
+export function describeCommand(terminal: Terminal): Command {
   return inCluster(adminCommand('describe', 'print what exists, as a file for apply'))
     .description(
       'Prints the topics, groups, users, quotas, schedules and settings as YAML for apply, without passwords.'
     )
-    .action(describe)
+    .action((options: Options) => describe(terminal, options))
 }
 
 function inCluster(command: Command): Command {
   return command.option('-c, --cluster <name>', 'cluster name; needed if there are several')
 }
 
-const onWarning = (warning: string): void => printError(`warning: ${warning}`)
+function warningPrinter(terminal: Terminal): (warning: string) => void {
+  return warning => terminal.printError(`warning: ${warning}`)
+}
 
-async function apply(file: string, options: Options): Promise<void> {
+async function apply(terminal: Terminal, file: string, options: Options): Promise<void> {
   const { DeclarationFile } = await import('./declaration-file.js')
+  const { SECRETS_ENV } = await import('../../admin/declaration/secrets.js')
   const { cluster, check, allowDeletions, json } = options
   const dryRun = options.dryRun ?? check
   const onChange = (change: AppliedChange<AnyKind>): void => {
-    for (const line of json ? [toJson(change)] : linesOf(change)) print(line)
-    warnOfOutdated({ outdatedBrokers: change.outdatedBrokers ?? [] })
+    for (const line of json ? [toJson(change)] : linesOf(change)) terminal.print(line)
+    warnOfOutdated(terminal, { outdatedBrokers: change.outdatedBrokers ?? [] })
   }
-  const settings = { cluster, dryRun, allowDeletions, directory: dirname(file), onChange, onWarning }
-  const declared = await DeclarationFile.read(file)
-  const changes = await declared.use(declaration => withAdmin(options, admin => admin.apply(declaration, settings)))
+  const settings = {
+    cluster,
+    dryRun,
+    allowDeletions,
+    directory: dirname(file),
+    onChange,
+    onWarning: warningPrinter(terminal),
+    [SECRETS_ENV]: terminal.env
+  }
+  const declared = await DeclarationFile.read(file, terminal)
+  const changes = await declared.use(declaration =>
+    withAdmin(terminal, options, admin => admin.apply(declaration, settings))
+  )
   if (dryRun) changes.forEach(onChange)
-  if (check && changes.length > 0) process.exitCode = 1
+  if (check && changes.length > 0) terminal.exitCode = 1
   const count = counted(changes.length, 'change')
-  if (changes.length === 0) done('nothing to change')
-  else if (!dryRun) done(`made ${count}`)
+  if (changes.length === 0) terminal.printError('nothing to change')
+  else if (!dryRun) terminal.printError(`made ${count}`)
   else {
     const needsFlag = !allowDeletions && changes.some(({ loss }) => loss !== undefined)
-    done(`would make ${count}${needsFlag ? ', which needs --allow-deletions' : ''}; nothing was changed`)
+    terminal.printError(`would make ${count}${needsFlag ? ', which needs --allow-deletions' : ''}; nothing was changed`)
   }
 }
 
@@ -98,9 +111,11 @@ function valueText(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value)
 }
 
-async function describe(options: Options): Promise<void> {
-  const declaration = await withAdmin(options, admin => admin.describe({ cluster: options.cluster, onWarning }))
-  if (options.json) return print(toJson(declaration))
+async function describe(terminal: Terminal, options: Options): Promise<void> {
+  const declaration = await withAdmin(terminal, options, admin =>
+    admin.describe({ cluster: options.cluster, onWarning: warningPrinter(terminal) })
+  )
+  if (options.json) return terminal.print(toJson(declaration))
   const { yamlLines } = await import('./declaration-file.js')
-  for (const line of yamlLines(declaration)) print(line)
+  for (const line of yamlLines(declaration)) terminal.print(line)
 }

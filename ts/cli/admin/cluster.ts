@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { grouped, size, span } from '../../format.js'
 import { table } from '../table.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, show, watchOption, withAdmin } from './command.js'
 
@@ -26,14 +27,14 @@ interface BrokerLine {
 }
 
 /** `rocketmq-native cluster` */
-export function clusterCommand(): Command {
+export function clusterCommand(terminal: Terminal): Command {
   return adminCommand('cluster', 'list brokers with version, message rates and disk usage')
     .addOption(watchOption())
-    .action(run)
+    .action((options: AdminCommandOptions) => run(terminal, options))
 }
 
-async function run(options: AdminCommandOptions): Promise<void> {
-  await withAdmin(options, async admin => {
+async function run(terminal: Terminal, options: AdminCommandOptions): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const load = async (): Promise<BrokerLine[]> => {
       const machines = (await admin.brokers.list()).flatMap(({ cluster, brokerName, brokerAddrs }) =>
         [...brokerAddrs].map(([brokerId, address]) => ({ cluster, brokerName, brokerId, address }))
@@ -50,7 +51,7 @@ async function run(options: AdminCommandOptions): Promise<void> {
       const lag = await admin.replicas.lag()
       return (await lines).map(line => ({ ...line, lagBytes: lag.get(line.address) }))
     }
-    await show(options, load, (brokers, width) => {
+    await show(terminal, options, load, (brokers, width) => {
       const clusters = [...new Set(brokers.map(({ cluster }) => cluster))]
       if (clusters.length === 0) return ['no broker is registered']
       const lines = clusters.flatMap((name, at) => [

@@ -12,7 +12,7 @@ import { MASTER_ID } from '../../route/topic-route-data.js'
 import { addresses, whole } from '../arguments.js'
 import type { ConnectionFlags } from '../connection.js'
 import { clientCommand, connectionOf } from '../connection.js'
-import { exitOnOutputError, print, printError, terminalWidth } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 
 /** Options common to the administration commands. */
 export interface AdminCommandOptions extends ConnectionFlags {
@@ -87,15 +87,16 @@ export function yesOption(): Option {
 
 /** Runs `work` with a started admin client. @param timeoutMs for each request */
 export async function withAdmin<T>(
+  terminal: Terminal,
   flags: ConnectionFlags,
   work: (admin: Admin) => Promise<T>,
   timeoutMs?: number
 ): Promise<T> {
-  exitOnOutputError()
+  terminal.exitOnOutputError()
   const { Admin } = await import('../../admin/admin.js')
   await using admin = new Admin({
     namesrvAddr: flags.nameServer,
-    ...connectionOf(flags),
+    ...connectionOf(flags, terminal.env),
     mqClientApiTimeout: timeoutMs,
     // The failing call reports its own error.
     onError: () => undefined
@@ -118,20 +119,21 @@ export type ReportGap = (line: string) => void
  * @param format receives the terminal width
  */
 export async function show<T>(
+  terminal: Terminal,
   { json, watch }: Pick<AdminCommandOptions, 'json' | 'watch'>,
   load: (report: ReportGap) => Promise<T>,
   format: (result: T, width: number) => string[]
 ): Promise<void> {
-  const { stdout } = process
+  const { stdout } = terminal
   let missing: string[] = []
   const render = async (): Promise<string[]> => {
     missing = []
     const given = await load(line => missing.push(line))
-    return json ? [toJson(given)] : format(given, terminalWidth())
+    return json ? [toJson(given)] : format(given, terminal.width)
   }
   if (watch === undefined) {
-    for (const line of await render()) print(line)
-    return missing.forEach(printError)
+    for (const line of await render()) terminal.print(line)
+    return missing.forEach(terminal.printError)
   }
   for (;;) {
     const lines = await render().catch((error: Error) => {
@@ -141,9 +143,10 @@ export async function show<T>(
     })
     const isScreen = stdout.isTTY && !json
     if (isScreen) stdout.write(CLEAR_SCREEN)
-    for (const line of isScreen ? lines.slice(0, (stdout.rows || Infinity) - 1 - missing.length) : lines) print(line)
-    missing.forEach(printError)
-    if (!isScreen && !json) print()
+    for (const line of isScreen ? lines.slice(0, (stdout.rows || Infinity) - 1 - missing.length) : lines)
+      terminal.print(line)
+    missing.forEach(terminal.printError)
+    if (!isScreen && !json) terminal.print()
     await pause(watch * 1_000)
   }
 }
@@ -190,17 +193,16 @@ export function toJson(value: unknown): string {
  *
  * @throws Error if the user declines, or there is no terminal
  */
-export async function confirm(question: string, { yes }: Pick<AdminCommandOptions, 'yes'>): Promise<void> {
+export async function confirm(
+  terminal: Terminal,
+  question: string,
+  { yes }: Pick<AdminCommandOptions, 'yes'>
+): Promise<void> {
   if (yes) return
-  if (!process.stdin.isTTY) throw new Error(`${question} Not a terminal: confirm with --yes`)
-  const terminal = createInterface({ input: process.stdin, output: process.stderr })
-  const answer = await terminal.question(`${question} [y/N] `).finally(() => terminal.close())
+  if (!terminal.stdin.isTTY) throw new Error(`${question} Not a terminal: confirm with --yes`)
+  const prompt = createInterface({ input: terminal.stdin, output: terminal.stderr })
+  const answer = await prompt.question(`${question} [y/N] `).finally(() => prompt.close())
   if (!/^y(?:es)?$/i.test(answer.trim())) throw new Error('nothing was changed')
-}
-
-/** Prints a status line to stderr, so that stdout has only results. */
-export function done(text: string): void {
-  printError(text)
 }
 
 /** Local time to the second; `-` for none. */

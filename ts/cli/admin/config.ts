@@ -4,10 +4,10 @@ import { printableSetting } from '../../admin/requests/properties.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { pairs } from '../arguments.js'
 import { tableOr } from '../table.js'
-import { printErrorWrapped } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, done, show, withAdmin } from './command.js'
+import { adminCommand, show, withAdmin } from './command.js'
 
 type Settings = Readonly<Record<string, string>>
 
@@ -27,7 +27,7 @@ Examples:
                                                     the same for the whole cluster`
 
 /** `rocketmq-native config` */
-export function configCommand(): Command {
+export function configCommand(terminal: Terminal): Command {
   return adminCommand('config', 'print or change settings of a running broker')
     .argument('[parts...]', 'only settings whose names contain one of these')
     .option('-b, --broker <broker>', 'broker name or address; needed if there are several')
@@ -37,18 +37,18 @@ export function configCommand(): Command {
       new Option('--replicas', 'with --set: for the cluster, or all replicas of --broker').conflicts('nameServers')
     )
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((parts: readonly string[], options: Options) => run(terminal, parts, options))
 }
 
-async function run(parts: readonly string[], options: Options): Promise<void> {
+async function run(terminal: Terminal, parts: readonly string[], options: Options): Promise<void> {
   const { set, nameServers } = options
   if (options.replicas && set === undefined) throw new Error('--replicas needs --set')
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     if (set !== undefined) {
-      if (options.replicas) return setForCluster(admin, set, options)
-      if (!nameServers) return setOnBroker(admin, set, options)
+      if (options.replicas) return setForCluster(terminal, admin, set, options)
+      if (!nameServers) return setOnBroker(terminal, admin, set, options)
       await admin.nameServers.updateConfig(set)
-      return done(`${Object.keys(set).join(', ')} changed on ${admin.nameServers.addresses.join(', ')}`)
+      return terminal.printError(`${Object.keys(set).join(', ')} changed on ${admin.nameServers.addresses.join(', ')}`)
     }
     const load = async (): Promise<Settings> => {
       if (!nameServers) return admin.brokers.config(await theBroker(admin, options))
@@ -61,7 +61,7 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
       )
     }
     const sources = nameServers ? undefined : await admin.brokers.configSources(await theBroker(admin, options))
-    await show(options, chosen, (settings, width) => {
+    await show(terminal, options, chosen, (settings, width) => {
       const rows = Object.entries(settings)
       if (sources === undefined) return tableOr('no such setting', ['SETTING', 'VALUE'], rows, width)
       const withSources = rows.map(([name, value]) => [name, value, sources[name] ?? 'default'])
@@ -70,23 +70,25 @@ async function run(parts: readonly string[], options: Options): Promise<void> {
   })
 }
 
-async function setOnBroker(admin: Admin, set: Settings, options: Options): Promise<void> {
+async function setOnBroker(terminal: Terminal, admin: Admin, set: Settings, options: Options): Promise<void> {
   const broker = await theBroker(admin, options)
   await admin.brokers.updateConfig(broker, set)
-  done(`${Object.keys(set).join(', ')} changed on ${broker}`)
+  terminal.printError(`${Object.keys(set).join(', ')} changed on ${broker}`)
   // A broker that is named by its address needs no name server, so only the warning depends on one.
   const known = await registered(admin, broker).catch(() => undefined)
   if (known !== undefined && known.brokerAddrs.size > 1)
-    printErrorWrapped(`warning: the other replicas of ${known.brokerName} are unchanged; --replicas changes all`)
+    terminal.printErrorWrapped(
+      `warning: the other replicas of ${known.brokerName} are unchanged; --replicas changes all`
+    )
 }
 
-async function setForCluster(admin: Admin, set: Settings, options: Options): Promise<void> {
+async function setForCluster(terminal: Terminal, admin: Admin, set: Settings, options: Options): Promise<void> {
   const known = options.broker === undefined ? undefined : await registered(admin, options.broker)
   if (options.broker !== undefined && known === undefined)
     throw new Error(`no name server lists the broker ${options.broker}, so its replicas are unknown`)
   const broker = known?.brokerName
-  warnOfOutdated(await admin.cluster.updateSettings(set, { broker }))
-  done(
+  warnOfOutdated(terminal, await admin.cluster.updateSettings(set, { broker }))
+  terminal.printError(
     `${Object.keys(set).join(', ')} changed for ${broker === undefined ? 'the cluster' : `the replicas of ${broker}`}`
   )
 }

@@ -12,7 +12,7 @@ import { addHelpCommand } from '../help.js'
 import { jsonOf } from '../message-json.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
-import { print, printError, stopSignal, terminalWidth } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import {
   addDefaultCommand,
@@ -67,7 +67,7 @@ Examples:
   rocketmq-native dlq replay -g billing --only-group --id <msgId>`
 
 /** `rocketmq-native dlq` */
-export function deadLettersCommand(): Command {
+export function deadLettersCommand(terminal: Terminal): Command {
   const dlq = new Command('dlq')
     .summary('list, replay and discard dead letters')
     .description('Lists, replays and discards dead letters: messages that failed every delivery attempt.')
@@ -80,7 +80,7 @@ export function deadLettersCommand(): Command {
       .option('--all', 'include those that were replayed')
       .option('--max <n>', 'maximum number of dead letters to list', whole(1, 1_000_000), 100)
       .addOption(watchOption().conflicts('group'))
-      .action(list)
+      .action((options: Options) => list(terminal, options))
   )
   dlq.addCommand(
     adminCommand('replay', 'replay one, some or all dead letters of a group')
@@ -92,7 +92,7 @@ export function deadLettersCommand(): Command {
       .option('--only-group', 'redeliver only to this group')
       .addOption(yesOption())
       .addHelpText('after', NOTES)
-      .action(replay)
+      .action((options: Options) => replay(terminal, options))
   )
   dlq.addCommand(
     withPurgeFlags(
@@ -100,7 +100,7 @@ export function deadLettersCommand(): Command {
         '-g, --group <group>',
         'consumer group'
       )
-    ).action(discard)
+    ).action((flags: PurgeFlags & { readonly group: string }) => discard(terminal, flags))
   )
   addHelpCommand(dlq)
   return dlq
@@ -123,12 +123,17 @@ function idsOf({ msgId, offsetMsgId }: MessageExt): string[] {
 }
 
 /** The letters that the options select, with a progress bar for the scan. */
-async function* selectedLetters(admin: Admin, group: string, options: Options): AsyncGenerator<MessageExt, void, void> {
+async function* selectedLetters(
+  terminal: Terminal,
+  admin: Admin,
+  group: string,
+  options: Options
+): AsyncGenerator<MessageExt, void, void> {
   const { all = false } = options
   const total = await admin.messages.countDeadLetters(group, { all })
   if (total === 0) await checkKnown(admin, group)
   const isSelected = filterOf(options)
-  using bar = new ProgressBar(grouped)
+  using bar = new ProgressBar(terminal.stderr, grouped)
   let scanned = 0
   for await (const letter of admin.messages.deadLetters(group, { all })) {
     bar.update(++scanned, total)
@@ -136,16 +141,16 @@ async function* selectedLetters(admin: Admin, group: string, options: Options): 
   }
 }
 
-async function list(options: Options): Promise<void> {
+async function list(terminal: Terminal, options: Options): Promise<void> {
   const { group, reason, key } = options
   if (group === undefined && reason !== undefined) throw new Error('--reason needs --group')
   if (group === undefined && key !== undefined) throw new Error('--key needs --group')
-  await withAdmin(options, admin =>
-    group === undefined ? listGroups(admin, options) : listLetters(admin, group, options)
+  await withAdmin(terminal, options, admin =>
+    group === undefined ? listGroups(terminal, admin, options) : listLetters(terminal, admin, group, options)
   )
 }
 
-async function listGroups(admin: Admin, options: Options): Promise<void> {
+async function listGroups(terminal: Terminal, admin: Admin, options: Options): Promise<void> {
   const { all = false } = options
   const load = async (report: (line: string) => void): Promise<GroupSummary[]> => {
     const topics = (await admin.topics.list({ all: true })).filter(topic => topic.startsWith(DEAD_LETTER_PREFIX))
@@ -165,7 +170,7 @@ async function listGroups(admin: Admin, options: Options): Promise<void> {
     )
     return summaries.filter(({ letters, waiting }) => (all ? letters : waiting) > 0)
   }
-  await show(options, load, (summaries, width) => {
+  await show(terminal, options, load, (summaries, width) => {
     if (summaries.length === 0) return [noLetters(options)]
     const rows = summaries.map(({ group, letters, waiting, reasons: [top, ...others] }) => [
       group,
@@ -177,11 +182,11 @@ async function listGroups(admin: Admin, options: Options): Promise<void> {
   })
 }
 
-async function listLetters(admin: Admin, group: string, options: Options): Promise<void> {
+async function listLetters(terminal: Terminal, admin: Admin, group: string, options: Options): Promise<void> {
   const { max, json } = options
   const shown: MessageExt[] = []
   async function* keepingFirst(): AsyncGenerator<MessageExt, void, void> {
-    for await (const letter of selectedLetters(admin, group, options)) {
+    for await (const letter of selectedLetters(terminal, admin, group, options)) {
       if (shown.length < max) shown.push(letter.withTopic(originOf(letter) ?? letter.topic))
       // JSON has no totals, so it needs no further letters.
       else if (json) return
@@ -192,28 +197,28 @@ async function listLetters(admin: Admin, group: string, options: Options): Promi
   const replayed = options.all ? await replayedAmong(admin, group, shown) : new Set<string>()
   if (json) {
     for (const letter of shown.toSorted((a, b) => a.storeTimestamp - b.storeTimestamp))
-      print(JSON.stringify({ ...jsonOf(letter), ...(replayed.has(letter.offsetMsgId) && { replayed: true }) }))
+      terminal.print(JSON.stringify({ ...jsonOf(letter), ...(replayed.has(letter.offsetMsgId) && { replayed: true }) }))
     return
   }
-  if (shown.length === 0) return print(noLetters(options))
+  if (shown.length === 0) return terminal.print(noLetters(options))
   const top = reasons.slice(0, SHOWN_REASONS)
   const rows = top.map(({ count, latest, reason }) => [grouped(count), clock(latest?.timestamp ?? 0), reason])
-  for (const line of table(['COUNT', 'LAST FAILED', 'REASON'], rows, terminalWidth())) print(line)
-  if (reasons.length > top.length) print(`and ${counted(reasons.length - top.length, 'more reason')}`)
+  for (const line of table(['COUNT', 'LAST FAILED', 'REASON'], rows, terminal.width)) terminal.print(line)
+  if (reasons.length > top.length) terminal.print(`and ${counted(reasons.length - top.length, 'more reason')}`)
   for (const { reason } of reasons) {
     for (const wasReplayed of [false, true]) {
       const letters = shown.filter(
         ({ failure, offsetMsgId }) => reasonOf(failure) === reason && replayed.has(offsetMsgId) === wasReplayed
       )
       if (letters.length === 0) continue
-      print()
-      print(wasReplayed ? `${reason} (already replayed)` : reason)
-      listMessages(options, letters, true)
+      terminal.print()
+      terminal.print(wasReplayed ? `${reason} (already replayed)` : reason)
+      listMessages(terminal, options, letters, true)
     }
   }
   const total = reasons.reduce((sum, { count }) => sum + count, 0)
   if (total > shown.length)
-    printError(`listed ${grouped(shown.length)} of ${grouped(total)}; use --reason or --max for others`)
+    terminal.printError(`listed ${grouped(shown.length)} of ${grouped(total)}; use --reason or --max for others`)
 }
 
 /** The `offsetMsgId`s of those that are no longer pending. */
@@ -237,11 +242,16 @@ function noLetters({ all, reason, key }: Options): string {
 }
 
 /** Counts what a replay would send, and finds its topics. @throws Error if an id matches no letter */
-async function preview(admin: Admin, group: string, options: Options): Promise<{ total: number; topics: string[] }> {
+async function preview(
+  terminal: Terminal,
+  admin: Admin,
+  group: string,
+  options: Options
+): Promise<{ total: number; topics: string[] }> {
   const missing = new Set(options.id?.map(id => id.toUpperCase()))
   const topics = new Set<string>()
   let total = 0
-  for await (const letter of selectedLetters(admin, group, options)) {
+  for await (const letter of selectedLetters(terminal, admin, group, options)) {
     total++
     topics.add(originOf(letter) ?? letter.topic)
     for (const id of idsOf(letter)) missing.delete(id)
@@ -253,36 +263,42 @@ async function preview(admin: Admin, group: string, options: Options): Promise<{
   )
 }
 
-async function confirmRepublish(admin: Admin, total: number, topics: string[], options: Options): Promise<void> {
+async function confirmRepublish(
+  terminal: Terminal,
+  admin: Admin,
+  total: number,
+  topics: string[],
+  options: Options
+): Promise<void> {
   // The list only adds detail to the prompt, and needs a permission that the replay does not.
   const groups = await Promise.all(topics.map(topic => admin.topics.groups(topic).catch(() => [])))
   const others = [...new Set(groups.flat())].filter(group => group !== options.group)
   const including = others.length > 0 ? `, including ${others.join(', ')}` : ''
-  printError(`Every group that subscribes to ${topics.join(', ')} will get these messages again${including}.`)
+  terminal.printError(`Every group that subscribes to ${topics.join(', ')} will get these messages again${including}.`)
   const lag = await admin.groups.lag(options.group!).catch(() => undefined)
   if (lag?.queues.some(({ lite }) => lite) !== true)
-    printError(`Use --only-group to redeliver them only to ${options.group}.`)
-  await confirm(`Republish ${counted(total, 'dead letter')}?`, options)
+    terminal.printError(`Use --only-group to redeliver them only to ${options.group}.`)
+  await confirm(terminal, `Republish ${counted(total, 'dead letter')}?`, options)
 }
 
-async function replay(options: Options): Promise<void> {
+async function replay(terminal: Terminal, options: Options): Promise<void> {
   const { all = false, onlyGroup = false, reason, id, key, yes } = options
   const group = options.group!
   const isSelective = [reason, id, key].some(given => given !== undefined)
   // Scripts are not prompted.
-  const asks = !onlyGroup && !yes && process.stdin.isTTY
-  await withAdmin(options, async admin => {
+  const asks = !onlyGroup && !yes && terminal.stdin.isTTY
+  await withAdmin(terminal, options, async admin => {
     const { total, topics } =
       isSelective || asks
-        ? await preview(admin, group, options)
+        ? await preview(terminal, admin, group, options)
         : { total: await admin.messages.countDeadLetters(group, { all }), topics: [] }
     if (total === 0) await checkKnown(admin, group)
-    else if (asks) await confirmRepublish(admin, total, topics, options)
+    else if (asks) await confirmRepublish(terminal, admin, total, topics, options)
     // Ctrl-C must not end the process between sending a letter and recording that.
-    const signal = stopSignal()
+    const signal = terminal.stopSignal()
     let sent = 0
     try {
-      using bar = new ProgressBar(grouped)
+      using bar = new ProgressBar(terminal.stderr, grouped)
       const onSent = (): void => bar.update(++sent, total)
       await admin.messages.replay(group, {
         all,
@@ -296,6 +312,7 @@ async function replay(options: Options): Promise<void> {
       throw new Error(`${why}; replayed ${grouped(sent)} of ${counted(total, 'dead letter')}`, { cause: error })
     }
     await show(
+      terminal,
       options,
       async () => ({ group, sent }),
       () => [`replayed ${counted(sent, 'dead letter')} of group ${group}`]
@@ -303,11 +320,11 @@ async function replay(options: Options): Promise<void> {
   })
 }
 
-async function discard(flags: PurgeFlags & { readonly group: string }): Promise<void> {
+async function discard(terminal: Terminal, flags: PurgeFlags & { readonly group: string }): Promise<void> {
   const { group } = flags
-  await withAdmin(flags, async admin => {
+  await withAdmin(terminal, flags, async admin => {
     if ((await admin.messages.countDeadLetters(group, { all: true })) === 0) await checkKnown(admin, group)
     const purge = admin.messages.discardDeadLetters.bind(admin.messages, group)
-    await confirmAndPurge(purge, 'dead letter', `group ${group}`, flags)
+    await confirmAndPurge(terminal, purge, 'dead letter', `group ${group}`, flags)
   })
 }

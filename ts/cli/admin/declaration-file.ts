@@ -20,6 +20,7 @@ import { entriesAt } from '../../admin/declaration/shape.js'
 import type { Declaration } from '../../admin/declaration/types.js'
 import { toError, unreadable } from '../../errors.js'
 import { unicodeOf } from '../encoding.js'
+import type { Io } from '../io.js'
 import { CONTROL_CHARACTERS } from '../terminal.js'
 
 const MAX_BYTES = 16 * 1024 * 1024
@@ -77,11 +78,11 @@ export class DeclarationFile {
   }
 
   /** @param file `-` is standard input @throws Error with file and line */
-  static async read(file: string): Promise<DeclarationFile> {
+  static async read(file: string, io: Pick<Io, 'stdin'>): Promise<DeclarationFile> {
     const [name, chunks] = [file === '-' ? 'standard input' : file, [] as Buffer[]]
     let bytes = 0
     try {
-      for await (const chunk of (file === '-' ? process.stdin : createReadStream(file)) as AsyncIterable<Buffer>) {
+      for await (const chunk of (file === '-' ? io.stdin : createReadStream(file)) as AsyncIterable<Buffer>) {
         if ((bytes += chunk.length) > MAX_BYTES) break
         chunks.push(chunk)
       }

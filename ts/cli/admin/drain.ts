@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import { duration } from '../arguments.js'
-import { print, printErrorWrapped } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, done, nodeArgument, withAdmin } from './command.js'
+import { adminCommand, nodeArgument, withAdmin } from './command.js'
 
 interface Options extends AdminCommandOptions {
   /** In milliseconds. */
@@ -22,35 +22,34 @@ Example:
   rocketmq-native drain mq1:10911 && systemctl restart rocketmq`
 
 /** `rocketmq-native drain` */
-export function drainCommand(): Command {
+export function drainCommand(terminal: Terminal): Command {
   return adminCommand('drain', 'prepare a node for a stop that no client notices')
     .addArgument(nodeArgument())
     .option('--timeout <duration>', 'fail after this long (default: 60s)', duration)
     .option('--cancel', 'let a drained node take masters again')
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((address: string, options: Options) => run(terminal, address, options))
 }
 
-const onProgress = (waitingFor: string): void => done(`waiting for ${waitingFor}`)
-
-async function run(address: string, options: Options): Promise<void> {
+async function run(terminal: Terminal, address: string, options: Options): Promise<void> {
   if (options.cancel) {
-    await withAdmin(options, ({ replicas }) => replicas.cancelDrain(address))
-    return done(`${address} takes masters again`)
+    await withAdmin(terminal, options, ({ replicas }) => replicas.cancelDrain(address))
+    return terminal.printError(`${address} takes masters again`)
   }
-  const result = await withAdmin(options, ({ replicas }) =>
+  const onProgress = (waitingFor: string): void => terminal.printError(`waiting for ${waitingFor}`)
+  const result = await withAdmin(terminal, options, ({ replicas }) =>
     replicas.drain(address, { timeoutMs: options.timeout, onProgress })
   )
-  if (result.tooFewReplicas !== undefined) process.exitCode = 1
-  if (options.json) return print(JSON.stringify(result))
+  if (result.tooFewReplicas !== undefined) terminal.exitCode = 1
+  if (options.json) return terminal.print(JSON.stringify(result))
   if (result.kept.length > 0)
-    printErrorWrapped(
+    terminal.printErrorWrapped(
       `warning: no replica can take over ${result.kept.join(', ')}, so sends fail while this node is down`
     )
-  if (result.handedOver.length > 0) done(`handed over ${result.handedOver.join(', ')}`)
+  if (result.handedOver.length > 0) terminal.printError(`handed over ${result.handedOver.join(', ')}`)
   if (result.tooFewReplicas !== undefined)
     throw new Error(
       `another node is down or being drained, so sends to ${result.tooFewReplicas.join(', ')} fail while this one is down. This node stays drained: stop it all the same, or run drain ${address} --cancel and wait for the other`
     )
-  print(`${address} may be stopped`)
+  terminal.print(`${address} may be stopped`)
 }

@@ -12,9 +12,9 @@ import { isReadable } from '../../message/sys-flag.js'
 import { renameFile } from '../../rename.js'
 import { jsonOf } from '../message-json.js'
 import { ProgressBar } from '../progress-bar.js'
-import { escapeControls, printError, stopSignal } from '../terminal.js'
+import { type Terminal, escapeControls } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { changeCommand, done, withAdmin } from './command.js'
+import { changeCommand, withAdmin } from './command.js'
 import type { TimeRange } from './time-range.js'
 import { offsetRanges, withTimeRange } from './time-range.js'
 
@@ -36,31 +36,31 @@ Example:
   rocketmq-native messages export -t Orders -o orders.jsonl`
 
 /** `rocketmq-native messages export` */
-export function exportCommand(): Command {
+export function exportCommand(terminal: Terminal): Command {
   return withTimeRange(
     changeCommand('export', 'export a topic as JSON Lines').requiredOption('-t, --topic <topic>', 'topic')
   )
     .option('-o, --output <file>', 'write to this file, replacing it when complete (default: standard output)')
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: Options) => run(terminal, options))
 }
 
-async function run(options: Options): Promise<void> {
+async function run(terminal: Terminal, options: Options): Promise<void> {
   const { output } = options
-  await withAdmin(options, admin =>
+  await withAdmin(terminal, options, admin =>
     output === undefined
-      ? pipeline(chunksOf(admin, options), process.stdout, { end: false })
-      : writeFile(output, chunksOf(admin, options))
+      ? pipeline(chunksOf(terminal, admin, options), terminal.stdout, { end: false })
+      : writeFile(terminal, output, chunksOf(terminal, admin, options))
   )
 }
 
 /** A failed or interrupted export must not look like a complete one, or destroy the previous one. */
-async function writeFile(path: string, chunks: AsyncIterable<string>): Promise<void> {
+async function writeFile(terminal: Terminal, path: string, chunks: AsyncIterable<string>): Promise<void> {
   const existing = await stat(path).catch(() => undefined)
   // A device or a pipe must be written to, not replaced.
   if (existing?.isFile() === false) return pipeline(chunks, createWriteStream(path))
   const temporary = `${path}.${process.pid}.partial`
-  const signal = stopSignal()
+  const signal = terminal.stopSignal()
   try {
     await pipeline(chunks, createWriteStream(temporary, { flush: true, mode: existing?.mode }), { signal })
     await renameFile(temporary, path)
@@ -70,13 +70,13 @@ async function writeFile(path: string, chunks: AsyncIterable<string>): Promise<v
   }
 }
 
-async function* chunksOf(admin: Admin, options: Options): AsyncGenerator<string, void, void> {
+async function* chunksOf(terminal: Terminal, admin: Admin, options: Options): AsyncGenerator<string, void, void> {
   const { topic, output } = options
   const ranges = await offsetRanges(admin, topic, options)
   const total = ranges.reduce((sum, { from, to }) => sum + to - from, 0)
-  using bar = new ProgressBar(grouped)
+  using bar = new ProgressBar(terminal.stderr, grouped)
   // The bar would mix with the messages.
-  const showsProgress = output !== undefined || !process.stdout.isTTY
+  const showsProgress = output !== undefined || !terminal.stdout.isTTY
   let exported = 0
   let chunk = ''
   const readers = ranges.map(({ queue, from, to }) => admin.messages.readRange(queue, from, to)[Symbol.asyncIterator]())
@@ -97,8 +97,10 @@ async function* chunksOf(admin: Admin, options: Options): AsyncGenerator<string,
   yield chunk
   bar.end()
   if (exported < total)
-    printError(`warning: ${counted(total - exported, 'message')} expired during the export, or could not be read`)
-  done(`exported ${counted(exported, 'message')} from topic ${topic}`)
+    terminal.printError(
+      `warning: ${counted(total - exported, 'message')} expired during the export, or could not be read`
+    )
+  terminal.printError(`exported ${counted(exported, 'message')} from topic ${topic}`)
 }
 
 /** Queue by queue. But a lite topic may have been in several queues, so from its first message on the queues are merged. */

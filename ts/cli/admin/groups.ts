@@ -10,6 +10,7 @@ import { positive, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
 import { grouped } from '../../format.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions, ReportGap } from './command.js'
 import {
   addDefaultCommand,
@@ -17,7 +18,6 @@ import {
   forEachBroker,
   changeCommand,
   confirm,
-  done,
   onBrokers,
   show,
   watchOption,
@@ -44,7 +44,7 @@ interface Options extends AdminCommandOptions {
 }
 
 /** `rocketmq-native groups` */
-export function groupsCommand(): Command {
+export function groupsCommand(terminal: Terminal): Command {
   const groups = new Command('groups')
     .summary('list, create, change and delete consumer groups')
     .description('Manages consumer groups.')
@@ -53,27 +53,31 @@ export function groupsCommand(): Command {
     adminCommand('ls', 'list consumer groups')
       .option('--all', 'include system groups')
       .option('-c, --cluster <name>', 'cluster name; needed if there are several')
-      .action(list)
+      .action((options: Options) => list(terminal, options))
   )
   groups.addCommand(
     adminCommand('show', 'print members, subscriptions, lag and settings of a group')
       .argument('<group>')
       .addOption(watchOption())
-      .action(describe)
+      .action((group: string, options: Options) => describe(terminal, group, options))
   )
   groups.addCommand(
     settings(changeCommand('create', 'create a group'))
       .option('--lite-parent <topic>', 'make it a lite group of this topic, orderly by default')
-      .action(create)
+      .action((group: string, options: Options) => create(terminal, group, options))
   )
-  groups.addCommand(settings(changeCommand('update', 'change the given settings of a group')).action(update))
+  groups.addCommand(
+    settings(changeCommand('update', 'change the given settings of a group')).action(
+      (group: string, options: Options) => update(terminal, group, options)
+    )
+  )
   groups.addCommand(
     changeCommand('delete', 'delete a group, its offsets and its dead letters')
       .argument('<group>')
       .option('-c, --cluster <name>', 'cluster name; needed if there are several')
       .option('--keep-offsets', 'keep its offsets, so that a new group of this name resumes there')
       .addOption(yesOption())
-      .action(remove)
+      .action((group: string, options: Options) => remove(terminal, group, options))
   )
   addHelpCommand(groups)
   return groups
@@ -108,10 +112,10 @@ function settings(command: Command): Command {
     )
 }
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const load = (report: ReportGap): Promise<GroupConfig[]> => listGroups(admin, options, report)
-    await show(options, load, (configs, width) => {
+    await show(terminal, options, load, (configs, width) => {
       return settingLines('no groups', 'GROUP', configs, ({ group }) => group, width)
     })
   })
@@ -158,8 +162,8 @@ interface GroupDetails {
   readonly configs: readonly BrokerGroupConfig[]
 }
 
-async function describe(group: string, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function describe(terminal: Terminal, group: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const load = async (report: ReportGap): Promise<GroupDetails> => {
       const configs: BrokerGroupConfig[] = []
       const add = async ({ brokerName }: BrokerData, address: string): Promise<void> => {
@@ -173,7 +177,7 @@ async function describe(group: string, options: Options): Promise<void> {
       ])
       return { members: members ?? null, lag, configs: configs.sort((a, b) => compareText(a.brokerName, b.brokerName)) }
     }
-    await show(options, load, ({ members, lag, configs }, width) => [
+    await show(terminal, options, load, ({ members, lag, configs }, width) => [
       ...(members === null
         ? [
             lag.queues.some(({ lite }) => lite)
@@ -233,28 +237,28 @@ function limitNote({ maxInFlight, rateLimit }: Options): string {
     : ''
 }
 
-async function create(group: string, options: Options): Promise<void> {
-  await withAdmin(options, admin => admin.groups.create(group, settingsOf(options), whereOf(options)))
-  done(`group ${group} was created${limitNote(options)}`)
+async function create(terminal: Terminal, group: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin => admin.groups.create(group, settingsOf(options), whereOf(options)))
+  terminal.printError(`group ${group} was created${limitNote(options)}`)
 }
 
-async function update(group: string, options: Options): Promise<void> {
+async function update(terminal: Terminal, group: string, options: Options): Promise<void> {
   const changes = settingsOf(options)
   if (Object.values(changes).every(value => value === undefined))
     throw new Error('no settings were given; --help lists them')
-  await withAdmin(options, admin => admin.groups.update(group, changes, whereOf(options)))
-  done(`group ${group} was changed${limitNote(options)}`)
+  await withAdmin(terminal, options, admin => admin.groups.update(group, changes, whereOf(options)))
+  terminal.printError(`group ${group} was changed${limitNote(options)}`)
 }
 
-async function remove(group: string, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function remove(terminal: Terminal, group: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const [members, letters] = await Promise.all([
       admin.groups.members(group),
       admin.messages.countDeadLetters(group, { all: true })
     ])
     const online = members === undefined ? '' : ` It has ${members.connections.length} connected members.`
-    await confirm(`Delete group ${group} with ${grouped(letters)} dead letters?${online}`, options)
+    await confirm(terminal, `Delete group ${group} with ${grouped(letters)} dead letters?${online}`, options)
     await admin.groups.delete(group, { offsets: options.keepOffsets !== true, ...whereOf(options) })
   })
-  done(`group ${group} was deleted`)
+  terminal.printError(`group ${group} was deleted`)
 }

@@ -12,9 +12,9 @@ import { inUtf8 } from '../encoding.js'
 import { linesOf } from '../lines.js'
 import { parseMessageLine } from '../message-json.js'
 import { ProgressBar } from '../progress-bar.js'
-import { printError, stopSignal, warn } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { changeCommand, done } from './command.js'
+import { changeCommand } from './command.js'
 import type { ImportLine } from './import-sender.js'
 import { ImportSender } from './import-sender.js'
 
@@ -37,35 +37,35 @@ others from one source queue, stay in order. A file is validated before anything
 is sent. After a failure, the error names the line to resume from.`
 
 /** `rocketmq-native messages import` */
-export function importCommand(): Command {
+export function importCommand(terminal: Terminal): Command {
   return changeCommand('import', 'import JSON Lines into a topic')
     .argument('[file]', 'the file to read (default: standard input)')
     .requiredOption('-t, --topic <topic>', 'topic to send to')
     .option('--from-line <n>', 'skip the lines before this one', whole(1, Number.MAX_SAFE_INTEGER), 1)
     .option('--encoding <name>', 'encoding of the input, if not UTF-8: latin1, gbk, ...', encoding)
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((file: string | undefined, options: Options) => run(terminal, file, options))
 }
 
-async function run(file: string | undefined, options: Options): Promise<void> {
+async function run(terminal: Terminal, file: string | undefined, options: Options): Promise<void> {
   const path = file === '-' ? undefined : file
-  if (path === undefined && process.stdin.isTTY)
+  if (path === undefined && terminal.stdin.isTTY)
     throw new Error('name a file to import, or pipe JSON Lines to standard input')
   const { Producer } = await import('../../producer/producer.js')
   await using producer = new Producer({
     namesrvAddr: options.nameServer,
     producerGroup: 'rocketmq-native-cli',
-    ...connectionOf(options),
-    onError: warn
+    ...connectionOf(options, terminal.env),
+    onError: terminal.warn
   })
-  const total = path === undefined ? undefined : await validate(path, producer, options)
+  const total = path === undefined ? undefined : await validate(terminal, path, producer, options)
   await producer.start()
   const sender = new ImportSender(producer, options.fromLine)
-  const signal = stopSignal()
-  using bar = new ProgressBar(grouped)
+  const signal = terminal.stopSignal()
+  using bar = new ProgressBar(terminal.stderr, grouped)
   try {
     try {
-      const input = addAbortSignal(signal, path === undefined ? process.stdin : createReadStream(path))
+      const input = addAbortSignal(signal, path === undefined ? terminal.stdin : createReadStream(path))
       for await (const line of parseLines(input, producer, options)) {
         if (await sender.add(line)) bar.update(sender.sent, total)
       }
@@ -81,17 +81,22 @@ async function run(file: string | undefined, options: Options): Promise<void> {
   }
   bar.end()
   for (const [status, count] of sender.unconfirmed)
-    printError(`warning: ${counted(count, 'message')} stored with status ${status}`)
-  done(`imported ${counted(sender.sent, 'message')} into topic ${options.topic}`)
+    terminal.printError(`warning: ${counted(count, 'message')} stored with status ${status}`)
+  terminal.printError(`imported ${counted(sender.sent, 'message')} into topic ${options.topic}`)
 }
 
 /** Checks every line of a regular file, and counts its messages. A pipe can be read only once. */
-async function validate(path: string, producer: Producer, options: Options): Promise<number | undefined> {
+async function validate(
+  terminal: Terminal,
+  path: string,
+  producer: Producer,
+  options: Options
+): Promise<number | undefined> {
   try {
     const file = await stat(path)
     if (file.isFIFO() || file.isCharacterDevice() || file.isSocket()) return undefined
     const input = createReadStream(path)
-    using bar = new ProgressBar()
+    using bar = new ProgressBar(terminal.stderr)
     let total = 0
     for await (const _ of parseLines(input, producer, options)) {
       total++

@@ -10,6 +10,7 @@ import type { AdminCommandOptions, ReportGap } from './command.js'
 import { adminCommand, forEachBroker, show, watchOption, withAdmin } from './command.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { RETRY_PREFIX, retryTopicOf } from '../../message/topics.js'
+import type { Terminal } from '../terminal.js'
 
 interface Options extends AdminCommandOptions {
   readonly group?: string
@@ -26,21 +27,22 @@ have fetched, and BEHIND the age of the oldest one. Retries that are due count
 under the topic %RETRY%<group>. "?" means that the broker does not report it.`
 
 /** `rocketmq-native lag` */
-export function lagCommand(): Command {
+export function lagCommand(terminal: Terminal): Command {
   return adminCommand('lag', 'print the lag of consumer groups')
     .option('-g, --group <group>', 'show each queue of this group')
     .option('-t, --topic <topic>', 'only this topic')
     .addOption(watchOption())
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((options: Options) => run(terminal, options))
 }
 
-async function run(options: Options): Promise<void> {
+async function run(terminal: Terminal, options: Options): Promise<void> {
   const { group, topic } = options
-  await withAdmin(options, async admin => {
-    if (group !== undefined) return show(options, () => readGroup(admin, group, topic), lagLines)
+  await withAdmin(terminal, options, async admin => {
+    if (group !== undefined) return show(terminal, options, () => readGroup(admin, group, topic), lagLines)
     const none = topic === undefined ? 'no group has consumed anything' : `no group has consumed from topic ${topic}`
     await show(
+      terminal,
       options,
       report => readOverview(admin, topic, report),
       (lags, width) => overviewLines(lags, none, width)

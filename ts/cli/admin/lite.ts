@@ -4,6 +4,7 @@ import { counted, grouped } from '../../format.js'
 import { nonBlank, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, clock, show, watchOption, withAdmin } from './command.js'
 import { liteTailCommand } from './lite-tail.js'
@@ -23,7 +24,7 @@ and "-" if no group subscribes to the name. Apache's broker lists names only
 with --group and --by-lag.`
 
 /** `rocketmq-native lite` */
-export function liteCommand(): Command {
+export function liteCommand(terminal: Terminal): Command {
   const lite = new Command('lite')
     .summary('list, show and tail lite topics')
     .description('Lists, shows and tails the lite topics of a parent topic.')
@@ -36,15 +37,15 @@ export function liteCommand(): Command {
       .option('--max <n>', 'maximum number of names', whole(1, 10_000), 100)
       .addOption(watchOption())
       .addHelpText('after', NOTES)
-      .action(list)
+      .action((options: Options) => list(terminal, options))
   )
   lite.addCommand(
     withParent(adminCommand('show', 'print offsets, lag and subscribers of a lite topic'))
       .argument('<name>')
       .addOption(watchOption())
-      .action(describe)
+      .action((name: string, options: Options) => describe(terminal, name, options))
   )
-  lite.addCommand(liteTailCommand())
+  lite.addCommand(liteTailCommand(terminal))
   addHelpCommand(lite)
   return lite
 }
@@ -53,8 +54,10 @@ function withParent(command: Command): Command {
   return command.requiredOption('-t, --topic <topic>', 'parent topic')
 }
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, admin => show(options, () => admin.liteTopics.list(options.topic, options), pageLines))
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin =>
+    show(terminal, options, () => admin.liteTopics.list(options.topic, options), pageLines)
+  )
 }
 
 function pageLines({ total, liteTopics, next }: LiteTopicPage, width: number): string[] {
@@ -72,8 +75,10 @@ function pageLines({ total, liteTopics, next }: LiteTopicPage, width: number): s
   ]
 }
 
-async function describe(name: string, options: Options): Promise<void> {
-  await withAdmin(options, admin => show(options, () => admin.liteTopics.get(options.topic, name), detailLines))
+async function describe(terminal: Terminal, name: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin =>
+    show(terminal, options, () => admin.liteTopics.get(options.topic, name), detailLines)
+  )
 }
 
 function detailLines({ brokers, subscribers }: LiteTopicDetails, width: number): string[] {

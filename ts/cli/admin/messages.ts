@@ -12,7 +12,7 @@ import { jsonOf } from '../message-json.js'
 import { addHelpCommand } from '../help.js'
 import { size } from '../../format.js'
 import { table } from '../table.js'
-import { print, printError, terminalWidth } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { adminCommand, clock, show, toJson, watchOption, withAdmin } from './command.js'
 import { exportCommand } from './export.js'
@@ -32,7 +32,7 @@ interface Options extends AdminCommandOptions, TimeRange {
 const KEY_MATCHES = 64
 
 /** `rocketmq-native messages` */
-export function messagesCommand(): Command {
+export function messagesCommand(terminal: Terminal): Command {
   const messages = new Command('messages')
     .summary('find, show, resend, export and import messages')
     .description('Finds, shows, resends, exports and imports stored messages.')
@@ -40,12 +40,12 @@ export function messagesCommand(): Command {
     withTimeRange(withTopic(adminCommand('find', 'list messages of a topic: the newest, or by key or time')))
       .option('-k, --key <key>', 'only messages with this key')
       .option('--max <n>', 'maximum number of messages', whole(1, 1_000_000), 100)
-      .action(find)
+      .action((options: Options) => find(terminal, options))
   )
   messages.addCommand(
     withTopic(adminCommand('show', 'print a message and its delivery state in each group'))
       .argument('<id>', 'its msgId or offsetMsgId')
-      .action(describe)
+      .action((id: string, options: Options) => describe(terminal, id, options))
   )
   messages.addCommand(
     withTopic(adminCommand('status', 'print whether a message is scheduled, waiting, running, retrying, done or dead'))
@@ -53,15 +53,15 @@ export function messagesCommand(): Command {
       .option('-k, --key <key>', 'the messages with this key, instead of an id', nonBlank)
       .option('-g, --group <group>', 'only this group')
       .addOption(watchOption())
-      .action(status)
+      .action((id: string | undefined, options: Options) => status(terminal, id, options))
   )
   messages.addCommand(
     withTopic(adminCommand('resend', 'send a copy of a message'))
       .argument('<id>', 'its msgId or offsetMsgId')
       .option('--to <topic>', 'send it to this topic instead')
-      .action(resend)
+      .action((id: string, options: Options) => resend(terminal, id, options))
   )
-  messages.addCommand(exportCommand()).addCommand(importCommand())
+  messages.addCommand(exportCommand(terminal)).addCommand(importCommand(terminal))
   addHelpCommand(messages)
   return messages
 }
@@ -70,15 +70,17 @@ function withTopic(command: Command): Command {
   return command.requiredOption('-t, --topic <topic>', 'topic')
 }
 
-async function find(options: Options): Promise<void> {
+async function find(terminal: Terminal, options: Options): Promise<void> {
   const { topic, key, max, begin, end } = options
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     if (key !== undefined) {
       const range = { ...(begin !== undefined && { begin }), ...(end !== undefined && { end }) }
       const found = await admin.messages.findByKey(topic, key, { ...range, max })
-      list(options, found.slice(-max))
+      list(terminal, options, found.slice(-max))
       if (found.length >= KEY_MATCHES && found.length < max) {
-        printError('there may be more: brokers limit the results for a key (maxMsgsNumBatch); use --end for older ones')
+        terminal.printError(
+          'there may be more: brokers limit the results for a key (maxMsgsNumBatch); use --end for older ones'
+        )
       }
       return
     }
@@ -92,18 +94,23 @@ async function find(options: Options): Promise<void> {
       })
     )
     const sorted = found.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp)
-    list(options, begin === undefined ? sorted.slice(-max) : sorted.slice(0, max))
+    list(terminal, options, begin === undefined ? sorted.slice(-max) : sorted.slice(0, max))
   })
 }
 
 /** Prints a line for each message, the oldest first. */
-export function list({ json }: AdminCommandOptions, messages: readonly MessageExt[], hasKeys = false): void {
+export function list(
+  terminal: Terminal,
+  { json }: AdminCommandOptions,
+  messages: readonly MessageExt[],
+  hasKeys = false
+): void {
   const sorted = [...messages].sort((a, b) => a.storeTimestamp - b.storeTimestamp)
   if (json) {
-    for (const message of sorted) print(JSON.stringify(jsonOf(message)))
+    for (const message of sorted) terminal.print(JSON.stringify(jsonOf(message)))
     return
   }
-  if (sorted.length === 0) return print('no messages')
+  if (sorted.length === 0) return terminal.print('no messages')
   const rows = sorted.map(message => [
     clock(message.storeTimestamp).slice(5),
     message.msgId,
@@ -113,7 +120,7 @@ export function list({ json }: AdminCommandOptions, messages: readonly MessageEx
   ])
   const heading = ['STORED', 'ID', ...(hasKeys ? ['KEY'] : []), 'TAG', 'BODY']
   const fitting = { whole: 'ID', preview: 'BODY', minor: hasKeys ? ['STORED', 'TAG'] : [] }
-  for (const line of table(heading, rows, terminalWidth(), fitting)) print(line)
+  for (const line of table(heading, rows, terminal.width, fitting)) terminal.print(line)
 }
 
 async function theMessage(admin: Admin, topic: string, id: string): Promise<MessageExt> {
@@ -126,12 +133,12 @@ async function theMessage(admin: Admin, topic: string, id: string): Promise<Mess
   throw new Error(`topic ${topic} has no message ${id}; it may have expired`)
 }
 
-async function describe(id: string, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function describe(terminal: Terminal, id: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const message = await theMessage(admin, options.topic, id)
     const track = await admin.messages.track(message)
-    if (options.json) return print(toJson({ ...jsonOf(message), offsetMsgId: message.offsetMsgId, track }))
-    for (const line of [...messageLines(message), '', ...trackLines(track)]) print(line)
+    if (options.json) return terminal.print(toJson({ ...jsonOf(message), offsetMsgId: message.offsetMsgId, track }))
+    for (const line of [...messageLines(message), '', ...trackLines(track)]) terminal.print(line)
   })
 }
 
@@ -173,10 +180,10 @@ function trackLines(track: readonly MessageTrack[]): string[] {
   )
 }
 
-async function status(id: string | undefined, options: Options): Promise<void> {
+async function status(terminal: Terminal, id: string | undefined, options: Options): Promise<void> {
   const { topic, key, group } = options
   if ((id === undefined) === (key === undefined)) throw new Error('give either an id or --key')
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     const load = async (): Promise<MessageStatus[]> => {
       const found = await admin.messages.status(topic, id === undefined ? { key: key! } : { id }, { group })
       if (found.length > 0) return found
@@ -184,7 +191,7 @@ async function status(id: string | undefined, options: Options): Promise<void> {
         `no message ${id ?? `with key ${key}`} was found in topic ${topic}: it may have expired, or the broker has no key index (messageIndexEnable) and finds only an offsetMsgId`
       )
     }
-    await show(options, load, statusLines)
+    await show(terminal, options, load, statusLines)
   })
 }
 
@@ -198,11 +205,12 @@ function statusLines(statuses: readonly MessageStatus[], width: number): string[
   return table(['ID', 'GROUP', 'STATE', 'LAST ERROR'], rows, width, { whole: 'ID' })
 }
 
-async function resend(id: string, options: Options): Promise<void> {
+async function resend(terminal: Terminal, id: string, options: Options): Promise<void> {
   const { topic, to } = options
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     const msgId = await admin.messages.resend(await theMessage(admin, topic, id), to === undefined ? {} : { topic: to })
     await show(
+      terminal,
       options,
       async () => ({ msgId, topic: to ?? topic }),
       sent => [`${sent.msgId} was sent to ${sent.topic}`]

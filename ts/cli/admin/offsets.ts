@@ -11,8 +11,9 @@ import { addHelpCommand } from '../help.js'
 import { ResourceArgument } from '../namespace.js'
 import { table } from '../table.js'
 import { counted, grouped } from '../../format.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, changeCommand, confirm, done, show, withAdmin, yesOption } from './command.js'
+import { adminCommand, changeCommand, confirm, show, withAdmin, yesOption } from './command.js'
 
 interface Options extends AdminCommandOptions {
   readonly group: string
@@ -32,7 +33,7 @@ Examples:
   rocketmq-native offsets reset -g billing -t Orders --queue broker-a:3 --offset 17`
 
 /** `rocketmq-native offsets` */
-export function offsetsCommand(): Command {
+export function offsetsCommand(terminal: Terminal): Command {
   const offsets = new Command('offsets')
     .summary('reset or copy the offsets of a consumer group')
     .description('Resets and copies the offsets of consumer groups.')
@@ -45,7 +46,7 @@ export function offsetsCommand(): Command {
       .option('--offset <n>', 'offset of the next message to deliver', offset)
       .addOption(yesOption())
       .addHelpText('after', NOTES)
-      .action(reset)
+      .action((options: Options) => reset(terminal, options))
   )
   offsets.addCommand(
     changeCommand('clone', "copy a group's offsets in a topic to another group")
@@ -53,7 +54,7 @@ export function offsetsCommand(): Command {
       .addArgument(new ResourceArgument('<to>', 'target group'))
       .requiredOption('-t, --topic <topic>', 'topic')
       .addOption(yesOption())
-      .action(clone)
+      .action((from: string, to: string, options: Options) => clone(terminal, from, to, options))
   )
   addHelpCommand(offsets)
   return offsets
@@ -75,7 +76,7 @@ function offset(text: string): number {
   return value
 }
 
-async function reset(options: Options): Promise<void> {
+async function reset(terminal: Terminal, options: Options): Promise<void> {
   const { group, topic, to } = options
   if (
     (to === undefined) === (options.queue === undefined) ||
@@ -83,20 +84,21 @@ async function reset(options: Options): Promise<void> {
   ) {
     throw new Error('give either --to, or --queue and --offset')
   }
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     const lag = await admin.groups.lag(group, { topic })
-    if (lag.queues.some(({ lite }) => lite)) return resetLite(admin, lag, options)
+    if (lag.queues.some(({ lite }) => lite)) return resetLite(terminal, admin, lag, options)
     const wanted =
       to === undefined ? [await singleMove(admin, options)] : await admin.offsets.previewReset(group, topic, to)
     const present = new Map(wanted.map(each => [each.queue.key, each.from]))
     const { skipped, redelivered } = resetEffect(wanted)
     const effect = `skips ${counted(skipped, 'message')} and redelivers ${grouped(redelivered)}`
-    await confirm(`Reset group ${group} in topic ${topic}? This ${effect}.`, options)
+    await confirm(terminal, `Reset group ${group} in topic ${topic}? This ${effect}.`, options)
     if (to === undefined) {
       for (const each of wanted) await admin.offsets.set(group, each.queue, each.offset)
     }
     const positions = to === undefined ? wanted : await admin.offsets.reset(group, topic, to)
     await show(
+      terminal,
       options,
       async () => positions,
       (all, width) =>
@@ -115,15 +117,16 @@ async function reset(options: Options): Promise<void> {
 }
 
 /** A lite group has an offset in each lite topic, so there is no preview. */
-async function resetLite(admin: Admin, before: GroupLag, options: Options): Promise<void> {
+async function resetLite(terminal: Terminal, admin: Admin, before: GroupLag, options: Options): Promise<void> {
   const { group, topic, to } = options
   if (to === undefined)
     throw new Error(`group ${group} has an offset in each lite topic, and none in a queue: use --to`)
   const effect = to === 'end' ? `skips ${counted(before.lag.toNumber(), 'message')}` : 'may skip or redeliver messages'
-  await confirm(`Reset group ${group} in all its lite topics of ${topic}? This ${effect}.`, options)
+  await confirm(terminal, `Reset group ${group} in all its lite topics of ${topic}? This ${effect}.`, options)
   const positions = await admin.offsets.reset(group, topic, to)
   const { lag } = await admin.groups.lag(group, { topic })
   await show(
+    terminal,
     options,
     async () => positions,
     () => [`the lag was ${grouped(before.lag.toNumber())}, and is ${grouped(lag.toNumber())}`]
@@ -142,10 +145,14 @@ async function singleMove(admin: Admin, { group, topic, queue: only, offset: nex
   return { queue: mq, from: current?.from ?? wanted, offset: wanted }
 }
 
-async function clone(from: string, to: string, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
-    await confirm(`Replace the offsets of group ${to} in topic ${options.topic} with those of ${from}?`, options)
+async function clone(terminal: Terminal, from: string, to: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
+    await confirm(
+      terminal,
+      `Replace the offsets of group ${to} in topic ${options.topic} with those of ${from}?`,
+      options
+    )
     await admin.offsets.clone(from, to, options.topic, { offline: true })
   })
-  done(`copied the offsets in topic ${options.topic} from group ${from} to ${to}`)
+  terminal.printError(`copied the offsets in topic ${options.topic} from group ${from} to ${to}`)
 }

@@ -7,7 +7,7 @@ import { grouped, size } from '../../format.js'
 import { duration, hosts } from '../arguments.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
-import { print, printErrorWrapped, terminalWidth, wrapped } from '../terminal.js'
+import { type Terminal, wrapped } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import {
   addDefaultCommand,
@@ -15,7 +15,6 @@ import {
   changeCommand,
   clock,
   confirm,
-  done,
   show,
   watchOption,
   withAdmin,
@@ -48,45 +47,51 @@ const FINISH_RECOVERY =
   'run "replicas remove" on the lost replicas that "replicas" still lists, once it shows the survivor\'s as alive'
 
 /** `rocketmq-native peers` */
-export function peersCommand(): Command {
+export function peersCommand(terminal: Terminal): Command {
   const command = new Command('peers')
     .summary('add, move or remove nodes, recover from one')
     .description('Shows and changes the nodes of a cluster that was started with --peers.')
     .helpOption('-h, --help', 'print this help')
     .addHelpText('after', NOTES)
-  addDefaultCommand(command, adminCommand('ls', 'list the nodes').addOption(watchOption()).action(list))
+  addDefaultCommand(
+    command,
+    adminCommand('ls', 'list the nodes')
+      .addOption(watchOption())
+      .action((options: Options) => list(terminal, options))
+  )
   const changes = [
     changeCommand('add', 'add empty nodes')
       .argument('<nodes...>', 'the new nodes')
       .action((nodes: string[], options: Options) =>
-        change(options, (admin, call) => admin.peers.add(nodes.flatMap(hosts), call))
+        change(terminal, options, (admin, call) => admin.peers.add(nodes.flatMap(hosts), call))
       ),
     changeCommand('move', 'move a node to a new address, with or without its data')
       .argument('<from>', 'its current address')
       .argument('<to>', 'its new address')
-      .action(move),
+      .action((from: string, to: string, options: Options) => move(terminal, from, to, options)),
     changeCommand('remove', 'remove nodes and their replicas, one at a time')
       .argument('<nodes...>', 'the nodes to remove')
       .addOption(yesOption())
-      .action(remove),
+      .action((given: string[], options: Options) => remove(terminal, given, options)),
     changeCommand('wait', 'wait until all nodes vote and are in sync').action((options: Options) =>
-      change(options, (admin, call) => admin.peers.wait(call))
+      change(terminal, options, (admin, call) => admin.peers.wait(call))
     ),
     changeCommand('recover', 'continue the cluster from the one node that has data')
       .argument('<survivor>', 'that node')
       .option('--dry-run', 'only print what may be lost')
       .addOption(yesOption())
       .addHelpText('after', RECOVERY_NOTES)
-      .action(recover)
+      .action((survivor: string, given: Options) => recover(terminal, survivor, given))
   ]
   for (const each of changes)
     command.addCommand(each.option('--timeout <duration>', 'fail after this long (default: never)', duration))
   return command
 }
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, admin =>
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin =>
     show(
+      terminal,
       options,
       () => admin.peers.list(),
       (peers, width) => [
@@ -103,40 +108,41 @@ async function list(options: Options): Promise<void> {
   )
 }
 
-async function move(from: string, to: string, options: Options): Promise<void> {
-  await change(options, async (admin, call) => {
+async function move(terminal: Terminal, from: string, to: string, options: Options): Promise<void> {
+  await change(terminal, options, async (admin, call) => {
     if (!(await admin.peers.move(from, to, call)))
-      printErrorWrapped(`nothing had to be moved: ${from} is not a peer, and ${to} is one already`)
+      terminal.printErrorWrapped(`nothing had to be moved: ${from} is not a peer, and ${to} is one already`)
   })
 }
 
-async function remove(given: string[], options: Options): Promise<void> {
+async function remove(terminal: Terminal, given: string[], options: Options): Promise<void> {
   const nodes = given.flatMap(hosts)
-  await confirm(`Remove ${nodes.join(', ')} from the cluster? A removed node can return only empty.`, options)
-  await change(options, async (admin, call) => {
+  await confirm(terminal, `Remove ${nodes.join(', ')} from the cluster? A removed node can return only empty.`, options)
+  await change(terminal, options, async (admin, call) => {
     const { UnknownPeerError } = await import('../../admin/failover/peers.js')
     let skipped = 0
     for (const node of nodes) {
       try {
         await admin.peers.remove(node, call)
-        done(`removed ${node}`)
+        terminal.printError(`removed ${node}`)
       } catch (error) {
         // An interrupted run may have removed it. If that explains all names, a mistake is more likely.
         if (!(error instanceof UnknownPeerError) || ++skipped === nodes.length) throw error
-        done(`skipped ${node}, which is not a peer`)
+        terminal.printError(`skipped ${node}, which is not a peer`)
       }
     }
   })
 }
 
-async function recover(survivor: string, given: Options): Promise<void> {
+async function recover(terminal: Terminal, survivor: string, given: Options): Promise<void> {
   // The name servers of the environment may be the lost ones.
   const options = { ...given, nameServer: [/:\d+$/.test(survivor) ? survivor : `${survivor}:9876`] }
-  const plan = await withAdmin(options, admin => admin.peers.previewRecovery(survivor))
-  for (const line of describe(plan).flatMap(each => wrapped(each, terminalWidth()))) print(line)
+  const plan = await withAdmin(terminal, options, admin => admin.peers.previewRecovery(survivor))
+  for (const line of describe(plan).flatMap(each => wrapped(each, terminal.width))) terminal.print(line)
   if (options.dryRun) return
-  await confirm(`Recover the cluster from ${plan.address}?`, options)
+  await confirm(terminal, `Recover the cluster from ${plan.address}?`, options)
   await change(
+    terminal,
     options,
     (admin, call) => admin.peers.recover(plan, call),
     admin => restOfRecovery(admin, plan)
@@ -181,12 +187,13 @@ function describe({ address, clusterId, lostPeers, replicas, silentReplicas, wai
  * @param rest what to do after a timeout
  */
 async function change(
+  terminal: Terminal,
   options: Options,
   run: (admin: Admin, call: PeerChangeOptions) => Promise<void>,
   rest?: (admin: Admin) => Promise<string>
 ): Promise<void> {
-  await withAdmin(options, async admin => {
-    using display = new ProgressDisplay()
+  await withAdmin(terminal, options, async admin => {
+    using display = new ProgressDisplay(terminal)
     const { timeout } = options
     const signal = timeout === undefined ? undefined : AbortSignal.timeout(Math.min(timeout, MAX_TIMEOUT_MS))
     await run(admin, { signal, onProgress: display.update }).catch(async (error: unknown) => {
@@ -197,34 +204,42 @@ async function change(
     })
     display.end()
     const peers = await admin.peers.list()
-    print(`the peers are ${peers.map(({ address }) => address).join(',')}`)
+    terminal.print(`the peers are ${peers.map(({ address }) => address).join(',')}`)
     const outdated = peers.filter(peer => peer.hasOutdatedPeers).map(({ address }) => address)
     if (outdated.length > 0)
-      printErrorWrapped(`give that list to the clients, and to ${outdated.join(', ')} before their next start`)
+      terminal.printErrorWrapped(`give that list to the clients, and to ${outdated.join(', ')} before their next start`)
   })
 }
 
 class ProgressDisplay {
   waitingFor: string | undefined
-  #bar = new ProgressBar()
+  readonly #terminal: Terminal
+  #bar: ProgressBar
   #reportedMs = -Infinity
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal
+    this.#bar = new ProgressBar(terminal.stderr)
+  }
 
   readonly update = ({ waitingFor, copies }: PeerProgress): void => {
     if (waitingFor !== this.waitingFor) {
       this.end()
-      this.#bar = new ProgressBar()
+      this.#bar = new ProgressBar(this.#terminal.stderr)
       this.#reportedMs = -Infinity
       this.waitingFor = waitingFor
-      printErrorWrapped(`waiting for ${waitingFor}`)
+      this.#terminal.printErrorWrapped(`waiting for ${waitingFor}`)
     }
     if (copies.length === 0) return
-    if (process.stderr.isTTY) {
+    if (this.#terminal.stderr.isTTY) {
       const sum = (key: 'copiedBytes' | 'totalBytes'): number => copies.reduce((all, copy) => all + copy[key], 0)
       this.#bar.update(sum('copiedBytes'), sum('totalBytes'))
     } else if (performance.now() - this.#reportedMs >= REPORT_MS) {
       this.#reportedMs = performance.now()
       for (const { brokerName, address, copiedBytes, totalBytes } of copies)
-        done(`  ${brokerName} at ${address}: ${size(copiedBytes)} copied, ${size(totalBytes - copiedBytes)} left`)
+        this.#terminal.printError(
+          `  ${brokerName} at ${address}: ${size(copiedBytes)} copied, ${size(totalBytes - copiedBytes)} left`
+        )
     }
   }
 

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { DroppedMessages, PurgeOptions, StoredMessages, WaitingCopies } from '../../admin/topics/retention.js'
 import { counted, grouped, localTime, size } from '../../format.js'
 import { time } from '../arguments.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import { confirm, show, yesOption } from './command.js'
 
@@ -28,6 +29,7 @@ export function withPurgeFlags(command: Command): Command {
  * @param noun and `owner` name the messages, as in "3 dead letters of group billing"
  */
 export async function confirmAndPurge(
+  terminal: Terminal,
   purge: (options: PurgeOptions) => Promise<DroppedMessages>,
   noun: string,
   owner: string,
@@ -40,8 +42,9 @@ export async function confirmAndPurge(
     (includeWaiting && dropped.waiting ? `, with ${waitingText(dropped.waiting)}` : '')
   const preview = await purge({ before, includeWaiting, dryRun: true })
   const dropsAny = preview.messages > 0 || (includeWaiting && preview.waiting !== undefined)
-  if (!dryRun && dropsAny) await confirm(`Drop ${text(preview)}?`, flags)
+  if (!dryRun && dropsAny) await confirm(terminal, `Drop ${text(preview)}?`, flags)
   await show(
+    terminal,
     flags,
     // Also if the preview is empty: this may repeat a purge that the replicas had not confirmed.
     async () => (dryRun ? preview : purge({ before, includeWaiting })),

@@ -6,6 +6,7 @@ import { quotaAmount, quotaState, quotaSubject } from '../../format.js'
 import { nonBlank } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
+import type { Terminal } from '../terminal.js'
 import { warnOfOutdated } from './access-change.js'
 import type { AdminCommandOptions, BrokerFlags } from './command.js'
 import {
@@ -13,7 +14,6 @@ import {
   adminCommand,
   changeCommand,
   confirm,
-  done,
   onBrokers,
   show,
   watchOption,
@@ -52,15 +52,20 @@ Examples:
   rocketmq-native quotas set -t Clicks --max-bytes 5GiB --when-full drop-oldest`
 
 /** `rocketmq-native quotas` */
-export function quotasCommand(): Command {
+export function quotasCommand(terminal: Terminal): Command {
   const quotas = new Command('quotas')
     .summary('limit the rates and sizes of users and topics')
     .description('Lists, sets and deletes the quotas of users and topics, and shows their use.')
-  addDefaultCommand(quotas, onBrokers(adminCommand('list', 'list the quotas that are set')).action(list))
+  addDefaultCommand(
+    quotas,
+    onBrokers(adminCommand('list', 'list the quotas that are set')).action((options: Options) =>
+      list(terminal, options)
+    )
+  )
   quotas.addCommand(
     onBrokers(adminCommand('usage', 'show the use of each limit, and who is slowed'))
       .addOption(watchOption())
-      .action(usage)
+      .action((options: Options) => usage(terminal, options))
   )
   const setCommand = withSubject(changeCommand('set', 'set or remove limits'))
   for (const name of QUOTA_NAMES) {
@@ -73,9 +78,13 @@ export function quotasCommand(): Command {
       .addOption(new Option('--when-full <action>', 'topic: what to do then').choices(['refuse', 'drop-oldest']))
       .addOption(yesOption())
       .addHelpText('after', EXAMPLES)
-      .action(set)
+      .action((options: SetOptions) => set(terminal, options))
   )
-  quotas.addCommand(withSubject(changeCommand('delete', 'remove all limits of a quota')).action(remove))
+  quotas.addCommand(
+    withSubject(changeCommand('delete', 'remove all limits of a quota')).action((options: Options) =>
+      remove(terminal, options)
+    )
+  )
   addHelpCommand(quotas)
   return quotas
 }
@@ -111,9 +120,10 @@ function where({ cluster, broker }: Options): BrokerChoice {
 const forJson = (quota: Quota): Quota =>
   Object.assign({ ...quota }, ...QUOTA_NAMES.map(name => quota[name] === Infinity && { [name]: 'unlimited' }))
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, admin =>
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin =>
     show(
+      terminal,
       options,
       async () => (await admin.quotas.list(where(options))).map(quota => (options.json ? forJson(quota) : quota)),
       quotaLines
@@ -134,8 +144,10 @@ function quotaLines(quotas: readonly Quota[], width: number): string[] {
   return tableOr('no quotas', ['FOR', 'QUOTA', 'LIMIT', 'BROKERS'], rows, width, { whole: 'QUOTA' })
 }
 
-async function usage(options: Options): Promise<void> {
-  await withAdmin(options, admin => show(options, () => admin.quotas.usage(where(options)), usageLines))
+async function usage(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin =>
+    show(terminal, options, () => admin.quotas.usage(where(options)), usageLines)
+  )
 }
 
 function usageLines(all: readonly QuotaUsage[], width: number): string[] {
@@ -152,26 +164,30 @@ function usageLines(all: readonly QuotaUsage[], width: number): string[] {
   })
 }
 
-async function set(options: SetOptions): Promise<void> {
+async function set(terminal: Terminal, options: SetOptions): Promise<void> {
   const subject = subjectOf(options)
   const limits = Object.fromEntries(QUOTA_NAMES.map(name => [name, options[name] === 'none' ? null : options[name]]))
   const whenFull: WhenFull | undefined = options.whenFull === 'drop-oldest' ? 'dropOldest' : options.whenFull
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     const { topic, maxBytes } = options
     if (topic !== undefined && (whenFull ?? maxBytes) !== undefined && whenFull !== 'refuse' && maxBytes !== 'none') {
       const before = (await admin.quotas.list(where(options))).filter(
         each => 'topic' in each.subject && each.subject.topic === topic
       )
       if (whenFull === 'dropOldest' || before.some(each => each.whenFull === 'dropOldest'))
-        await confirm(`Drop the oldest messages of topic ${topic} whenever it is above its size, read or not?`, options)
+        await confirm(
+          terminal,
+          `Drop the oldest messages of topic ${topic} whenever it is above its size, read or not?`,
+          options
+        )
     }
-    warnOfOutdated(await admin.quotas.set(subject, { ...limits, whenFull }, where(options)))
+    warnOfOutdated(terminal, await admin.quotas.set(subject, { ...limits, whenFull }, where(options)))
   })
-  done(`the quota of ${quotaSubject(subject)} was set`)
+  terminal.printError(`the quota of ${quotaSubject(subject)} was set`)
 }
 
-async function remove(options: Options): Promise<void> {
+async function remove(terminal: Terminal, options: Options): Promise<void> {
   const subject = subjectOf(options)
-  warnOfOutdated(await withAdmin(options, admin => admin.quotas.delete(subject, where(options))))
-  done(`${quotaSubject(subject)} has no quota of its own now`)
+  warnOfOutdated(terminal, await withAdmin(terminal, options, admin => admin.quotas.delete(subject, where(options))))
+  terminal.printError(`${quotaSubject(subject)} has no quota of its own now`)
 }

@@ -4,9 +4,9 @@ import type { Admin } from '../../admin/admin.js'
 import type { Readiness } from '../../admin/failover/replicas.js'
 import { NotSupportedError, toError } from '../../errors.js'
 import { duration } from '../arguments.js'
-import { print } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, done, nodeArgument, withAdmin } from './command.js'
+import { adminCommand, nodeArgument, withAdmin } from './command.js'
 
 interface Options extends AdminCommandOptions {
   /** In milliseconds. */
@@ -21,27 +21,27 @@ stopped. Without a controller, a master is ready while it acknowledges sends,
 and a slave once it has caught up. The exit code is 0 if it is ready, else 1.`
 
 /** `rocketmq-native ready` */
-export function readyCommand(): Command {
+export function readyCommand(terminal: Terminal): Command {
   return adminCommand('ready', 'check that a node is in sync, and the next may be stopped')
     .addArgument(nodeArgument())
     .option('--wait <duration>', 'wait this long for it, such as 10m', duration)
     .addHelpText('after', NOTES)
-    .action(run)
+    .action((address: string, options: Options) => run(terminal, address, options))
 }
 
-async function run(address: string, options: Options): Promise<void> {
+async function run(terminal: Terminal, address: string, options: Options): Promise<void> {
   const deadlineMs = performance.now() + (options.wait ?? 0)
-  const readiness = await withAdmin(options, async admin => {
+  const readiness = await withAdmin(terminal, options, async admin => {
     for (let reported: string | undefined; ; await pause(POLL_MS)) {
       const result = await check(admin, address)
       if (result.ready || performance.now() >= deadlineMs) return result
-      if (result.reason !== reported) done(`waiting: ${result.reason}`)
+      if (result.reason !== reported) terminal.printError(`waiting: ${result.reason}`)
       reported = result.reason
     }
   })
-  if (options.json) print(JSON.stringify(readiness))
-  else print(readiness.ready ? `${address} is ready` : `${address} is not ready: ${readiness.reason}`)
-  if (!readiness.ready) process.exitCode = 1
+  if (options.json) terminal.print(JSON.stringify(readiness))
+  else terminal.print(readiness.ready ? `${address} is ready` : `${address} is not ready: ${readiness.reason}`)
+  if (!readiness.ready) terminal.exitCode = 1
 }
 
 async function check(admin: Admin, address: string): Promise<Readiness> {

@@ -3,14 +3,13 @@ import { crowdedMasters } from '../../admin/failover/node-layout.js'
 import { addresses, whole } from '../arguments.js'
 import { size } from '../../format.js'
 import { table } from '../table.js'
-import { printErrorWrapped } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import {
   addDefaultCommand,
   adminCommand,
   changeCommand,
   confirm,
-  done,
   show,
   watchOption,
   withAdmin,
@@ -23,37 +22,44 @@ interface Options extends AdminCommandOptions {
 }
 
 /** `rocketmq-native replicas` */
-export function replicasCommand(): Command {
+export function replicasCommand(terminal: Terminal): Command {
   const command = new Command('replicas')
     .summary('show in-sync replicas, hand over the master role')
     .description('Shows and changes the replica groups of a cluster with automatic failover.')
     .helpOption('-h, --help', 'print this help')
   addDefaultCommand(
     command,
-    adminCommand('ls', 'list replicas: role, state, lag').addOption(watchOption()).action(list)
+    adminCommand('ls', 'list replicas: role, state, lag')
+      .addOption(watchOption())
+      .action((options: Options) => list(terminal, options))
   )
   command.addCommand(
     changeCommand('hand-over', 'move the master role to an in-sync slave')
       .argument('<broker>', 'the broker name')
       .option('--to <replica>', 'id or address of the new master (default: any in sync)')
-      .action(handOver)
+      .action((broker: string, options: Options) => handOver(terminal, broker, options))
   )
-  command.addCommand(changeCommand('balance', 'spread the masters over the nodes again').action(balance))
+  command.addCommand(
+    changeCommand('balance', 'spread the masters over the nodes again').action((options: Options) =>
+      balance(terminal, options)
+    )
+  )
   command.addCommand(
     changeCommand('remove', 'remove a replica whose data is lost')
       .argument('<broker>', 'the broker name')
       .argument('<id>', 'the id of the replica', whole(1, Number.MAX_SAFE_INTEGER))
       .addOption(yesOption())
-      .action(remove)
+      .action((broker: string, id: number, options: Options) => remove(terminal, broker, id, options))
   )
   for (const each of command.commands)
     each.option('--controllers <list>', 'host:port;... (default: the name servers)', addresses)
   return command
 }
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, admin =>
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin =>
     show(
+      terminal,
       options,
       async () => {
         const [groups, lag] = await Promise.all([admin.replicas.list(options), admin.replicas.lag()])
@@ -107,33 +113,36 @@ async function list(options: Options): Promise<void> {
   )
 }
 
-async function handOver(broker: string, options: Options): Promise<void> {
+async function handOver(terminal: Terminal, broker: string, options: Options): Promise<void> {
   const to = /^\d+$/.test(options.to ?? '') ? Number(options.to) : options.to
-  const { master, replicas } = await withAdmin(options, admin => admin.replicas.handOver(broker, { ...options, to }))
-  done(
+  const { master, replicas } = await withAdmin(terminal, options, admin =>
+    admin.replicas.handOver(broker, { ...options, to })
+  )
+  terminal.printError(
     `${master?.address} is the master of ${broker}; ${replicas.filter(({ inSync }) => inSync).length} of ${replicas.length} replicas are in sync`
   )
 }
 
-async function balance(options: Options): Promise<void> {
-  await withAdmin(options, async ({ replicas }) => {
+async function balance(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async ({ replicas }) => {
     const moved = await replicas.balance(options)
-    for (const { brokerName, master } of moved) done(`${master?.address} is the master of ${brokerName}`)
+    for (const { brokerName, master } of moved) terminal.printError(`${master?.address} is the master of ${brokerName}`)
     const crowded = crowdedMasters(...(await Promise.all([replicas.controllers(options), replicas.list(options)])))
-    if (crowded !== undefined) printErrorWrapped(`warning: ${crowded.what}; ${crowded.remedy}`)
-    else if (moved.length === 0) done('no master has to move to a node that runs')
+    if (crowded !== undefined) terminal.printErrorWrapped(`warning: ${crowded.what}; ${crowded.remedy}`)
+    else if (moved.length === 0) terminal.printError('no master has to move to a node that runs')
   })
 }
 
-async function remove(broker: string, id: number, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function remove(terminal: Terminal, broker: string, id: number, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const { replicas } = await admin.replicas.get(broker, options)
     const isLast = replicas.every(each => !each.eligible || each.id === id)
     await confirm(
+      terminal,
       `Remove replica ${id} of ${broker}?${isLast ? ' No other is known to have every message, so messages may be lost.' : ''}`,
       options
     )
     await admin.replicas.remove(broker, id, options)
-    done(`removed replica ${id} of ${broker}`)
+    terminal.printError(`removed replica ${id} of ${broker}`)
   })
 }

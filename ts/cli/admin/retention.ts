@@ -6,7 +6,8 @@ import { MAX_RETENTION_MS, MIN_RETENTION_MS, type TopicSettings } from '../../ad
 import { toError } from '../../errors.js'
 import { DEAD_LETTER_PREFIX, RETRY_PREFIX } from '../../message/topics.js'
 import { spanMs } from '../arguments.js'
-import { type AdminCommandOptions, confirm, done } from './command.js'
+import type { Terminal } from '../terminal.js'
+import { type AdminCommandOptions, confirm } from './command.js'
 import { brokersText, messagesText } from './purge.js'
 
 /** Parses `--retention`. */
@@ -19,6 +20,7 @@ export function retentionOf(text: string): number | 'default' {
 
 /** Changes settings that include the retention. It asks first if that drops messages. */
 export async function changeRetention(
+  terminal: Terminal,
   admin: Admin,
   topic: string,
   settings: TopicSettings & { readonly retentionMs: number | null },
@@ -30,15 +32,21 @@ export async function changeRetention(
   const reached = brokersText(preview.brokers)
   if (preview.messages > 0) {
     const messages = messagesText(preview, 'message', `topic ${topic}`)
-    await confirm(`Change the retention, and drop ${retentionMs === null ? 'up to ' : ''}${messages}${reached}?`, flags)
+    await confirm(
+      terminal,
+      `Change the retention, and drop ${retentionMs === null ? 'up to ' : ''}${messages}${reached}?`,
+      flags
+    )
   }
   await admin.topics.update(topic, settings, where)
-  done(`topic ${topic} was changed${reached}`)
-  if (retentionMs !== null && !isChosen(where)) await createWithGroup(admin, topic, retentionMs, preview.brokers)
+  terminal.printError(`topic ${topic} was changed${reached}`)
+  if (retentionMs !== null && !isChosen(where))
+    await createWithGroup(terminal, admin, topic, retentionMs, preview.brokers)
 }
 
 /** A broker creates a group's dead-letter or retry topic when it first needs it, and would give it the default retention. */
 async function createWithGroup(
+  terminal: Terminal,
   admin: Admin,
   topic: string,
   retentionMs: number,
@@ -59,7 +67,7 @@ async function createWithGroup(
       if (group === undefined || !queues) continue
       const settings = { readQueueNums: queues, writeQueueNums: queues, retentionMs }
       await admin.topics.create(topic, settings, { brokers: [brokerName] })
-      done(`topic ${topic} was created with this retention on broker ${brokerName}`)
+      terminal.printError(`topic ${topic} was created with this retention on broker ${brokerName}`)
     } catch (error) {
       failures.push(`the retention was not set on broker ${brokerName}: ${toError(error).message}`)
     }

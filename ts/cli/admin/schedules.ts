@@ -5,6 +5,7 @@ import { grouped, timingText } from '../../format.js'
 import { duration, nonBlank, pairs, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
 import {
   addDefaultCommand,
@@ -12,7 +13,6 @@ import {
   changeCommand,
   clock,
   confirm,
-  done,
   show,
   watchOption,
   withAdmin,
@@ -47,13 +47,15 @@ Examples:
   rocketmq-native schedules set sync '{}' -t Jobs --every 5m`
 
 /** `rocketmq-native schedules` */
-export function schedulesCommand(): Command {
+export function schedulesCommand(terminal: Terminal): Command {
   const schedules = new Command('schedules')
     .summary('list, set, pause and delete recurring messages')
     .description('Lists, sets, pauses and deletes schedules, which send a message at recurring times.')
   addDefaultCommand(
     schedules,
-    inCluster(adminCommand('list', 'list the schedules with their due times')).addOption(watchOption()).action(list)
+    inCluster(adminCommand('list', 'list the schedules with their due times'))
+      .addOption(watchOption())
+      .action((options: Options) => list(terminal, options))
   )
   schedules.addCommand(
     named(adminCommand('set', 'create or change a schedule'))
@@ -77,15 +79,23 @@ export function schedulesCommand(): Command {
       .option('-p, --property <name=value>', 'user property; can be repeated', pairs)
       .option('--priority <n>', 'priority from 0, for priority topics', whole(0, 2 ** 31 - 1))
       .addHelpText('after', EXAMPLES)
-      .action(set)
+      .action((name: string, body: string, options: SetOptions) => set(terminal, name, body, options))
   )
-  schedules.addCommand(named(changeCommand('pause', 'stop a schedule until it is resumed')).action(pause))
-  schedules.addCommand(named(changeCommand('resume', 'continue a schedule with its next due time')).action(resume))
+  schedules.addCommand(
+    named(changeCommand('pause', 'stop a schedule until it is resumed')).action((name: string, options: Options) =>
+      pause(terminal, name, options)
+    )
+  )
+  schedules.addCommand(
+    named(changeCommand('resume', 'continue a schedule with its next due time')).action(
+      (name: string, options: Options) => resume(terminal, name, options)
+    )
+  )
   schedules.addCommand(
     named(changeCommand('delete', 'delete a schedule'))
       .option('--force', 'forget it although the broker that fires it is gone')
       .addOption(yesOption())
-      .action(remove)
+      .action((name: string, options: Options) => remove(terminal, name, options))
   )
   addHelpCommand(schedules)
   return schedules
@@ -99,8 +109,8 @@ function named(command: Command): Command {
   return inCluster(command).argument('<name>', 'schedule name')
 }
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, admin => show(options, () => admin.schedules.list(options), lines))
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin => show(terminal, options, () => admin.schedules.list(options), lines))
 }
 
 function lines(schedules: readonly ScheduleInfo[], width: number): string[] {
@@ -129,7 +139,7 @@ function timingOf({ cron, timeZone, every }: SetOptions): ScheduleTiming {
   throw new Error('a schedule needs --cron or --every')
 }
 
-async function set(name: string, body: string, options: SetOptions): Promise<void> {
+async function set(terminal: Terminal, name: string, body: string, options: SetOptions): Promise<void> {
   const { topic, tags, keys, priority, property: properties, catchUp, waitFor } = options
   const settings = {
     ...timingOf(options),
@@ -137,10 +147,11 @@ async function set(name: string, body: string, options: SetOptions): Promise<voi
     waitFor,
     message: { topic, body, tags, keys, priority, properties }
   }
-  await withAdmin(options, async admin => {
+  await withAdmin(terminal, options, async admin => {
     await checkNotOfOtherNamespace(admin, name, options)
     const { message: _message, ...info } = await admin.schedules.set(name, settings, options)
     await show(
+      terminal,
       options,
       async () => info,
       (result, width) => lines([result], width)
@@ -161,22 +172,22 @@ async function checkNotOfOtherNamespace(admin: Admin, name: string, options: Set
   )
 }
 
-async function pause(name: string, options: Options): Promise<void> {
-  await withAdmin(options, admin => admin.schedules.pause(name, options))
-  done(`schedule ${name} is paused`)
+async function pause(terminal: Terminal, name: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin => admin.schedules.pause(name, options))
+  terminal.printError(`schedule ${name} is paused`)
 }
 
-async function resume(name: string, options: Options): Promise<void> {
-  await withAdmin(options, admin => admin.schedules.resume(name, options))
-  done(`schedule ${name} is resumed`)
+async function resume(terminal: Terminal, name: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin => admin.schedules.resume(name, options))
+  terminal.printError(`schedule ${name} is resumed`)
 }
 
-async function remove(name: string, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function remove(terminal: Terminal, name: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const schedule = await admin.schedules.get(name, options)
     if (schedule === undefined) throw new Error(`schedule ${name} does not exist`)
-    await confirm(`Delete schedule ${name} of topic ${schedule.topic}?`, options)
+    await confirm(terminal, `Delete schedule ${name} of topic ${schedule.topic}?`, options)
     await admin.schedules.delete(name, options)
   })
-  done(`schedule ${name} was deleted`)
+  terminal.printError(`schedule ${name} was deleted`)
 }

@@ -11,6 +11,7 @@ import { spanMs, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
 import { table, tableOr } from '../table.js'
 import { exactSpan, grouped, size } from '../../format.js'
+import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions, ReportGap } from './command.js'
 import {
   addDefaultCommand,
@@ -19,7 +20,6 @@ import {
   changeCommand,
   clock,
   confirm,
-  done,
   show,
   watchOption,
   withAdmin,
@@ -45,7 +45,7 @@ interface Options extends AdminCommandOptions {
 }
 
 /** `rocketmq-native topics` */
-export function topicsCommand(): Command {
+export function topicsCommand(terminal: Terminal): Command {
   const topics = new Command('topics')
     .summary('list, create, change, purge and delete topics')
     .description('Manages topics.')
@@ -54,29 +54,35 @@ export function topicsCommand(): Command {
     adminCommand('ls', 'list topics')
       .option('--all', 'include retry, dead-letter and system topics')
       .option('-c, --cluster <name>', 'only the topics of this cluster')
-      .action(list)
+      .action((options: Options) => list(terminal, options))
   )
   topics.addCommand(
     adminCommand('show', 'print settings, size and queues of a topic')
       .argument('<topic>')
       .addOption(watchOption())
-      .action(describe)
+      .action((topic: string, options: Options) => describe(terminal, topic, options))
   )
-  topics.addCommand(settings(changeCommand('create', 'create a topic')).action(create))
   topics.addCommand(
-    settings(changeCommand('update', 'change the given settings of a topic')).addOption(yesOption()).action(update)
+    settings(changeCommand('create', 'create a topic')).action((topic: string, options: Options) =>
+      create(terminal, topic, options)
+    )
+  )
+  topics.addCommand(
+    settings(changeCommand('update', 'change the given settings of a topic'))
+      .addOption(yesOption())
+      .action((topic: string, options: Options) => update(terminal, topic, options))
   )
   topics.addCommand(
     withPurgeFlags(adminCommand('purge', 'drop the messages of a topic up to a time').argument('<topic>'))
       .option('--include-waiting', 'also drop its delayed messages and retries')
-      .action(purge)
+      .action((topic: string, flags: PurgeFlags) => purge(terminal, topic, flags))
   )
   topics.addCommand(
     changeCommand('delete', 'delete a topic with its messages')
       .argument('<topic>')
       .option('-c, --cluster <name>', 'only from this cluster')
       .addOption(yesOption())
-      .action(remove)
+      .action((topic: string, options: Options) => remove(terminal, topic, options))
   )
   addHelpCommand(topics)
   return topics
@@ -123,8 +129,8 @@ export function permText(perm: number): string {
   return `${(perm & PermName.READ) === 0 ? '' : 'R'}${(perm & PermName.WRITE) === 0 ? '' : 'W'}` || '-'
 }
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const load = async (report: ReportGap): Promise<ListedTopic[]> => {
       const names = await admin.topics.list(options)
       const found = new Map<string, [BrokerData, TopicConfig][]>(names.map(name => [name, []]))
@@ -141,7 +147,7 @@ async function list(options: Options): Promise<void> {
         brokers: places.map(([{ brokerName }]) => brokerName).sort()
       }))
     }
-    await show(options, load, (topics, width) => {
+    await show(terminal, options, load, (topics, width) => {
       const rows = topics.map(({ topic, readQueueNums, writeQueueNums, perm, type, brokers }) => {
         const queues =
           readQueueNums === writeQueueNums ? grouped(readQueueNums) : `${readQueueNums}r ${writeQueueNums}w`
@@ -172,8 +178,8 @@ interface TopicDetails extends TopicStats {
   readonly storage: TopicStorage | null
 }
 
-async function describe(topic: string, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function describe(terminal: Terminal, topic: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const load = async (): Promise<TopicDetails> => {
       const route = await admin.topics.route(topic)
       const [stats, storage, groups, configs] = await Promise.all([
@@ -190,7 +196,7 @@ async function describe(topic: string, options: Options): Promise<void> {
       const queues = stats.queues.map(each => ({ ...each, priority: priorityOfQueue(each.queue, route) }))
       return { configs, groups, storage, ...stats, queues }
     }
-    await show(options, load, ({ configs, groups, storage, queues, putTps }, width) => [
+    await show(terminal, options, load, ({ configs, groups, storage, queues, putTps }, width) => [
       ...table(
         ['BROKER', 'READ', 'WRITE', 'PERM', 'ATTRIBUTES'],
         configs.map(({ brokerName, readQueueNums, writeQueueNums, perm, order, attributes }) => {
@@ -257,51 +263,51 @@ function settingsOf({
   return given
 }
 
-async function create(topic: string, options: Options): Promise<void> {
-  if (options.static) return putStatic(topic, options)
-  await withAdmin(options, admin => admin.topics.create(topic, settingsOf(options), whereOf(options)))
-  done(`topic ${topic} was created`)
+async function create(terminal: Terminal, topic: string, options: Options): Promise<void> {
+  if (options.static) return putStatic(terminal, topic, options)
+  await withAdmin(terminal, options, admin => admin.topics.create(topic, settingsOf(options), whereOf(options)))
+  terminal.printError(`topic ${topic} was created`)
 }
 
-async function putStatic(topic: string, options: Options): Promise<void> {
+async function putStatic(terminal: Terminal, topic: string, options: Options): Promise<void> {
   const { queues } = options
   if (queues === undefined) throw new Error('a static topic needs --queues')
   const { readQueues, writeQueues, perm, order, type, retention, liteExpiration } = options
   if ((readQueues ?? writeQueues ?? perm ?? order ?? type ?? retention ?? liteExpiration) !== undefined)
     throw new Error('a static topic accepts only --queues')
-  await withAdmin(options, admin => admin.topics.putStatic(topic, queues, whereOf(options)))
-  done(`topic ${topic} has ${queues} queues`)
+  await withAdmin(terminal, options, admin => admin.topics.putStatic(topic, queues, whereOf(options)))
+  terminal.printError(`topic ${topic} has ${queues} queues`)
 }
 
-async function update(topic: string, options: Options): Promise<void> {
-  if (options.static) return putStatic(topic, options)
+async function update(terminal: Terminal, topic: string, options: Options): Promise<void> {
+  if (options.static) return putStatic(terminal, topic, options)
   const changes = settingsOf(options)
   if (Object.values(changes).every(value => value === undefined))
     throw new Error('no settings were given; --help lists them')
   const { retentionMs } = changes
   if (retentionMs !== undefined) {
-    return withAdmin(options, admin =>
-      changeRetention(admin, topic, { ...changes, retentionMs }, whereOf(options), options)
+    return withAdmin(terminal, options, admin =>
+      changeRetention(terminal, admin, topic, { ...changes, retentionMs }, whereOf(options), options)
     )
   }
-  await withAdmin(options, admin => admin.topics.update(topic, changes, whereOf(options)))
-  done(`topic ${topic} was changed`)
+  await withAdmin(terminal, options, admin => admin.topics.update(topic, changes, whereOf(options)))
+  terminal.printError(`topic ${topic} was changed`)
 }
 
-async function purge(topic: string, flags: PurgeFlags): Promise<void> {
-  await withAdmin(flags, admin =>
-    confirmAndPurge(options => admin.topics.purge(topic, options), 'message', `topic ${topic}`, flags)
+async function purge(terminal: Terminal, topic: string, flags: PurgeFlags): Promise<void> {
+  await withAdmin(terminal, flags, admin =>
+    confirmAndPurge(terminal, options => admin.topics.purge(topic, options), 'message', `topic ${topic}`, flags)
   )
 }
 
-async function remove(topic: string, options: Options): Promise<void> {
-  await withAdmin(options, async admin => {
+async function remove(terminal: Terminal, topic: string, options: Options): Promise<void> {
+  await withAdmin(terminal, options, async admin => {
     const { queues } = await admin.topics.stats(topic)
     const messages = queues.reduce((count, { minOffset, maxOffset }) => count + maxOffset.sub(minOffset).toNumber(), 0)
-    await confirm(`Delete topic ${topic} with ${grouped(messages)} messages?`, options)
+    await confirm(terminal, `Delete topic ${topic} with ${grouped(messages)} messages?`, options)
     await admin.topics.delete(topic, options)
   })
-  done(`topic ${topic} was deleted`)
+  terminal.printError(`topic ${topic} was deleted`)
 }
 
 /** Which brokers the options `--cluster` and `--broker` mean. */

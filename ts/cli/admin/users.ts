@@ -1,7 +1,7 @@
 import { text } from 'node:stream/consumers'
 import { Command, Option } from 'commander'
 import type { UserSettings } from '../../admin/cluster-state/access.js'
-import { print } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { addHelpCommand } from '../help.js'
 import { tableOr } from '../table.js'
 import { warnOfOutdated } from './access-change.js'
@@ -11,7 +11,6 @@ import {
   adminCommand,
   changeCommand,
   confirm,
-  done,
   onBrokers,
   show,
   withAdmin,
@@ -29,18 +28,29 @@ interface Options extends AdminCommandOptions, BrokerFlags {
 const PASSWORD_BYTES = 24
 
 /** `rocketmq-native users` */
-export function usersCommand(): Command {
+export function usersCommand(terminal: Terminal): Command {
   const users = new Command('users')
     .summary('list, create, change and delete users')
     .description('Manages the users of brokers with ACL 2.0, on masters and slaves.')
-  addDefaultCommand(users, onBrokers(adminCommand('ls', 'list users')).action(list))
-  users.addCommand(withSettings(changeCommand('create', 'create a user')).action(create))
-  users.addCommand(withSettings(changeCommand('update', 'change the given settings of a user')).action(update))
+  addDefaultCommand(
+    users,
+    onBrokers(adminCommand('ls', 'list users')).action((options: Options) => list(terminal, options))
+  )
+  users.addCommand(
+    withSettings(changeCommand('create', 'create a user')).action((username: string, options: Options) =>
+      create(terminal, username, options)
+    )
+  )
+  users.addCommand(
+    withSettings(changeCommand('update', 'change the given settings of a user')).action(
+      (username: string, options: Options) => update(terminal, username, options)
+    )
+  )
   users.addCommand(
     onBrokers(changeCommand('delete', 'delete a user and its policies'))
       .argument('<user>')
       .addOption(yesOption())
-      .action(remove)
+      .action((username: string, options: Options) => remove(terminal, username, options))
   )
   addHelpCommand(users)
   return users
@@ -57,9 +67,10 @@ function withSettings(command: Command): Command {
     .option('--no-enabled', 'disable the user')
 }
 
-async function list(options: Options): Promise<void> {
-  await withAdmin(options, admin =>
+async function list(terminal: Terminal, options: Options): Promise<void> {
+  await withAdmin(terminal, options, admin =>
     show(
+      terminal,
       options,
       () => admin.access.users(whereOf(options)),
       (users, width) => {
@@ -70,35 +81,41 @@ async function list(options: Options): Promise<void> {
   )
 }
 
-async function create(username: string, options: Options): Promise<void> {
-  const { password, ...settings } = await settingsOf(options)
+async function create(terminal: Terminal, username: string, options: Options): Promise<void> {
+  const { password, ...settings } = await settingsOf(terminal, options)
   if (password === undefined) throw new Error('a user needs a password: pass --password-stdin or --generate-password')
   warnOfOutdated(
-    await withAdmin(options, admin => admin.access.createUser(username, { ...settings, password }, whereOf(options)))
+    terminal,
+    await withAdmin(terminal, options, admin =>
+      admin.access.createUser(username, { ...settings, password }, whereOf(options))
+    )
   )
-  done(`user ${username} was created`)
+  terminal.printError(`user ${username} was created`)
 }
 
-async function update(username: string, options: Options): Promise<void> {
-  const settings = await settingsOf(options)
+async function update(terminal: Terminal, username: string, options: Options): Promise<void> {
+  const settings = await settingsOf(terminal, options)
   if (Object.keys(settings).length === 0) throw new Error('no settings were given; --help lists them')
-  warnOfOutdated(await withAdmin(options, admin => admin.access.updateUser(username, settings, whereOf(options))))
-  done(`user ${username} was changed`)
+  warnOfOutdated(
+    terminal,
+    await withAdmin(terminal, options, admin => admin.access.updateUser(username, settings, whereOf(options)))
+  )
+  terminal.printError(`user ${username} was changed`)
 }
 
-async function remove(username: string, options: Options): Promise<void> {
-  await confirm(`Delete user ${username} and its policies?`, options)
-  await withAdmin(options, async admin => {
+async function remove(terminal: Terminal, username: string, options: Options): Promise<void> {
+  await confirm(terminal, `Delete user ${username} and its policies?`, options)
+  await withAdmin(terminal, options, async admin => {
     // Brokers report success for a misspelt name, and the real user would keep its access.
     const users = await admin.access.users({ ...whereOf(options), filter: username })
     if (!users.some(user => user.username === username)) throw new Error(`user ${username} does not exist`)
-    warnOfOutdated(await admin.access.deleteUser(username, whereOf(options)))
+    warnOfOutdated(terminal, await admin.access.deleteUser(username, whereOf(options)))
   })
-  done(`user ${username} was deleted`)
+  terminal.printError(`user ${username} was deleted`)
 }
 
-async function settingsOf(options: Options): Promise<UserSettings> {
-  const password = await passwordOf(options)
+async function settingsOf(terminal: Terminal, options: Options): Promise<UserSettings> {
+  const password = await passwordOf(terminal, options)
   return {
     ...(password !== undefined && { password }),
     ...(options.super !== undefined && { userType: options.super ? 'Super' : 'Normal' }),
@@ -106,18 +123,21 @@ async function settingsOf(options: Options): Promise<UserSettings> {
   }
 }
 
-async function passwordOf({ generatePassword, passwordStdin }: Options): Promise<string | undefined> {
+async function passwordOf(
+  terminal: Terminal,
+  { generatePassword, passwordStdin }: Options
+): Promise<string | undefined> {
   if (generatePassword) {
     const { randomBytes } = await import('node:crypto')
     const generated = randomBytes(PASSWORD_BYTES).toString('hex')
     // Printed before the request, so that it is not lost if only some brokers accept it.
-    print(generated)
+    terminal.print(generated)
     return generated
   }
   if (!passwordStdin) return undefined
-  if (process.stdin.isTTY)
+  if (terminal.stdin.isTTY)
     throw new Error('--password-stdin reads a pipe or a file; a terminal would show the password')
-  const password = (await text(process.stdin)).replace(/\r?\n$/, '')
+  const password = (await text(terminal.stdin)).replace(/\r?\n$/, '')
   if (!/^.+$/.test(password)) throw new Error('standard input must be one line with the password')
   return password
 }

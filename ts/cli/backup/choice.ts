@@ -3,7 +3,7 @@ import { InvalidArgumentError } from 'commander'
 import type { Catalog, ListedSnapshot } from '../../backup/catalog.js'
 import type { Wish } from '../../backup/choose.js'
 import { time } from '../arguments.js'
-import { printError } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { printWarning } from './progress.js'
 import { rowsOf, snapshotTable } from './snapshots.js'
 
@@ -27,29 +27,30 @@ export function wishOf({ snapshot, broker }: ChoiceFlags): Wish {
 }
 
 /** The newest complete snapshot that fits. @throws Error if there is none, or if its store would be a guess */
-export async function chooseListed(catalog: Catalog, flags: ChoiceFlags): Promise<ListedSnapshot> {
+export async function chooseListed(terminal: Terminal, catalog: Catalog, flags: ChoiceFlags): Promise<ListedSnapshot> {
   const { chooseSnapshot, describeLack } = await import('../../backup/choose.js')
   const wish = wishOf(flags)
-  for (const { fault } of catalog.unreadable) printWarning(`${fault}, so that snapshot does not count`)
+  for (const { fault } of catalog.unreadable) printWarning(terminal, `${fault}, so that snapshot does not count`)
   const { chosen, skipped, ambiguous } = chooseSnapshot(catalog, wish)
   if (ambiguous.length > 0) {
     const cause = `broker ${ambiguous.join(', ')} has snapshots of several stores`
     const isNamed = wish.text !== undefined
-    if (isNamed) printWarning(`${cause}, so check that this is the right one. The last snapshot of each is:`)
-    printLastOfEachStore(catalog, ambiguous)
+    if (isNamed) printWarning(terminal, `${cause}, so check that this is the right one. The last snapshot of each is:`)
+    printLastOfEachStore(terminal, catalog, ambiguous)
     if (!isNamed) throw new Error(`${cause}, whose last ones are listed above; choose with --snapshot and its number`)
   }
-  for (const snapshot of skipped) printWarning(`snapshot ${snapshot.stem} is incomplete: ${describeLack(snapshot)}`)
+  for (const snapshot of skipped)
+    printWarning(terminal, `snapshot ${snapshot.stem} is incomplete: ${describeLack(snapshot)}`)
   return chosen
 }
 
-function printLastOfEachStore(catalog: Catalog, brokerNames: readonly string[]): void {
+function printLastOfEachStore(terminal: Terminal, catalog: Catalog, brokerNames: readonly string[]): void {
   const rows = rowsOf(catalog).filter(({ brokerName }) => brokerNames.includes(brokerName))
   // An incomplete one is shown only if its store has no other.
   const byPreference = [...rows.filter(({ complete }) => !complete), ...rows.filter(({ complete }) => complete)]
   const lasts = new Set(new Map(byPreference.map(row => [`${row.brokerName} ${row.store}`, row])).values())
   const shown = rows.filter(row => lasts.has(row))
-  for (const line of snapshotTable(shown, process.stderr.columns || Infinity)) printError(line)
+  for (const line of snapshotTable(shown, terminal.stderr.columns || Infinity)) terminal.printError(line)
 }
 
 /** The last millisecond of a time; `undefined` if the text is none. */

@@ -2,10 +2,10 @@
 import { type Command, Option } from 'commander'
 import type { StartPlan } from '../../backup/first-start.js'
 import type { Extent } from '../../backup/restore.js'
-import { done, withAdmin } from '../admin/command.js'
+import { withAdmin } from '../admin/command.js'
 import { hosts } from '../arguments.js'
 import type { ConnectionFlags } from '../connection.js'
-import { print } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 
 /** The flags that {@link addIfNewOptions} adds, and those that it uses. */
 export interface IfNewFlags extends Partial<ConnectionFlags> {
@@ -35,35 +35,37 @@ export function addIfNewOptions(command: Command): Command {
  *
  * @throws Error if the flags do not fit together
  */
-export async function extentOf(flags: IfNewFlags): Promise<Extent | 'nothing'> {
+export async function extentOf(terminal: Terminal, flags: IfNewFlags): Promise<Extent | 'nothing'> {
   const { data, ifNew, peers, node } = flags
   if (ifNew === undefined) {
     if (peers !== undefined || node !== undefined) throw new Error('--peers and --node need --if-new')
     return 'all'
   }
   if (data === undefined) throw new Error('--if-new needs --data')
-  switch (await plan(data, flags)) {
+  switch (await plan(terminal, data, flags)) {
     case 'restoreAll':
       return 'all'
     case 'restoreSettings':
       return 'settings'
     case 'hasData':
-      print(`${data} has data, so nothing was restored`)
+      terminal.print(`${data} has data, so nothing was restored`)
       return 'nothing'
     case 'clusterExists':
-      print('the cluster exists, so nothing was restored: this node copies from its peers, once those have a master')
+      terminal.print(
+        'the cluster exists, so nothing was restored: this node copies from its peers, once those have a master'
+      )
       return 'nothing'
   }
 }
 
-async function plan(data: string, flags: IfNewFlags): Promise<StartPlan> {
+async function plan(terminal: Terminal, data: string, flags: IfNewFlags): Promise<StartPlan> {
   const { planStart } = await import('../../backup/first-start.js')
   if (flags.peers === undefined && flags.node === undefined) return planStart(data, undefined)
   const { withDefaultPort } = await import('../../server/peers.js')
   const peers = (flags.peers ?? []).map(withDefaultPort)
   const node = withDefaultPort(flags.node ?? '')
   if (!peers.includes(node)) throw new Error('--node must be one of --peers')
-  return withAdmin({ ...flags, nameServer: peers }, ({ requests }) =>
-    planStart(data, { peers, node, requests, onWaiting: reason => done(`waiting: ${reason}`) })
+  return withAdmin(terminal, { ...flags, nameServer: peers }, ({ requests }) =>
+    planStart(data, { peers, node, requests, onWaiting: reason => terminal.printError(`waiting: ${reason}`) })
   )
 }

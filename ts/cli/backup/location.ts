@@ -6,7 +6,7 @@ import type { Repository } from '../../backup/repository.js'
 import { toError } from '../../errors.js'
 import { directoryPath } from '../arguments.js'
 import { inUtf8 } from '../encoding.js'
-import { printErrorWrapped } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 
 /** The flag that {@link withLocation} adds. */
 export interface KeyFlags {
@@ -25,9 +25,9 @@ export function withLocation(command: Command): Command {
 }
 
 /** @throws Error if the key is invalid */
-export async function openLocation(location: string, flags: KeyFlags): Promise<Repository> {
+export async function openLocation(terminal: Terminal, location: string, flags: KeyFlags): Promise<Repository> {
   const { openRepository } = await import('../../backup/open.js')
-  return openRepository(location, await keyOf(flags), printErrorWrapped)
+  return openRepository(location, await keyOf(terminal, flags), terminal.printErrorWrapped)
 }
 
 /** Another scheme would silently become a local directory, which is lost together with its machine. */
@@ -39,9 +39,9 @@ function parseLocation(text: string): string {
 }
 
 /** An empty variable counts as a key, so that a secret that is missing cannot turn encryption off. */
-async function keyOf({ keyFile }: KeyFlags): Promise<KeySource | undefined> {
+async function keyOf(terminal: Terminal, { keyFile }: KeyFlags): Promise<KeySource | undefined> {
   if (keyFile !== undefined) return { text: await readKeyFile(keyFile), origin: keyFile }
-  const text = process.env[KEY_VARIABLE]
+  const text = terminal.env[KEY_VARIABLE]
   return text === undefined ? undefined : { text, origin: KEY_VARIABLE }
 }
 

@@ -2,7 +2,7 @@
 import { size } from '../../format.js'
 import { ProgressBar } from '../progress-bar.js'
 import { percentOf } from '../progress-line.js'
-import { printError, printErrorWrapped } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 
 const LINE_EVERY_MS = 10_000
 
@@ -12,20 +12,23 @@ export class Progress implements Disposable {
   #lastLineMs = performance.now()
 
   /** @param format formats an amount. @default bytes */
-  constructor(private readonly format = size) {
-    this.#bar = new ProgressBar(format)
+  constructor(
+    private readonly terminal: Terminal,
+    private readonly format = size
+  ) {
+    this.#bar = new ProgressBar(terminal.stderr, format)
   }
 
   readonly update = (done: number, total: number): void => {
     this.#bar.update(done, total)
-    if (process.stderr.isTTY || performance.now() - this.#lastLineMs < LINE_EVERY_MS) return
+    if (this.terminal.stderr.isTTY || performance.now() - this.#lastLineMs < LINE_EVERY_MS) return
     this.#lastLineMs = performance.now()
-    printError(`${percentOf(done, total)} %  ${this.format(done)} of ${this.format(total)}`)
+    this.terminal.printError(`${percentOf(done, total)} %  ${this.format(done)} of ${this.format(total)}`)
   }
 
   readonly warn = (text: string): void => {
     this.#bar.end()
-    printWarning(text)
+    printWarning(this.terminal, text)
   };
 
   [Symbol.dispose](): void {
@@ -34,11 +37,11 @@ export class Progress implements Disposable {
 }
 
 /** Shows the progress of `work`, and clears it afterwards. */
-export async function withProgress<T>(work: (progress: Progress) => Promise<T>): Promise<T> {
-  using progress = new Progress()
+export async function withProgress<T>(terminal: Terminal, work: (progress: Progress) => Promise<T>): Promise<T> {
+  using progress = new Progress(terminal)
   return await work(progress)
 }
 
-export function printWarning(text: string): void {
-  printErrorWrapped(`warning: ${text}`)
+export function printWarning(terminal: Terminal, text: string): void {
+  terminal.printErrorWrapped(`warning: ${text}`)
 }

@@ -1,6 +1,7 @@
 /** How the commands describe snapshots. */
 import { type Snapshot, wasDamaged } from '../../backup/snapshot.js'
 import { localTime } from '../../format.js'
+import type { Terminal } from '../terminal.js'
 import { printWarning } from './progress.js'
 
 export function namesOf(brokers: readonly { readonly brokerName: string }[]): string {
@@ -13,20 +14,21 @@ export function shownTime(time: string): string {
 }
 
 /** Warns of each broker that the snapshot has taken from an earlier one. */
-export function warnOfOlder({ time, brokers }: Snapshot, advice = ''): void {
+export function warnOfOlder(terminal: Terminal, { time, brokers }: Snapshot, advice = ''): void {
   for (const older of brokers.filter(each => each.time !== time))
     printWarning(
+      terminal,
       `broker ${older.brokerName} was not copied this time, so the snapshot has it as of ${shownTime(older.time)}${advice}`
     )
 }
 
 /** Warns of all that these brokers lack although their files are intact. @param named the broker in `--broker` */
-export function warnOfGaps(snapshot: Snapshot, named: string | undefined): void {
+export function warnOfGaps(terminal: Terminal, snapshot: Snapshot, named: string | undefined): void {
   const { brokers } = snapshot
-  warnOfOlder(snapshot)
+  warnOfOlder(terminal, snapshot)
   const lacking = new Set(named === undefined ? brokers.flatMap(({ groups }) => groups) : [])
   for (const { brokerName } of brokers) lacking.delete(brokerName)
-  for (const name of lacking) printWarning(`this backup lacks broker ${name}, which ran on the same nodes`)
+  for (const name of lacking) printWarning(terminal, `this backup lacks broker ${name}, which ran on the same nodes`)
   for (const { brokerName } of brokers.filter(({ archive }) => wasDamaged(archive)))
-    printWarning(`the archive of broker ${brokerName} was damaged, so this backup lacks some of its messages`)
+    printWarning(terminal, `the archive of broker ${brokerName} was damaged, so this backup lacks some of its messages`)
 }

@@ -8,9 +8,9 @@ import { checkNotSystemTopic, checkTopic } from '../../client/validators.js'
 import { counted, grouped, size } from '../../format.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { PermName } from '../../route/topic-route-data.js'
-import { done, withAdmin } from '../admin/command.js'
+import { withAdmin } from '../admin/command.js'
 import type { ConnectionFlags } from '../connection.js'
-import { print, printErrorWrapped } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { type ChoiceFlags, chooseListed } from './choice.js'
 import { Progress, printWarning } from './progress.js'
 import { shownTime, warnOfGaps } from './report.js'
@@ -31,12 +31,18 @@ const NOT_RESTORED =
 
 /** Shows one step after the other. */
 class Steps implements TopicProgress, Disposable {
-  #progress = new Progress()
+  readonly #terminal: Terminal
+  #progress: Progress
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal
+    this.#progress = new Progress(terminal)
+  }
 
   begin(text: string, unit: 'messages' | 'bytes' = 'bytes'): void {
     this.#progress[Symbol.dispose]()
-    done(text)
-    this.#progress = new Progress(unit === 'bytes' ? size : grouped)
+    this.#terminal.printError(text)
+    this.#progress = new Progress(this.#terminal, unit === 'bytes' ? size : grouped)
   }
 
   readonly update = (count: number, total: number): void => this.#progress.update(count, total);
@@ -47,30 +53,40 @@ class Steps implements TopicProgress, Disposable {
 }
 
 /** Brings a topic of a snapshot back into a running cluster. */
-export async function restoreOneTopic(catalog: Catalog, topic: string, flags: TopicFlags): Promise<void> {
+export async function restoreOneTopic(
+  terminal: Terminal,
+  catalog: Catalog,
+  topic: string,
+  flags: TopicFlags
+): Promise<void> {
   const { as: target = topic, cluster } = flags
   checkRestorable(topic)
   checkRestorable(target)
-  const source = await findSource(catalog, topic, flags)
+  const source = await findSource(terminal, catalog, topic, flags)
   const restored = await withAdmin(
+    terminal,
     flags,
     async admin => {
       const models = [...source.configs.values()]
       if (await createIfMissing(admin, target, models, cluster)) {
-        done(`created topic ${target} with the settings of the snapshot`)
+        terminal.printError(`created topic ${target} with the settings of the snapshot`)
         if (source.isStatic)
           printWarning(
+            terminal,
             `topic ${topic} was a static topic, and its queue mapping is not restored: ${target} is an ordinary one`
           )
         if (models.some(({ perm }) => (perm & PermName.READ) === 0 || (perm & PermName.WRITE) === 0))
-          printWarning(`topic ${target} allows reads and writes, which it did not in the snapshot; see "topics update"`)
+          printWarning(
+            terminal,
+            `topic ${target} allows reads and writes, which it did not in the snapshot; see "topics update"`
+          )
       }
-      using steps = new Steps()
+      using steps = new Steps(terminal)
       return await restoreTopic(admin, source, target, steps)
     },
     REQUEST_TIMEOUT_MS
   )
-  report(restored, target)
+  report(terminal, restored, target)
 }
 
 function checkRestorable(topic: string): void {
@@ -80,38 +96,52 @@ function checkRestorable(topic: string): void {
     throw new Error(`topic ${topic} has the retries of a group, which only a restore with --data brings back`)
 }
 
-async function findSource(catalog: Catalog, topic: string, flags: ChoiceFlags): Promise<SourceTopic> {
+async function findSource(
+  terminal: Terminal,
+  catalog: Catalog,
+  topic: string,
+  flags: ChoiceFlags
+): Promise<SourceTopic> {
   const { repository } = catalog
-  const listed = await chooseListed(catalog, flags)
+  const listed = await chooseListed(terminal, catalog, flags)
   const whole = await repository.readSnapshot(listed.file)
   const brokers = flags.broker === undefined ? whole.brokers : chooseNode(whole, flags.broker)
-  warnOfGaps({ ...whole, brokers }, flags.broker)
+  warnOfGaps(terminal, { ...whole, brokers }, flags.broker)
   const source = await SourceTopic.find(repository, brokers, topic)
   const older = 'list the snapshots with "snapshots", and pass --snapshot with one from before the deletion'
   if (source === undefined)
     throw new Error(`snapshot ${listed.stem} has no topic ${topic}. Check the name; if the topic was deleted, ${older}`)
-  done(`taking snapshot ${listed.stem} of ${shownTime(whole.time)}`)
+  terminal.printError(`taking snapshot ${listed.stem} of ${shownTime(whole.time)}`)
   if (source.hasPredecessor)
     printWarning(
+      terminal,
       `topic ${topic} was deleted and created again before this snapshot. For its earlier messages, ${older}`
     )
   return source
 }
 
-function report({ stored, skipped, unconfirmed, leftOut }: RestoredTopic, topic: string): void {
-  print(`stored ${counted(stored, 'message')} in topic ${topic}, and skipped ${grouped(skipped)} that it had already`)
+function report(terminal: Terminal, { stored, skipped, unconfirmed, leftOut }: RestoredTopic, topic: string): void {
+  terminal.print(
+    `stored ${counted(stored, 'message')} in topic ${topic}, and skipped ${grouped(skipped)} that it had already`
+  )
   if (unconfirmed > 0)
     printWarning(
+      terminal,
       `the broker has not confirmed the flush or replication of ${counted(unconfirmed, 'message')}; ` +
         'run this again after a crash or failover'
     )
   if (leftOut.damaged > 0)
-    printWarning(`left out ${counted(leftOut.damaged, 'damaged message')}; an older snapshot may have intact copies`)
+    printWarning(
+      terminal,
+      `left out ${counted(leftOut.damaged, 'damaged message')}; an older snapshot may have intact copies`
+    )
   if (leftOut.delayed > 0)
     printWarning(
+      terminal,
       `left out ${leftOut.hasAllDelayed ? '' : 'at least '}${counted(leftOut.delayed, 'delayed message')} ` +
         'that had yet to be delivered; a broker on a directory from "restore --data" delivers those'
     )
-  if (leftOut.expired > 0) done(`left out ${counted(leftOut.expired, 'message')} of lite topics that had expired`)
-  printErrorWrapped(NOT_RESTORED)
+  if (leftOut.expired > 0)
+    terminal.printError(`left out ${counted(leftOut.expired, 'message')} of lite topics that had expired`)
+  terminal.printErrorWrapped(NOT_RESTORED)
 }

@@ -4,11 +4,10 @@ import type { Catalog } from '../../backup/catalog.js'
 import type { Extent } from '../../backup/restore.js'
 import { bytesOf, filesOf } from '../../backup/snapshot.js'
 import { size } from '../../format.js'
-import { done } from '../admin/command.js'
 import { directoryPath } from '../arguments.js'
 import { clientCommand } from '../connection.js'
 import { quotedPath } from '../shell.js'
-import { exitOnOutputError, print, printErrorWrapped } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { chooseListed } from './choice.js'
 import { type IfNewFlags, addIfNewOptions, extentOf } from './if-new.js'
 import { type KeyFlags, openLocation, withLocation } from './location.js'
@@ -41,7 +40,7 @@ Examples:
   rocketmq-native restore s3://backups/mq --verify`
 
 /** `rocketmq-native restore` */
-export function restoreCommand(): Command {
+export function restoreCommand(terminal: Terminal): Command {
   const command = clientCommand('restore')
     .summary('bring back a data directory or a topic from a backup')
     .description('Brings back a data directory or a topic from a backup.')
@@ -54,7 +53,9 @@ export function restoreCommand(): Command {
     .option('--snapshot <which>', 'its number, name, store or time (default: the newest complete one)')
     .option('-b, --broker <name>', 'only this broker, with the further replica groups of its node')
     .option('--verify', 'only check the files and records of all snapshots, or of the one in --snapshot')
-  return addIfNewOptions(command).addHelpText('after', NOTES).action(restore)
+  return addIfNewOptions(command)
+    .addHelpText('after', NOTES)
+    .action((location: string, flags: RestoreFlags) => restore(terminal, location, flags))
 }
 
 /** An invalid NAMESRV_ADDR must not stop a restore that needs no name server. */
@@ -65,57 +66,67 @@ function readNameServersOnlyForTopic(command: Command): void {
   command.on('option:topic', () => option.env(variable))
 }
 
-async function restore(location: string, flags: RestoreFlags): Promise<void> {
-  exitOnOutputError()
+async function restore(terminal: Terminal, location: string, flags: RestoreFlags): Promise<void> {
+  terminal.exitOnOutputError()
   const { data, topic, verify } = flags
   if ([data, topic, verify].filter(flag => flag !== undefined).length !== 1)
     throw new Error('restore needs one of --data, --topic and --verify')
   if (topic === undefined && (flags.as ?? flags.cluster) !== undefined)
     throw new Error('--as and --cluster work only with --topic')
-  const extent = await extentOf(flags)
+  const extent = await extentOf(terminal, flags)
   if (extent === 'nothing') return
   const { Catalog } = await import('../../backup/catalog.js')
-  using repository = await openLocation(location, flags)
+  using repository = await openLocation(terminal, location, flags)
   const catalog = await Catalog.load(repository)
-  if (data !== undefined) return await restoreDirectory(catalog, data, flags, extent)
-  if (topic !== undefined) return await (await import('./restore-topic.js')).restoreOneTopic(catalog, topic, flags)
+  if (data !== undefined) return await restoreDirectory(terminal, catalog, data, flags, extent)
+  if (topic !== undefined)
+    return await (await import('./restore-topic.js')).restoreOneTopic(terminal, catalog, topic, flags)
   const { verifySnapshots } = await import('./verify.js')
-  await verifySnapshots(catalog, flags)
+  await verifySnapshots(terminal, catalog, flags)
 }
 
-async function restoreDirectory(catalog: Catalog, data: string, flags: RestoreFlags, extent: Extent): Promise<void> {
+async function restoreDirectory(
+  terminal: Terminal,
+  catalog: Catalog,
+  data: string,
+  flags: RestoreFlags,
+  extent: Extent
+): Promise<void> {
   const { checkEmpty, chooseNode, protectionOf, restoreNode } = await import('../../backup/restore.js')
   const { flagsFor } = await import('../../server/recorded-start.js')
   await checkEmpty(data)
-  const listed = await chooseListed(catalog, flags)
+  const listed = await chooseListed(terminal, catalog, flags)
   const whole = await catalog.repository.readSnapshot(listed.file)
   const brokers = chooseNode(whole, flags.broker)
   const snapshot = { ...whole, brokers }
-  warnOfGaps(snapshot, flags.broker)
+  warnOfGaps(terminal, snapshot, flags.broker)
   if (extent === 'settings') {
     await restoreNode(catalog.repository, snapshot, data, () => undefined, extent)
-    return print(`restored the settings of snapshot ${listed.stem}; this node copies the messages from the first peer`)
+    return terminal.print(
+      `restored the settings of snapshot ${listed.stem}; this node copies the messages from the first peer`
+    )
   }
   const what = `${namesOf(brokers)} of ${shownTime(snapshot.time)}, ${size(bytesOf(filesOf(brokers)))}`
-  done(`taking snapshot ${listed.stem}`)
-  printErrorWrapped(`restoring ${what}, into ${data}`)
-  await withProgress(({ update }) => restoreNode(catalog.repository, snapshot, data, update))
-  await warnOfFullDisk(data)
+  terminal.printError(`taking snapshot ${listed.stem}`)
+  terminal.printErrorWrapped(`restoring ${what}, into ${data}`)
+  await withProgress(terminal, ({ update }) => restoreNode(catalog.repository, snapshot, data, update))
+  await warnOfFullDisk(terminal, data)
   const security = flagsFor(protectionOf(brokers))
   const cluster = `--peers <nodes>${brokers.length > 1 ? ` --replica-groups ${brokers.length}` : ''}`
-  print(`restored ${namesOf(brokers)}; start it with`)
-  print(`  rocketmq-native broker --data ${quotedPath(data)}${security}`)
-  print(`  rocketmq-native broker --data ${quotedPath(data)}${security} ${cluster}`)
-  if (security !== '') print('a cluster also needs the credentials and TLS flags of its nodes')
+  terminal.print(`restored ${namesOf(brokers)}; start it with`)
+  terminal.print(`  rocketmq-native broker --data ${quotedPath(data)}${security}`)
+  terminal.print(`  rocketmq-native broker --data ${quotedPath(data)}${security} ${cluster}`)
+  if (security !== '') terminal.print('a cluster also needs the credentials and TLS flags of its nodes')
   if (snapshot.nameServer !== undefined && flags.ifNew === undefined)
-    print('for a cluster, restore on every node: each name server keeps the ordered topics by itself')
+    terminal.print('for a cluster, restore on every node: each name server keeps the ordered topics by itself')
 }
 
-async function warnOfFullDisk(data: string): Promise<void> {
+async function warnOfFullDisk(terminal: Terminal, data: string): Promise<void> {
   const { blocks, bfree, bavail } = await statfs(data)
   const percent = Math.ceil((100 * (blocks - bfree)) / (blocks - bfree + bavail))
   if (percent >= FORCED_CLEANING_PERCENT)
     printWarning(
+      terminal,
       `the disk is ${percent} % full, so a broker would delete its oldest messages; make room before you start it`
     )
 }

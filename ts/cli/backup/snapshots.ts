@@ -3,7 +3,7 @@ import type { Catalog } from '../../backup/catalog.js'
 import { grouped, size } from '../../format.js'
 import { show } from '../admin/command.js'
 import { table } from '../table.js'
-import { exitOnOutputError } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { type KeyFlags, openLocation, withLocation } from './location.js'
 import { shownTime } from './report.js'
 
@@ -30,17 +30,20 @@ Example:
   rocketmq-native snapshots s3://backups/mq`
 
 /** `rocketmq-native snapshots` */
-export function snapshotsCommand(): Command {
+export function snapshotsCommand(terminal: Terminal): Command {
   const command = new Command('snapshots')
     .summary('list the snapshots of a backup')
     .description('Lists the snapshots of a backup.')
-  return withLocation(command).option('--json', 'print JSON').addHelpText('after', NOTES).action(list)
+  return withLocation(command)
+    .option('--json', 'print JSON')
+    .addHelpText('after', NOTES)
+    .action((location: string, flags: KeyFlags & { readonly json?: true }) => list(terminal, location, flags))
 }
 
-async function list(location: string, flags: KeyFlags & { readonly json?: true }): Promise<void> {
-  exitOnOutputError()
+async function list(terminal: Terminal, location: string, flags: KeyFlags & { readonly json?: true }): Promise<void> {
+  terminal.exitOnOutputError()
   const { Catalog } = await import('../../backup/catalog.js')
-  using repository = await openLocation(location, flags)
+  using repository = await openLocation(terminal, location, flags)
   const catalog = await Catalog.load(repository)
   const load = (report: (line: string) => void): Promise<SnapshotRow[]> => {
     for (const { fault } of catalog.unreadable) report(`warning: ${fault}`)
@@ -48,7 +51,7 @@ async function list(location: string, flags: KeyFlags & { readonly json?: true }
   }
   const format = (rows: readonly SnapshotRow[], width: number): string[] =>
     rows.length === 0 ? [`${location} has no snapshots`] : snapshotTable(rows, width)
-  await show(flags, load, format)
+  await show(terminal, flags, load, format)
 }
 
 /** Oldest first. */

@@ -5,14 +5,13 @@ import { chooseNode } from '../../backup/restore.js'
 import { type BrokerBackup, filesOf } from '../../backup/snapshot.js'
 import { Verification } from '../../backup/verify.js'
 import { counted } from '../../format.js'
-import { done } from '../admin/command.js'
-import { print } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { type ChoiceFlags, wishOf } from './choice.js'
 import { printWarning, withProgress } from './progress.js'
 import { warnOfGaps } from './report.js'
 
 /** Checks all snapshots, or the one that the flags name. @throws Error if a file is missing or damaged */
-export async function verifySnapshots(catalog: Catalog, flags: ChoiceFlags): Promise<void> {
+export async function verifySnapshots(terminal: Terminal, catalog: Catalog, flags: ChoiceFlags): Promise<void> {
   const wish = wishOf(flags)
   const isAll = wish.text === undefined
   const snapshots = matching(catalog, wish).slice(isAll ? 0 : -1)
@@ -21,18 +20,21 @@ export async function verifySnapshots(catalog: Catalog, flags: ChoiceFlags): Pro
   const isWanted = (broker: BrokerBackup): boolean => node?.some(each => each.brokerName === broker.brokerName) ?? true
   const brokersOf = async ({ file }: ListedSnapshot): Promise<BrokerBackup[]> =>
     (await catalog.repository.readSnapshot(file)).brokers.filter(isWanted)
-  warnOfGaps({ ...newest, brokers: node ?? newest.brokers }, flags.broker)
-  done(`verifying ${snapshots.length === 1 ? `snapshot ${snapshots[0]!.stem}` : `all ${snapshots.length} snapshots`}`)
+  warnOfGaps(terminal, { ...newest, brokers: node ?? newest.brokers }, flags.broker)
+  terminal.printError(
+    `verifying ${snapshots.length === 1 ? `snapshot ${snapshots[0]!.stem}` : `all ${snapshots.length} snapshots`}`
+  )
   const verification = new Verification(catalog.repository)
   for (const snapshot of snapshots) for (const broker of await brokersOf(snapshot)) verification.add(broker)
-  const { files, records, fillers, faults } = await withProgress(({ update }) => verification.run(update))
-  if (fillers > 0) printWarning('a log was damaged before it was copied, so the backup lacks some of its messages')
+  const { files, records, fillers, faults } = await withProgress(terminal, ({ update }) => verification.run(update))
+  if (fillers > 0)
+    printWarning(terminal, 'a log was damaged before it was copied, so the backup lacks some of its messages')
   const allFaults = [...(isAll ? catalog.unreadable.map(({ fault }) => fault) : []), ...faults.values()]
   if (allFaults.length === 0) {
-    done(`checked ${counted(files, 'file')}, with ${counted(records, 'record')} of the log`)
-    return print(`all files of ${isAll ? 'the backup' : 'this snapshot'} are intact`)
+    terminal.printError(`checked ${counted(files, 'file')}, with ${counted(records, 'record')} of the log`)
+    return terminal.print(`all files of ${isAll ? 'the backup' : 'this snapshot'} are intact`)
   }
-  for (const fault of allFaults) done(fault)
+  for (const fault of allFaults) terminal.printError(fault)
   let advice = 'Get another copy'
   for (const snapshot of snapshots.toReversed()) {
     if (filesOf(await brokersOf(snapshot)).some(({ name }) => faults.has(name))) continue

@@ -1,6 +1,6 @@
 import type { MultiBar } from 'cli-progress'
 import { grouped } from '../../format.js'
-import { print } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 
 /** Reads the current value of each counter, by its label. */
 export type Counters = Readonly<Record<string, () => number>>
@@ -13,26 +13,26 @@ const LINE_EVERY_MS = 1_000
  *
  * @returns a function that stops the display
  */
-export function showProgress(total: number, counters: Counters): () => void {
+export function showProgress(terminal: Terminal, total: number, counters: Counters): () => void {
   const lines = Object.entries(counters).map(([name, read]) => ({ name, read, meter: new Meter(total) }))
-  return process.stdout.isTTY ? showBars(total, lines) : showLines(total, lines)
+  return terminal.stdout.isTTY ? showBars(terminal, total, lines) : showLines(terminal, total, lines)
 }
 
 type Line = { readonly name: string; readonly read: () => number; readonly meter: Meter }
 
-function showLines(total: number, lines: readonly Line[]): () => void {
+function showLines(terminal: Terminal, total: number, lines: readonly Line[]): () => void {
   const timer = setInterval(() => {
     const parts = lines.map(({ name, read, meter }) => {
       const value = read()
       return `${name} ${grouped(value)} (${percent(value, total)} %) ${grouped(meter.rate(value))}/s`
     })
-    print(parts.join('   '))
+    terminal.print(parts.join('   '))
   }, LINE_EVERY_MS)
   return () => clearInterval(timer)
 }
 
-function showBars(total: number, lines: readonly Line[]): () => void {
-  const bars = newMultiBar()
+function showBars(terminal: Terminal, total: number, lines: readonly Line[]): () => void {
+  const bars = newMultiBar(terminal)
   const shown = lines.map(line => ({ ...line, bar: bars.create(total, 0, { name: line.name.padEnd(9), rate: '' }) }))
   const refresh = (): void => {
     for (const { read, meter, bar } of shown) {
@@ -48,11 +48,12 @@ function showBars(total: number, lines: readonly Line[]): () => void {
   }
 }
 
-function newMultiBar(): MultiBar {
+function newMultiBar(terminal: Terminal): MultiBar {
   // Not needed where there is no terminal.
   const { MultiBar, Presets } = require('cli-progress') as typeof import('cli-progress')
   const options = {
     format: '{name} {bar} {percentage} %  {value}  {rate}',
+    stream: terminal.stderr,
     barsize: 30,
     hideCursor: true,
     fps: 1_000 / BAR_REFRESH_MS,

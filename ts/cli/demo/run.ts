@@ -4,7 +4,7 @@ import { TimeoutError } from '../../errors.js'
 import { Producer } from '../../producer/producer.js'
 import { startServer } from '../../server/server.js'
 import { counted } from '../../format.js'
-import { print, warn } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { Arrivals } from './arrivals.js'
 import { showProgress } from './progress.js'
 import { report } from './report.js'
@@ -30,48 +30,55 @@ const SILENCE_MS = 10_000
 const POLL_MS = 5
 
 /** Runs the demo and prints its report; resolves to whether every message arrived intact. */
-export async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<boolean> {
+export async function runDemo(terminal: Terminal, options: DemoOptions, stop: AbortSignal): Promise<boolean> {
   await using server = options.nameServer === undefined ? await startServer() : undefined
   const namesrvAddr = options.nameServer ?? server!.nameServerAddress
   const where = server === undefined ? `at ${options.nameServer!.join(';')}` : `on a server in this process`
   const topic = `demo_${Date.now().toString(36)}_${process.pid}`
   const what = `${counted(options.messages, 'message')} of ${counted(options.bytes, 'byte')}`
-  print(`${what}, ${options.window} in flight, ${counted(options.consumers, 'consumer')}, ${where}, topic ${topic}`)
+  terminal.print(
+    `${what}, ${options.window} in flight, ${counted(options.consumers, 'consumer')}, ${where}, topic ${topic}`
+  )
   // Bodies are random: compressed they would be larger, the largest ones too large for the broker.
   const compressMsgBodyOverHowmuch = options.bytes + 1
-  const producerOptions = { namesrvAddr, producerGroup: topic, compressMsgBodyOverHowmuch, onError: warn }
+  const producerOptions = { namesrvAddr, producerGroup: topic, compressMsgBodyOverHowmuch, onError: terminal.warn }
   await using producer = new Producer(producerOptions)
   await producer.start()
   const queues = Math.max(MIN_QUEUES, options.consumers)
   await producer.createTopic(DEFAULT_TOPIC, topic, queues)
   const arrivals = new Arrivals(options.messages, options.bytes)
-  const consumers = Array.from({ length: options.consumers }, () => newConsumer(namesrvAddr, topic, arrivals))
+  const consumers = Array.from({ length: options.consumers }, () => newConsumer(terminal, namesrvAddr, topic, arrivals))
   try {
     await Promise.all(consumers.map(consumer => consumer.start()))
     const brokerQueues = (await producer.fetchPublishMessageQueues(topic)).length
     await untilShared(consumers, topic, brokerQueues, stop)
     const { messages, bytes: bodyBytes, window } = options
     const load = new SendLoad({ producer, topic, messages, bodyBytes, window, stop })
-    await transfer(load, arrivals, messages)
+    await transfer(terminal, load, arrivals, messages)
     if (stop.aborted) {
-      print(
+      terminal.print(
         `interrupted: ${counted(load.acknowledged, 'message')} sent, ${counted(arrivals.distinct, 'message')} received`
       )
       return false
     }
-    return report(load, arrivals)
+    return report(terminal, load, arrivals)
   } finally {
     await Promise.all(consumers.map(consumer => consumer.shutdown()))
   }
 }
 
-function newConsumer(namesrvAddr: string | readonly string[], topic: string, arrivals: Arrivals): PushConsumer {
+function newConsumer(
+  terminal: Terminal,
+  namesrvAddr: string | readonly string[],
+  topic: string,
+  arrivals: Arrivals
+): PushConsumer {
   const consumer = new PushConsumer({
     namesrvAddr,
     consumerGroup: topic,
     consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
     consumeMessageBatchMaxSize: 32,
-    onError: warn
+    onError: terminal.warn
   })
   consumer.subscribe(topic)
   consumer.registerMessageListener(arrivals.take)
@@ -79,9 +86,9 @@ function newConsumer(namesrvAddr: string | readonly string[], topic: string, arr
 }
 
 /** Sends everything while consumers read, then waits for what has been acknowledged but not read yet. */
-async function transfer(load: SendLoad, arrivals: Arrivals, messages: number): Promise<void> {
+async function transfer(terminal: Terminal, load: SendLoad, arrivals: Arrivals, messages: number): Promise<void> {
   const { stop } = load.options
-  const hideProgress = showProgress(messages, {
+  const hideProgress = showProgress(terminal, messages, {
     sent: () => load.acknowledged,
     received: () => arrivals.distinct
   })

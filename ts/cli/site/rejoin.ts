@@ -11,32 +11,34 @@ import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standb
 import { type AdminCommandOptions, withAdmin } from '../admin/command.js'
 import { quotedAddress } from '../shell.js'
 import { table } from '../table.js'
-import { print, terminalWidth } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { type SetAside, setAside } from './set-aside.js'
 import { rootsOf, startCommand } from './stopped-node.js'
 
 /** `rocketmq-native site rejoin` */
-export async function rejoin(directory: string, options: AdminCommandOptions): Promise<void> {
+export async function rejoin(terminal: Terminal, directory: string, options: AdminCommandOptions): Promise<void> {
   const roots = rootsOf(directory)
-  const [takeOvers, controllers] = await withAdmin(options, admin =>
+  const [takeOvers, controllers] = await withAdmin(terminal, options, admin =>
     Promise.all([readTakeOvers(admin), admin.replicas.controllers()])
   )
   // Nothing changes before every group is known to belong to that site.
   const positions = await Promise.all(roots.map(root => unreplicatedFrom(root, takeOvers)))
   for (const [index, root] of roots.entries()) {
     const position = positions[index]!
-    if (position !== null) report(root, await setAside(root, position))
+    if (position !== null) report(terminal, root, await setAside(terminal, root, position))
     await writeStandbyOf(root, options.nameServer)
     await rejoinStore(storeIn(root), position)
   }
   await rm(join(directory, 'namesrv', 'controller'), { recursive: true, force: true })
   for (const root of roots.filter(each => existsSync(join(each, FRESH_COPY)))) {
-    print(`${root}: a deletion or purge that the other site lacks cannot be undone, so it will be copied afresh`)
-    print(`its old files stay in ${join(root, 'set-aside')} until then, so the disk needs room for both`)
+    terminal.print(
+      `${root}: a deletion or purge that the other site lacks cannot be undone, so it will be copied afresh`
+    )
+    terminal.print(`its old files stay in ${join(root, 'set-aside')} until then, so the disk needs room for both`)
   }
   const condition = controllers.length === 0 ? 'once the other site runs with --peers, ' : ''
-  print(`${condition}start it as a standby, under its former broker name:`)
-  print(`${startCommand(directory)} --join ${quotedAddress(options.nameServer.join(';'))} --standby`)
+  terminal.print(`${condition}start it as a standby, under its former broker name:`)
+  terminal.print(`${startCommand(directory)} --join ${quotedAddress(options.nameServer.join(';'))} --standby`)
 }
 
 /** `null` if it has rejoined already. */
@@ -59,15 +61,16 @@ async function readTakeOvers({ brokers, requests }: Admin): Promise<Buffer[]> {
   return responses.map(({ body }) => body).filter(({ length }) => length > 0)
 }
 
-function report(root: string, { folder, files, changes }: SetAside): void {
+function report(terminal: Terminal, root: string, { folder, files, changes }: SetAside): void {
   const total = [...files.values()].reduce((sum, count) => sum + count, 0)
-  if (total === 0) print(`${root}: the other site has all of its messages`)
+  if (total === 0) terminal.print(`${root}: the other site has all of its messages`)
   else {
-    print(`${root}: ${counted(total, 'message')} that the other site lacks, set aside in`)
-    print(folder)
+    terminal.print(`${root}: ${counted(total, 'message')} that the other site lacks, set aside in`)
+    terminal.print(folder)
     const rows = [...files].map(([name, count]) => [name, grouped(count)])
-    for (const line of table(['FILE', 'MESSAGES'], rows, terminalWidth())) print(line)
-    print('send them again with: rocketmq-native messages import -t <topic> <file>')
+    for (const line of table(['FILE', 'MESSAGES'], rows, terminal.width)) terminal.print(line)
+    terminal.print('send them again with: rocketmq-native messages import -t <topic> <file>')
   }
-  if (changes > 0) print(`dropped ${counted(changes, 'change')} of topics, groups, users or offsets that it lacks too`)
+  if (changes > 0)
+    terminal.print(`dropped ${counted(changes, 'change')} of topics, groups, users or offsets that it lacks too`)
 }

@@ -9,7 +9,7 @@ import { jsonOf } from '../message-json.js'
 import { ProgressBar } from '../progress-bar.js'
 import { stored } from '../store/cat.js'
 import { openToRead } from '../store/open.js'
-import { escapeControls } from '../terminal.js'
+import { type Terminal, escapeControls } from '../terminal.js'
 
 /** Characters of lines that wait in memory, for all files together. */
 const BUFFERED = 16 * 1024 * 1024
@@ -31,7 +31,7 @@ export interface SetAside {
 }
 
 /** The files are on disk when this returns. */
-export async function setAside(root: string, position: number): Promise<SetAside> {
+export async function setAside(terminal: Terminal, root: string, position: number): Promise<SetAside> {
   const folder = join(root, 'set-aside', new Date().toISOString().replaceAll(/[:.]/g, '-'))
   const [files, unwritten] = [new Map<string, number>(), new Map<string, string>()]
   let [changes, read, buffered] = [0, 0, 0]
@@ -40,8 +40,8 @@ export async function setAside(root: string, position: number): Promise<SetAside
     unwritten.clear()
     buffered = 0
   }
-  await using store = await openToRead(root)
-  using bar = new ProgressBar(grouped)
+  await using store = await openToRead(terminal, root)
+  using bar = new ProgressBar(terminal.stderr, grouped)
   const hasTail = (await store.stats()).commitLog.maxOffset.gt(position)
   async function* tail(): AsyncGenerator<MessageExt, void, void> {
     for await (const message of hasTail ? stored(store, { from: BigInt(position) }) : []) {

@@ -7,8 +7,8 @@ import { type Protection, readRecord, strictest, updateRecord } from '../../data
 import { takeOverStore } from '../../native.js'
 import { FIRST_GROUP, parsePeer } from '../../server/peers.js'
 import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
-import { clock, confirm, done } from '../admin/command.js'
-import { print } from '../terminal.js'
+import { clock, confirm } from '../admin/command.js'
+import type { Terminal } from '../terminal.js'
 import { rootsOf, startCommand } from './stopped-node.js'
 
 const CONNECT_TIMEOUT_MS = 3_000
@@ -19,7 +19,7 @@ interface Options {
 }
 
 /** `rocketmq-native site take-over` */
-export async function takeOver(directory: string, options: Options): Promise<void> {
+export async function takeOver(terminal: Terminal, directory: string, options: Options): Promise<void> {
   const controllers = await readStandbyOf(directory)
   if (controllers === undefined)
     throw new Error(`${directory} is not the directory of a standby, or has taken over already`)
@@ -27,20 +27,24 @@ export async function takeOver(directory: string, options: Options): Promise<voi
   const running = options.force ? undefined : await Promise.any(controllers.map(reach)).catch(() => undefined)
   if (running !== undefined)
     throw new Error(`the first site still runs at ${running}. Nothing was changed; stop its nodes, or pass --force`)
-  await confirm(`Take over from ${controllers.join(';')}? What this standby has not copied will be missing.`, options)
+  await confirm(
+    terminal,
+    `Take over from ${controllers.join(';')}? What this standby has not copied will be missing.`,
+    options
+  )
   // First, so that no interruption leaves a store that would serve unsecured.
   const requires = protectionOf(directory)
   for (const root of roots) await updateRecord(root, { madeBy: 'takeOver', requires })
   // The first group comes last, because it stops the first site.
   for (const root of roots.toReversed())
-    done(
+    terminal.printError(
       `${root} has the messages up to ${clock(await takeOverStore(storeIn(root), root === directory ? controllers : []))}`
     )
   await writeStandbyOf(directory, undefined)
   const { brokerName } = (await readTakeOver(directory))!
-  print('taken over; start it together with two empty nodes:')
-  print(`${startCommand(directory, brokerName)} --peers <nodes>`)
-  if (brokerName !== FIRST_GROUP) print('for a further set, add --join with the nodes of the new first set')
+  terminal.print('taken over; start it together with two empty nodes:')
+  terminal.print(`${startCommand(directory, brokerName)} --peers <nodes>`)
+  if (brokerName !== FIRST_GROUP) terminal.print('for a further set, add --join with the nodes of the new first set')
 }
 
 /** What the standby last ran with. One of an earlier release has no record, and only its copy of the users tells. */

@@ -1,7 +1,7 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import { type MessageStore, hasKey } from '../../store/message-store.js'
 import type { StoreStats } from '../../store/types.js'
-import { exitOnOutputError, print } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { openToRead } from './open.js'
 import { ProgressBar } from '../progress-bar.js'
 
@@ -24,12 +24,12 @@ const MOST_BY_KEY = 10_000
 const SILENT_MESSAGES = 10_000
 
 /** `rocketmq-native store cat` */
-export async function cat(directory: string, options: Options): Promise<void> {
+export async function cat(terminal: Terminal, directory: string, options: Options): Promise<void> {
   const { topic, queue, key, max = Infinity } = options
   if (queue !== undefined && topic === undefined) throw new Error('option --queue needs --topic')
-  exitOnOutputError()
-  await using store = await openToRead(directory)
-  const bar = new ProgressBar()
+  terminal.exitOnOutputError()
+  await using store = await openToRead(terminal, directory)
+  const bar = new ProgressBar(terminal.stderr)
   let log: StoreStats['commitLog'] | undefined
   let looked = 0
   let printed = 0
@@ -45,8 +45,8 @@ export async function cat(directory: string, options: Options): Promise<void> {
     looked = 0
     bar.end()
     const shown = options.body === 'none' ? message : { ...message.toJSON(), body: body(message.body, options.body) }
-    print(JSON.stringify(shown))
-    if (process.stdout.writableNeedDrain) await new Promise(resolve => process.stdout.once('drain', resolve))
+    terminal.print(JSON.stringify(shown))
+    if (terminal.stdout.writableNeedDrain) await new Promise(resolve => terminal.stdout.once('drain', resolve))
     if (++printed >= max) return
   }
   bar.end()

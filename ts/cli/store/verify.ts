@@ -1,16 +1,16 @@
 import { type VerifyReport, verify } from '../../store/inspect.js'
 import { counted, grouped, size } from '../../format.js'
-import { exitOnOutputError, print } from '../terminal.js'
+import type { Terminal } from '../terminal.js'
 import { ProgressBar } from '../progress-bar.js'
 
 /** `rocketmq-native store verify` */
-export async function verifyStore(directory: string, options: { json?: boolean }): Promise<void> {
-  exitOnOutputError()
-  const bar = new ProgressBar()
+export async function verifyStore(terminal: Terminal, directory: string, options: { json?: boolean }): Promise<void> {
+  terminal.exitOnOutputError()
+  const bar = new ProgressBar(terminal.stderr)
   const report = await verify(directory, bar.update).finally(() => bar.end())
-  if (report.faultCount > 0) process.exitCode = 1
-  if (options.json === true) return print(JSON.stringify(report))
-  for (const line of summary(report)) print(line)
+  if (report.faultCount > 0) terminal.exitCode = 1
+  if (options.json === true) return terminal.print(JSON.stringify(report))
+  for (const line of summary(report)) terminal.print(line)
 }
 
 /** The faults of a report, and its totals. */

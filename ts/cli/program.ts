@@ -1,0 +1,102 @@
+/**
+ * All commands. They load their dependencies when they run, so that a broker starts without the client and `--help`
+ * without the addon.
+ */
+import { Command } from 'commander'
+import { aclCommand } from './admin/acl.js'
+import { applyCommand, describeCommand } from './admin/apply.js'
+import { chooseCommand } from './admin/choose.js'
+import { clusterCommand } from './admin/cluster.js'
+import { configCommand } from './admin/config.js'
+import { deadLettersCommand } from './admin/dead-letters.js'
+import { drainCommand } from './admin/drain.js'
+import { groupsCommand } from './admin/groups.js'
+import { lagCommand } from './admin/lag.js'
+import { liteCommand } from './admin/lite.js'
+import { messagesCommand } from './admin/messages.js'
+import { offsetsCommand } from './admin/offsets.js'
+import { peersCommand } from './admin/peers.js'
+import { quotasCommand } from './admin/quotas.js'
+import { readyCommand } from './admin/ready.js'
+import { replicasCommand } from './admin/replicas.js'
+import { schedulesCommand } from './admin/schedules.js'
+import { topicsCommand } from './admin/topics.js'
+import { usersCommand } from './admin/users.js'
+import { backupCommand, backupKeyCommand } from './backup/backup.js'
+import { restoreCommand } from './backup/restore.js'
+import { snapshotsCommand } from './backup/snapshots.js'
+import { brokerCommand } from './broker.js'
+import { checkMigrationCommand } from './check-migration.js'
+import { consumeCommand } from './consume.js'
+import { consoleCommand } from './console.js'
+import { demoCommand } from './demo.js'
+import { doctorCommand } from './doctor.js'
+import { addHelpCommand } from './help.js'
+import { addNamespaceFlag } from './namespace.js'
+import { namesrvCommand } from './namesrv.js'
+import { sendCommand } from './send.js'
+import { siteCommand } from './site.js'
+import { storeCommand } from './store.js'
+import type { Terminal } from './terminal.js'
+import { VERSION } from './version.js'
+
+/** The commands for one run: Commander keeps the parsed values in them. */
+export function createProgram(terminal: Terminal): Command {
+  const program = new Command('rocketmq-native')
+    .description('Apache RocketMQ for Node.js: client and server, native, with no JVM.')
+    .version(VERSION, '-v, --version', 'print the version')
+    .helpOption('-h, --help', 'print this help')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  rocketmq-native broker                       start a name server and a broker
+  rocketmq-native send -t TopicTest hello      send one message
+  rocketmq-native consume -t TopicTest -g me   print messages as they arrive
+  rocketmq-native demo                         send and verify a million messages`
+    )
+  const servers = [
+    brokerCommand(terminal),
+    namesrvCommand(terminal),
+    sendCommand(terminal),
+    consumeCommand(terminal),
+    demoCommand(terminal),
+    storeCommand(terminal)
+  ]
+  const administration = [
+    clusterCommand(terminal),
+    replicasCommand(terminal),
+    peersCommand(terminal),
+    readyCommand(terminal),
+    drainCommand(terminal),
+    backupCommand(terminal),
+    backupKeyCommand(terminal),
+    snapshotsCommand(terminal),
+    restoreCommand(terminal),
+    siteCommand(terminal),
+    applyCommand(terminal),
+    describeCommand(terminal),
+    topicsCommand(terminal),
+    groupsCommand(terminal),
+    lagCommand(terminal),
+    liteCommand(terminal),
+    offsetsCommand(terminal),
+    messagesCommand(terminal),
+    deadLettersCommand(terminal),
+    schedulesCommand(terminal),
+    configCommand(terminal),
+    usersCommand(terminal),
+    aclCommand(terminal),
+    quotasCommand(terminal),
+    chooseCommand(terminal),
+    doctorCommand(terminal),
+    checkMigrationCommand(terminal),
+    consoleCommand(terminal)
+  ]
+  for (const command of servers) program.addCommand(command)
+  for (const command of administration) program.addCommand(command.helpGroup('Administration:'))
+  for (const command of program.commands) command.helpOption('-h, --help', 'print this help')
+  addNamespaceFlag(program)
+  addHelpCommand(program)
+  return program
+}

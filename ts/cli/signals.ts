@@ -1,0 +1,37 @@
+/** The signals of the process. Commands get them through their `Io`. */
+import { closeSync } from 'node:fs'
+import { constants } from 'node:os'
+
+/** Under npm one Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
+const SAME_KEY_PRESS_MS = 300
+
+/**
+ * Aborts on the first SIGINT, SIGTERM, SIGHUP or SIGBREAK (Ctrl-Break on Windows). A second signal exits at once, with a shell's
+ * exit code. A closing terminal may send SIGHUP several times, so that does not.
+ */
+export function stopSignal(): AbortSignal {
+  const controller = new AbortController()
+  let firstAt = 0
+  const onSignal = (name: NodeJS.Signals): void => {
+    if (!controller.signal.aborted) {
+      firstAt = performance.now()
+      controller.abort(name)
+      if (name === 'SIGHUP') process.once('exit', closeStandardStreams)
+    } else if (name !== 'SIGHUP' && performance.now() - firstAt > SAME_KEY_PRESS_MS) {
+      process.exit(128 + constants.signals[name])
+    }
+  }
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK'] as const) process.on(name, onSignal)
+  return controller.signal
+}
+
+/** On exit Node.js restores the terminal settings, and aborts if the terminal is gone, unless the streams are closed. */
+function closeStandardStreams(): void {
+  for (const fd of [0, 1, 2]) {
+    try {
+      closeSync(fd)
+    } catch {
+      // It is closed already.
+    }
+  }
+}
