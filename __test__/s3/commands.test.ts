@@ -8,7 +8,7 @@ import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Commands, type Place, startSource, testBackupsIn } from '../support/checks/backup-table.js'
-import { Cli } from '../support/cli.js'
+import { Cli, spawnCli } from '../support/cli.js'
 import { copyPackage } from '../support/package-copy.js'
 import { freePort } from '../support/ports.js'
 import { repositoryRoot } from '../support/repository.js'
@@ -178,7 +178,7 @@ describe('a backup on S3', { concurrency: 2 }, () => {
       for (const name of ['cli-progress', 'commander', 'long', 'yaml'])
         symlinkSync(join(repositoryRoot(), 'node_modules', name), join(copy, 'node_modules', name))
       const list = (location: string) =>
-        new Cli(['snapshots', location], place.env, 'pipe', join(copy, 'dist/cli/main.js'))
+        spawnCli(['snapshots', location], place.env, { program: join(copy, 'dist/cli/main.js') })
       await list(place.location).failsWith(/run "npm install @aws-sdk\/client-s3\S*", with --global if/)
       assert.equal(await list(at.newPath()).exited(), 0)
     })

@@ -1,62 +1,112 @@
-/** The built command line in a child process. */
+/** The command line, inside the test or in a child process. */
 import assert from 'node:assert/strict'
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import type { Readable, Writable } from 'node:stream'
+import { MemoryIo } from './memory-io.js'
 import { ownedUntilExit } from './owned.js'
 import { USER_ENV } from './package-copy.js'
 import { repositoryRoot } from './repository.js'
 import { until } from './until.js'
 
-/** The file that is run. */
+/** The file that a child process runs. */
 export const main = join(repositoryRoot(), 'dist', 'cli', 'main.js')
 
 /** Windows cannot signal a child without killing it, so there the child emits the signal when it receives its name. */
 const RELAYS_SIGNALS = process.platform === 'win32'
 const SIGNAL_RELAY = `data:text/javascript,process.on('message', name => process.emit(name, name)).channel.unref()`
 
-/** One run of `rocketmq-native`. It is killed when disposed, or when this process ends. */
-export class Cli {
-  stdout = ''
-  stderr = ''
-  readonly #child: ChildProcessByStdio<Writable, Readable | null, Readable>
-  readonly #closed: Promise<unknown>
+/**
+ * Servers have one log for the whole process, `lite tail` would share the connections of the test's `follow()`, and
+ * `demo` measures its process.
+ */
+const PROCESS_COMMANDS = /^(broker|namesrv|console|demo|lite tail)\b/
+/** Only a kill ends `--watch`, and AWS's SDK reads the environment of the process. */
+const PROCESS_ARGUMENTS = /^(--watch|s3:)/
 
-  /**
-   * @param env what its environment has beside that of this process
-   * @param output file descriptor that its standard output goes to; by default it is read here
-   * @param program the command line of another build, which has its own addon
-   */
-  constructor(
-    commandArguments: readonly string[],
-    env: NodeJS.ProcessEnv = {},
-    output: number | 'pipe' = 'pipe',
-    program = main
-  ) {
-    const preload = RELAYS_SIGNALS ? ['--import', SIGNAL_RELAY] : []
-    this.#child = spawn(process.execPath, [...preload, program, ...commandArguments], {
-      stdio: ['pipe', output, 'pipe', RELAYS_SIGNALS ? 'ipc' : 'ignore'],
-      env: { ...(program === main ? process.env : USER_ENV), ...env }
-    }) as ChildProcessByStdio<Writable, Readable | null, Readable>
-    this.#closed = once(this.#child, 'close').finally(ownedUntilExit(() => this.#child.kill('SIGKILL')))
-    this.#child.stdout?.setEncoding('utf8').on('data', (text: string) => (this.stdout += text))
-    this.#child.stderr.setEncoding('utf8').on('data', (text: string) => (this.stderr += text))
+type Child = ChildProcessByStdio<Writable, Readable | null, Readable>
+
+interface ProcessOptions {
+  /** The file descriptor that its standard output goes to; by default it is read here. */
+  readonly output?: number
+  /** The command line of another build, which has its own addon. */
+  readonly program?: string | undefined
+}
+
+function needsProcess(words: readonly string[]): boolean {
+  if (words.includes('--help')) return false
+  return PROCESS_COMMANDS.test(words.join(' ')) || words.some(word => PROCESS_ARGUMENTS.test(word))
+}
+
+function startProcess(
+  words: readonly string[],
+  env: NodeJS.ProcessEnv,
+  { output, program = main }: ProcessOptions = {}
+): Child {
+  const preload = RELAYS_SIGNALS ? ['--import', SIGNAL_RELAY] : []
+  return spawn(process.execPath, [...preload, program, ...words], {
+    stdio: ['pipe', output ?? 'pipe', 'pipe', RELAYS_SIGNALS ? 'ipc' : 'ignore'],
+    env: { ...(program === main ? process.env : USER_ENV), ...env }
+  }) as Child
+}
+
+/** One run of `rocketmq-native`. It runs inside the test, unless it needs a process or `spawnCli` starts it. */
+export class Cli {
+  readonly #io: MemoryIo
+  readonly #child: Child | undefined
+  readonly #ended: Promise<unknown>
+  #result: number | string | null = null
+
+  /** @param env what its environment has beside that of this process */
+  constructor(commandArguments: readonly string[], env: NodeJS.ProcessEnv = {}, asProcess?: ProcessOptions) {
+    this.#io = new MemoryIo({ ...process.env, ...env })
+    if (asProcess === undefined && !needsProcess(commandArguments)) {
+      this.#ended = this.#runHere([...commandArguments])
+      return
+    }
+    const child = startProcess(commandArguments, env, asProcess)
+    this.#child = child
+    this.#ended = once(child, 'close').finally(ownedUntilExit(() => child.kill('SIGKILL')))
+    child.on('exit', (exitCode, signal) => (this.#result = exitCode ?? signal))
+    child.stdout?.pipe(this.#io.stdout)
+    child.stderr.pipe(this.#io.stderr)
+  }
+
+  async #runHere(commandArguments: readonly string[]): Promise<void> {
+    // Many tests import this file only to start servers.
+    const { run } = await import('../../ts/cli/run.js')
+    this.#result = await run(commandArguments, this.#io)
+  }
+
+  get #process(): Child {
+    assert.ok(this.#child, 'this needs a process: start the command with spawnCli()')
+    return this.#child
   }
 
   /** Its process id. */
   get pid(): number | undefined {
-    return this.#child.pid
+    return this.#process.pid
   }
 
   /** Whether it has not ended yet. */
   get isRunning(): boolean {
-    return this.#child.exitCode === null && this.#child.signalCode === null
+    return this.#result === null
   }
 
   /** Its standard input. */
   get stdin(): Writable {
-    return this.#child.stdin
+    return (this.#child ?? this.#io).stdin
+  }
+
+  /** Its standard output so far. */
+  get stdout(): string {
+    return this.#io.stdout.text
+  }
+
+  /** Its standard error so far. */
+  get stderr(): string {
+    return this.#io.stderr.text
   }
 
   /** The lines of standard output. */
@@ -66,30 +116,25 @@ export class Cli {
 
   /** Waits for the end; the exit code, or the name of the signal. */
   async exited(): Promise<number | string | null> {
-    await this.#closed
-    return this.#child.exitCode ?? this.#child.signalCode
-  }
-
-  /** Closes its standard output, as a reader that leaves. */
-  closeOutput(): void {
-    this.#child.stdout?.destroy()
+    await this.#ended
+    return this.#result
   }
 
   /** Presses Ctrl-C, or sends another signal, and waits for the end. */
   interrupt(signal: NodeJS.Signals = 'SIGINT'): Promise<number | string | null> {
-    if (RELAYS_SIGNALS) this.#child.send(signal)
-    else this.#child.kill(signal)
+    if (RELAYS_SIGNALS) this.#process.send(signal)
+    else this.#process.kill(signal)
     return this.exited()
   }
 
   /** Reads no more of its standard output, as `head` does. */
   stopReading(): void {
-    this.#child.stdout?.destroy()
+    this.#process.stdout?.destroy()
   }
 
-  /** Waits until standard output matches; the process must not end before. */
+  /** Waits until standard output matches; the command must not end before. */
   async untilPrinted(pattern: RegExp): Promise<void> {
-    const printed = (): boolean => pattern.test(this.stdout) || this.#child.exitCode !== null
+    const printed = (): boolean => pattern.test(this.stdout) || !this.isRunning
     await until(`${pattern} is printed`, printed, { everyMs: 5 })
     assert.match(this.stdout, pattern, this.stderr)
   }
@@ -109,15 +154,30 @@ export class Cli {
     assert.equal(this.stdout, '')
   }
 
+  /** Kills its process. A command inside the test is asked to stop, and awaited. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.#closed
+    this.#child?.kill('SIGKILL')
+    this.#io.stop()
+    await this.#ended
   }
 }
 
 /** Runs `rocketmq-native` with these arguments. */
 export function cli(...commandArguments: readonly string[]): Cli {
   return new Cli(commandArguments)
+}
+
+/**
+ * Runs it in a child process: for signals, kills and pipes, and for variables that Node.js or the addon reads, such as
+ * HOME. It also suits a command that would wait for ever if the test failed, because the child is killed when
+ * disposed, or when this process ends.
+ */
+export function spawnCli(
+  commandArguments: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+  options: ProcessOptions = {}
+): Cli {
+  return new Cli(commandArguments, env, options)
 }
 
 /** Runs a command, which has to succeed. */

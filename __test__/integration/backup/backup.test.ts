@@ -8,7 +8,7 @@ import { listBrokers } from '../../../ts/console/brokers.js'
 import { openFile } from '../../../ts/durable-files.js'
 import { type Admin, VirtualClock, startServer } from '../../../ts/index.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
-import { Cli, cli, succeeds } from '../../support/cli.js'
+import { Cli, cli, spawnCli, succeeds } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import {
@@ -202,12 +202,12 @@ describe('a backup', { concurrency: 2 }, () => {
     await using source = await open({ config: SMALL_FILES })
     await createTopic(source.admin, topic)
     for (let sent = 0; sent < 400; sent++) await source.producer.send({ topic, body: randomBytes(30_000) })
-    const killed = cli('backup', at.backup, '-n', source.server.nameServerAddress)
+    const killed = spawnCli(['backup', at.backup, '-n', source.server.nameServerAddress])
     await until('a file is written', () => filesOf(at.backup).size > 0, { everyMs: 1 })
     assert.equal(await killed.interrupt('SIGKILL'), 'SIGKILL')
     await source.backUp(at.backup)
 
-    const halved = cli('restore', at.backup, '--data', at.data)
+    const halved = spawnCli(['restore', at.backup, '--data', at.data])
     await until('a log file is restored', () => filesIn(at.data, 'commitlog').length > 0, { everyMs: 1 })
     assert.equal(await halved.interrupt('SIGKILL'), 'SIGKILL')
     await assert.rejects(startServer({ dataDir: at.data }), /the restore into .* has not finished/)

@@ -16,7 +16,7 @@ import {
 } from '../../../ts/index.js'
 import { userProperties } from '../../../ts/message/properties.js'
 import { bodies, take } from '../../support/checks/lite-topics.js'
-import { cli, succeeds } from '../../support/cli.js'
+import { cli, spawnCli, succeeds } from '../../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import {
@@ -249,7 +249,7 @@ describe('a restore of one topic', { concurrency: 2 }, () => {
     await admin.quotas.set({ topic: 'Other' }, { sendMessagesPerSecond: 200 })
     const command = site.restoreArguments(site.backup, '--as', 'Other')
     {
-      await using killed = cli(...command)
+      await using killed = spawnCli(command)
       await until('some are stored', async () => (await sizeOf(admin, 'Other')) > 0)
       assert.ok(killed.isRunning)
     }

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, startServer } from '../../../ts/index.js'
-import { type Cli, cli, succeeds } from '../../support/cli.js'
+import { type Cli, cli, spawnCli, succeeds } from '../../support/cli.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -91,8 +91,8 @@ describe('a backup of two replica groups', () => {
     ]
     await cli(...restore(first), '--node', 'other:9876').failsWith(/--node must be one of --peers/)
 
-    await using restoring = cli(...restore(first))
-    await using settling = cli(...restore(second))
+    await using restoring = spawnCli(restore(first))
+    await using settling = spawnCli(restore(second))
     await until('both wait for the third node', () =>
       [restoring, settling].every(({ stderr }) => stderr.includes(`${third.nameServer} may have`))
     )
@@ -117,7 +117,7 @@ describe('a backup of two replica groups', () => {
     assert.match((await succeeds(restore(first, gone))).stdout, /has data/)
     // The only node that has kept its directory has no majority.
     for (const { dataDir } of [first, second]) rmSync(dataDir, { recursive: true })
-    await using replaced = cli(...restore(second, gone))
+    await using replaced = spawnCli(restore(second, gone))
     await until('it waits for the stopped nodes', () => replaced.stderr.includes('may have newer data'))
     await third.start(site.asCluster)
     assert.equal(await replaced.exited(), 0, replaced.stderr)

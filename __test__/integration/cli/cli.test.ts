@@ -4,7 +4,7 @@ import { closeSync, existsSync, openSync, readdirSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { Cli, cli } from '../../support/cli.js'
+import { Cli, cli, spawnCli } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 
 const ANY_PORTS = ['--port', '0', '--name-server-port', '0']
@@ -153,7 +153,7 @@ describe('rocketmq-native help', () => {
   it('leaves quietly with its reader, as does all that is printed at once', async () => {
     const commands = ['broker', 'namesrv', 'send', 'consume', 'demo', 'store', 'help'].map(name => [name, '--help'])
     for (const names of [['--help'], ['--version'], ['help', 'store', 'ls'], ['store', 'cat', '-h'], ...commands]) {
-      await using child = cli(...names)
+      await using child = spawnCli(names)
       child.stopReading()
       assert.deepEqual([await child.exited(), child.stderr], [0, ''], names.join(' '))
     }
@@ -186,11 +186,11 @@ describe('rocketmq-native send and consume', () => {
 
   it('pass messages on, from the argument and from lines of standard input', async () => {
     await using argument = cli('send', '-n', nameServer, '-t', 'Pass', '--tags', 'A', '--keys', 'k', 'from argument')
-    await using input = cli('send', '-n', nameServer, '-t', 'Pass')
+    await using input = spawnCli(['send', '-n', nameServer, '-t', 'Pass'])
     input.stdin.end('line 1\n\nline 2')
     assert.deepEqual([await argument.exited(), await input.exited()], [0, 0])
     assert.match(argument.stdout, /^SEND_OK [0-9A-F]{32} \S+ \d+ \d+\n$/)
-    await using consume = cli('consume', '-n', nameServer, '-t', 'Pass', '-g', 'pass', '--from-first', '--count', '3')
+    await using consume = spawnCli(['consume', '-n', nameServer, '-t', 'Pass', '--from-first', '--count', '3'])
     assert.equal(await consume.exited(), 0)
     const bodies = consume.lines.map(line => line.replace(/^\S+ \S+:\d+@\d+ /, ''))
     assert.deepEqual(bodies.toSorted(), ['- line 1', '- line 2', 'A from argument'])
@@ -261,7 +261,7 @@ describe('rocketmq-native send and consume', () => {
 
   it('say that the output cannot be written', { skip: !existsSync('/dev/full') && 'no /dev/full here' }, async () => {
     const full = openSync('/dev/full', 'w')
-    await using send = new Cli(['send', '-n', nameServer, '-t', 'Full', 'x'], {}, full)
+    await using send = spawnCli(['send', '-n', nameServer, '-t', 'Full', 'x'], {}, { output: full })
     closeSync(full)
     await send.failsWith(/cannot write the output: ENOSPC/)
   })
@@ -271,7 +271,7 @@ describe('rocketmq-native send and consume', () => {
     await send.failsWith(/no name server responds \(127\.0\.0\.1:1: cannot connect.* from the option --name-server:/)
     await using consume = cli('consume', '-n', '127.0.0.1:1', '-t', 'Nobody')
     await consume.failsWith(/no name server responds \(127\.0\.0\.1:1: cannot connect/)
-    await using topics = new Cli(['topics', 'ls'], { NAMESRV_ADDR: '127.0.0.1:1' })
+    await using topics = spawnCli(['topics', 'ls'], { NAMESRV_ADDR: '127.0.0.1:1' })
     await topics.failsWith(/from the environment variable NAMESRV_ADDR:/)
   })
 })

@@ -6,7 +6,7 @@ import { open, readdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { MessageStore } from '../../../ts/index.js'
-import { cli, main } from '../../support/cli.js'
+import { cli, main, spawnCli } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 
 /** Three queues with 100 messages each. */
@@ -150,13 +150,13 @@ describe('rocketmq-native store', () => {
     using directory = new TemporaryDirectory()
     await filled(directory.path)
     for (const command of ['ls', 'stats', 'cat', 'verify', 'rebuild']) {
-      await using child = cli('store', command, directory.path)
-      child.closeOutput()
+      await using child = spawnCli(['store', command, directory.path])
+      child.stopReading()
       assert.deepEqual([await child.exited(), child.stderr], [0, ''], command)
     }
     await flip(join(directory.path, 'consumequeue', 'Cli', '1', '00000000000000001000'), 27)
-    await using child = cli('store', 'verify', directory.path)
-    child.closeOutput()
+    await using child = spawnCli(['store', 'verify', directory.path])
+    child.stopReading()
     assert.deepEqual([await child.exited(), child.stderr], [1, ''])
   })
 

@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { describe, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Server, type ServerOptions, startServer } from '../../../ts/index.js'
-import { type Cli, cli } from '../../support/cli.js'
+import { type Cli, cli, spawnCli } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -61,8 +61,9 @@ class Machines {
     return admin
   }
 
+  /** A process, because these commands wait for nodes, and a test may kill them meanwhile. */
   command(...words: string[]): Cli {
-    return cli(...words, '-n', this.network.nameServerAddress)
+    return spawnCli([...words, '-n', this.network.nameServerAddress])
   }
 
   /** Sends until it is disposed of. No send may fail. */
@@ -300,7 +301,7 @@ describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
     assert.equal(await early.exited(), 1)
     assert.match(early.stderr, /timed out .*\); run it again to continue/)
 
-    await using recover = cli('peers', 'recover', '--yes', machines.address(2))
+    await using recover = spawnCli(['peers', 'recover', '--yes', machines.address(2)])
     await untilPrinted(recover, 'to run with an empty directory')
     await machines.start([0, 1], [0, 1, 2])
     await succeeds(recover)

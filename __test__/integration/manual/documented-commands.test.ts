@@ -1,16 +1,13 @@
 /** The commands in docs/ run, page by page and in order. Of those that need other machines or never end, the flags are checked. */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { promisify } from 'node:util'
 import { Admin, Producer, startServer } from '../../../ts/index.js'
-import { main } from '../../support/cli.js'
+import { succeeds } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { pagesOfManual } from '../helpers/documented-scene.js'
 
-const run = promisify(execFile)
 const NOT_RUN =
   /^(broker|namesrv|console|consume|ready|drain|site|check-migration|peers|replicas|lite tail)\b|--watch|s3:/
 const credentials = { accessKey: 'admin', secretKey: 'a long password' }
@@ -22,7 +19,14 @@ function commandsOf(text: string): string[][] {
   return lines.map(([, line]) => [...line!.matchAll(/'(.*?)'|\S+/g)].map(([word, quoted]) => quoted ?? word))
 }
 
-describe('the commands in the documentation', { concurrency: 2 }, () => {
+/** The commands have relative paths. A process has one working directory, so the pages run one at a time. */
+function workIn(directory: string): Disposable {
+  const previous = process.cwd()
+  process.chdir(directory)
+  return { [Symbol.dispose]: () => process.chdir(previous) }
+}
+
+describe('the commands in the documentation', () => {
   for (const { page, text } of pagesOfManual()) {
     const commands = commandsOf(text)
     if (commands.length === 0) continue
@@ -37,7 +41,6 @@ describe('the commands in the documentation', { concurrency: 2 }, () => {
       await producer.send({ topic: 'Orders', keys: 'order-1', body: 'order 1' })
       await producer.send({ topic: 'Jobs', keys: 'job-1', body: 'job 1' })
       const env = {
-        ...process.env,
         NAMESRV_ADDR: namesrvAddr,
         SHOP_PASSWORD: 'a password of the shop',
         ROCKETMQ_ACCESS_KEY: credentials.accessKey,
@@ -45,15 +48,15 @@ describe('the commands in the documentation', { concurrency: 2 }, () => {
       }
       for (const [, content, name] of text.matchAll(/^```yaml\n(# (\S+)\n.*?)^```/gms))
         writeFileSync(join(directory.path, name!), content!)
-      const command = (words: string[]) => run(process.execPath, [main, ...words], { cwd: directory.path, env })
+      using _ = workIn(directory.path)
 
       for (const words of commands) {
-        const { stdout: help } = await command([...words, '--help'])
+        const { stdout: help } = await succeeds([...words, '--help'], env)
         const unknown = words.filter(word => /^--?[a-z]/.test(word) && !new RegExp(` ${word}[, ]`).test(help))
         assert.deepEqual(unknown, [], words.join(' '))
         if (NOT_RUN.test(words.join(' '))) continue
         const here = words.map((word, at) => (words[at - 1] === '-n' ? namesrvAddr : word))
-        await command(help.includes(' --yes ') ? [...here, '--yes'] : here)
+        await succeeds(help.includes(' --yes ') ? [...here, '--yes'] : here, env)
       }
     })
   }

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { LiteTopicConsumer, Producer, PushConsumer } from '../../../ts/index.js'
-import { cli } from '../../support/cli.js'
+import { cli, spawnCli } from '../../support/cli.js'
 import { GrpcClient, framed, message } from '../../support/clients/grpc.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
@@ -100,8 +100,8 @@ it('clients of every kind leave no socket behind when they die or shut down', on
 
   const consume = ['consume', '-n', broker.nameServer, '-t', 'T', '--from-first']
   {
-    await using reader = cli(...consume)
-    await using member = cli(...consume, '--group', 'dying')
+    await using reader = spawnCli(consume)
+    await using member = spawnCli([...consume, '--group', 'dying'])
     const options = (consumerGroup: string) => ({
       namesrvAddr: broker.nameServer,
       consumerGroup,

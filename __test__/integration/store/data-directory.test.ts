@@ -8,7 +8,7 @@ import { openRepository } from '../../../ts/backup/open.js'
 import { readRecord } from '../../../ts/data-directory/record.js'
 import { Admin, Broker, MessageStore, type ServerOptions, startServer } from '../../../ts/index.js'
 import { brokerConf } from '../../../ts/server/broker.js'
-import { Cli, succeeds } from '../../support/cli.js'
+import { Cli, spawnCli, succeeds } from '../../support/cli.js'
 import { sendTexts, startProducer } from '../../support/clients/clients.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -248,7 +248,7 @@ describe('check-migration', () => {
     using at = paths()
     await fill({ dataDir: join(at.home, 'store') })
     writeFileSync(at.conf, brokerConf(SMALL_FILES))
-    const check = new Cli(['check-migration', '-c', at.conf, '--json'], { HOME: at.home, USERPROFILE: at.home })
+    const check = spawnCli(['check-migration', '-c', at.conf, '--json'], { HOME: at.home, USERPROFILE: at.home })
     assert.equal(await check.exited(), 1)
     assert.match(check.stdout, /rocketmq-data is no data directory.*--data/)
   })

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, parseAllDocuments } from 'yaml'
 import { createSelfSigned } from '../../../ts/native.js'
-import { Cli } from '../../support/cli.js'
+import { type Cli, spawnCli } from '../../support/cli.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
 import type { ControlPlane } from './control-plane.js'
@@ -180,7 +180,7 @@ export class Release {
       ROCKETMQ_ACCESS_KEY: user,
       ROCKETMQ_SECRET_KEY: PASSWORDS[user]
     }
-    return new Cli(words, { ...this.#runner.dns, NAMESRV_ADDR: this.#namesrvAddr, ...security, ...env })
+    return spawnCli(words, { ...this.#runner.dns, NAMESRV_ADDR: this.#namesrvAddr, ...security, ...env })
   }
 
   /** The output of a command that must succeed. */

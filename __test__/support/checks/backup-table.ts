@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { it } from 'node:test'
 import type { SnapshotRow } from '../../../ts/cli/backup/snapshots.js'
 import { Admin, type ServerOptions, startServer } from '../../../ts/index.js'
-import { Cli, succeeds } from '../cli.js'
+import { Cli, spawnCli, succeeds } from '../cli.js'
 import { sendTexts, startProducer } from '../clients/clients.js'
 import { TemporaryDirectory } from '../owned.js'
 import { SMALL_FILES, createTopic, filesIn } from '../servers/retention.js'
@@ -69,8 +69,9 @@ export class Commands implements Disposable {
     return join(this.#directory.path, String(this.#paths++))
   }
 
+  /** Starts a process, which can be killed. */
   start(command: string, flags: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Cli {
-    return new Cli([command, this.place.location, ...flags], { ...this.place.env, ...env })
+    return spawnCli([command, this.place.location, ...flags], { ...this.place.env, ...env })
   }
 
   run(command: string, flags: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Promise<Cli> {
@@ -79,7 +80,7 @@ export class Commands implements Disposable {
 
   /** Expects exit code 1, and returns what was printed on standard error. */
   async fails(command: string, flags: readonly string[], message: RegExp, env: NodeJS.ProcessEnv = {}) {
-    const failing = this.start(command, flags, env)
+    const failing = new Cli([command, this.place.location, ...flags], { ...this.place.env, ...env })
     assert.equal(await failing.exited(), 1, failing.stderr)
     assert.match(failing.stderr, message)
     return failing.stderr

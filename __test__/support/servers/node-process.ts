@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { appendFileSync } from 'node:fs'
 import type { NodePlan } from '../../../ts/cluster/network.js'
-import { Cli } from '../cli.js'
+import { type Cli, spawnCli } from '../cli.js'
 import { until } from '../until.js'
 import { type BrokerProperties, writeProperties } from './server-process.js'
 
@@ -50,7 +50,7 @@ export class NodeProcess {
     if (!flags.includes('--join')) ports.push('--name-server-port', this.plan.nameServerPort)
     const files = ['--data', this.dataDir, '-c', writeProperties(`${this.dataDir}.conf`, this.settings)]
     const all = ['broker', ...files, ...ports.map(String), ...this.commonFlags, ...flags]
-    this.process = new Cli(all, this.env, 'pipe', program)
+    this.process = spawnCli(all, this.env, { program })
     return this.process
   }
 
