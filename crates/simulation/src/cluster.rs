@@ -4,7 +4,8 @@ use std::net::SocketAddrV4;
 use std::time::Duration;
 
 use rocketmq_codec::request_code::{
-    CLEAN_BROKER_DATA, CONTROLLER_ELECT_MASTER, CONTROLLER_GET_SYNC_STATE_DATA, GET_BROKER_READINESS,
+    CLEAN_BROKER_DATA, CONTROLLER_ELECT_MASTER, CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_SYNC_STATE_DATA,
+    GET_BROKER_READINESS,
 };
 use serde_json::{Value, json};
 
@@ -98,6 +99,12 @@ impl Cluster {
 
     pub(crate) fn client_of_master(&self, group: Group) -> Attempt<Client> {
         Ok(Client::new(self.plan, Some(group.address_on(self.master_of(group)?))))
+    }
+
+    /// Of the controllers.
+    pub(crate) fn leader(&self) -> Attempt<Host> {
+        let response = self.ask_leader(CONTROLLER_GET_METADATA_INFO, &[], &[])?;
+        host_at(&response.0.ext_field("controllerLeaderAddress").into()).ok_or("no leader".into())
     }
 
     /// Of the master, and of the in-sync set.

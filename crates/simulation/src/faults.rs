@@ -1,7 +1,6 @@
 //! What goes wrong in a run. Faults overlap, but never beyond what the manual promises to survive.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rocketmq_codec::request_code::{DELETE_EXPIRED_COMMITLOG, DRAIN_NODE};
@@ -10,12 +9,13 @@ use rocketmq_env::{Fault, Operation};
 use crate::client::{BROKER_PORT, Connection, until};
 use crate::clocks::{BEYOND_RETENTION_MS, Clocks};
 use crate::cluster::Cluster;
+use crate::cpu_limit::{CpuLimit, Roles};
 use crate::damage::{damage_crashed_broker, damage_crashed_replica, flip_bits};
 use crate::disk::Disk;
 use crate::kernel::network::address;
 use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
-use crate::node::{LEADER_CHANGES, Node};
+use crate::node::Node;
 use crate::plan::Plan;
 use crate::rolling::restart_in_turn;
 use crate::serving::expect_service;
@@ -298,8 +298,7 @@ fn pause(faults: &mut Faults<'_>, host: Host) {
     faults.cluster.node(host).pid().into_iter().for_each(|pid| kernel::freeze(pid, millis(500..4_000)));
 }
 
-/// As under a CPU limit: one node or all run briefly and are paused, again and again. In a cluster that is well, that
-/// moves no role.
+/// Puts one node or all under a [`CpuLimit`].
 fn throttle(faults: &mut Faults<'_>, host: Host) {
     let is_well = faults.clocks.are_right() && one_in(2);
     if is_well {
@@ -308,43 +307,32 @@ fn throttle(faults: &mut Faults<'_>, host: Host) {
         // A fault that has ended can still cause an election.
         kernel::sleep(Duration::from_secs(4));
     }
-    let roles = |cluster: &Cluster| (until(|| cluster.epochs()), LEADER_CHANGES.load(Ordering::Relaxed));
-    let before = (is_well && faults.cluster.are_all_fit()).then(|| roles(faults.cluster));
+    let before = (is_well && faults.cluster.are_all_fit()).then(|| Roles::of(faults.cluster));
 
     let (hosts, is_staggered) = (if one_in(3) { vec![host] } else { faults.cluster.hosts() }, one_in(2));
     // Nodes on one machine may stop together for longer than any timeout.
     let is_long = hosts.len() > 1 && !is_staggered && one_in(2);
     let (paused, rounds) = if is_long { (millis(1_600..3_000), 2) } else { (millis(300..950), number(3..7) as u32) };
     let running = millis(80..150);
-    let period = running + paused;
+    let limit = CpuLimit { running, paused, rounds };
+    let period = limit.period();
     trace!(
         "nodes {hosts:?} run for {running:?} in {period:?}, {}",
         if is_staggered { "staggered" } else { "together" }
     );
     for pid in hosts.iter().filter_map(|host| faults.cluster.node(*host).pid()) {
-        let delay = if is_staggered { millis(0..period.as_millis() as u64) } else { Duration::ZERO };
-        kernel::spawn(0, "CPU limit", move || {
-            kernel::sleep(delay);
-            for _ in 0..rounds {
-                kernel::freeze(pid, paused);
-                kernel::sleep(period);
-            }
-        });
+        let offset = if is_staggered { millis(0..paused.as_millis() as u64) } else { paused };
+        limit.impose(pid, offset);
     }
-    kernel::sleep(period * (rounds + 1));
+    limit.await_end();
 
-    let Some(((master_epoch, set_epoch), leader_changes)) = before else { return };
-    // An election may have begun.
-    kernel::sleep(Duration::from_secs(2));
-    let (epochs, leader_changes_now) = roles(faults.cluster);
-    assert!(epochs.0 == master_epoch, "slow CPUs have cost the master its role");
-    // Nodes that were not paused are right to go on without a slow slave, or without a leader that was silent for too
-    // long.
-    if hosts.len() == 1 {
-        return;
+    match before {
+        // Nodes that were not paused are right to go on without a slow slave, or without a leader that was silent for
+        // too long.
+        Some(roles) if hosts.len() == 1 => roles.expect_same_master(faults.cluster),
+        Some(roles) => roles.expect_unchanged(faults.cluster),
+        None => {}
     }
-    assert!(epochs.1 == set_epoch, "slow CPUs have changed the in-sync set");
-    assert!(leader_changes_now == leader_changes, "slow CPUs have cost the controllers their leader");
 }
 
 fn slow_down_disk(faults: &mut Faults<'_>, host: Host) {

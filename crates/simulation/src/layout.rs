@@ -54,6 +54,9 @@ pub(crate) struct Set {
 }
 
 impl Set {
+    /// The further set of the first site.
+    pub(crate) const SECOND: Self = Self { site: 0, index: 1 };
+
     /// The first set of its site, which runs the name servers and controllers.
     pub(crate) fn first(self) -> Self {
         Self { index: 0, ..self }

@@ -1,8 +1,8 @@
 //! The deterministic simulation. It replaces functions of the C library, so no other program may link it.
 //!
-//! `kernel` stands in for the operating system. `scenario` starts a `cluster`, lets `faults` disturb it, and has the `workloads` check
-//! what their clients were promised. Some seeds choose a larger `layout`, and run its `operations` instead.
-//! `runner` gives each seed a process.
+//! `kernel` stands in for the operating system. A `random_run` starts a `cluster`, lets `faults` disturb it, and has
+//! the `workloads` check what their clients were promised. Some seeds choose a larger `layout`, and run its
+//! `operations` instead. The `scenarios` stage one known fault each. `runner` gives each seed a process.
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a panic is how a run fails")]
@@ -17,6 +17,7 @@ mod backup;
 mod client;
 mod clocks;
 mod cluster;
+mod cpu_limit;
 mod damage;
 mod disk;
 mod faults;
@@ -27,9 +28,10 @@ mod operations;
 mod outside;
 mod plan;
 mod process;
+mod random_run;
 mod rolling;
 mod runner;
-mod scenario;
+mod scenarios;
 mod serving;
 mod workloads;
 

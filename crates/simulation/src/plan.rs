@@ -69,6 +69,23 @@ impl Plan {
         }
     }
 
+    /// For a scenario: it leaves nothing to the seed.
+    pub(crate) fn fixed(layout: Layout) -> Self {
+        Self {
+            layout,
+            nodes: NODES_PER_SET,
+            sync_flush: false,
+            expires: false,
+            is_flooded: false,
+            has_small_disk: false,
+            has_tunnels: false,
+            log_file_bytes: 64 << 10,
+            save_ms: 5_000,
+            timer_precision_ms: 1_000,
+            has_outside: false,
+        }
+    }
+
     pub(crate) fn is_plain(self) -> bool {
         self.layout == Layout::PLAIN
     }

@@ -6,17 +6,18 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::{faults, kernel, scenario};
+use crate::{faults, kernel, random_run, scenarios};
 
 const USAGE: &str = "Usage: npm run simulate -- [options]
 
-  --seed N      run one seed, and print its trace
-  --from N      the first of several seeds (default: random)
-  --runs N      stop after so many seeds
-  --minutes N   stop after this time (default: 30)
-  --fault NAME  strike only with this fault, such as 'slow CPUs'
-  --layouts     only the seeds with users, replica groups, further sets and a second site
-  --jobs N      seeds that run at once (default: one for each core)";
+  --seed N         run one seed, and print its trace
+  --from N         the first of several seeds (default: random)
+  --runs N         stop after so many seeds
+  --minutes N      stop after this time (default: 30)
+  --fault NAME     strike only with this fault, such as 'slow CPUs'
+  --scenario NAME  follow this script, of which a seed decides only the timing
+  --layouts        only the seeds with users, replica groups, further sets and a second site
+  --jobs N         seeds that run at once (default: one for each core)";
 const PROGRESS: Duration = Duration::from_secs(30);
 /// A run that spins without a system call ends after this much CPU time. The longest runs need a few minutes on a slow machine.
 const MAX_CPU_SECONDS: u64 = 900;
@@ -31,27 +32,73 @@ struct Tally {
     reported: Duration,
 }
 
+/// What each seed runs.
+#[derive(Clone, Copy)]
+enum Mode {
+    AllFaults,
+    Fault(&'static str),
+    Scenario(&'static str),
+}
+
+impl Mode {
+    /// Removes its option from `words`.
+    fn take(words: &mut Vec<String>) -> Result<Self, String> {
+        let fault = take_name(words, "--fault", &faults::names())?;
+        let scenario = take_name(words, "--scenario", &scenarios::names())?;
+        match (fault, scenario) {
+            (None, None) => Ok(Self::AllFaults),
+            (Some(name), None) => Ok(Self::Fault(name)),
+            (None, Some(name)) => Ok(Self::Scenario(name)),
+            (Some(_), Some(_)) => Err("a scenario has its own faults: leave --fault out".to_owned()),
+        }
+    }
+
+    fn option(self) -> Option<[&'static str; 2]> {
+        match self {
+            Self::AllFaults => None,
+            Self::Fault(name) => Some(["--fault", name]),
+            Self::Scenario(name) => Some(["--scenario", name]),
+        }
+    }
+
+    fn run(self, seed: u64) {
+        match self {
+            Self::AllFaults => random_run::run(seed, None),
+            Self::Fault(name) => random_run::run(seed, Some(name)),
+            Self::Scenario(name) => scenarios::run(name),
+        }
+    }
+}
+
+/// Removes `option` and its value, which has to be one of `names`.
+fn take_name(words: &mut Vec<String>, option: &str, names: &[&'static str]) -> Result<Option<&'static str>, String> {
+    let Some(at) = words.iter().position(|word| word == option) else { return Ok(None) };
+    let Some(&name) = names.iter().find(|name| words.get(at + 1).is_some_and(|word| word == *name)) else {
+        return Err(format!("{option} needs one of: {}", names.join(", ")));
+    };
+    words.drain(at..at + 2);
+    Ok(Some(name))
+}
+
 /// Runs the program.
 pub fn main() -> ExitCode {
     let mut words: Vec<_> = std::env::args().skip(1).collect();
     let only_layouts = words.iter().any(|word| word == "--layouts");
     words.retain(|word| word != "--layouts");
-    let mut fault = None;
-    if let Some(at) = words.iter().position(|word| word == "--fault") {
-        fault = faults::names().into_iter().find(|name| words.get(at + 1).is_some_and(|word| word == name));
-        if fault.is_none() {
-            eprintln!("--fault needs one of: {}", faults::names().join(", "));
+    let mode = match Mode::take(&mut words) {
+        Ok(mode) => mode,
+        Err(mistake) => {
+            eprintln!("{mistake}");
             return ExitCode::from(2);
         }
-        words.drain(at..at + 2);
-    }
+    };
     let parse = |pair: &[String]| {
         let name = ["--seed", "--from", "--runs", "--minutes", "--jobs"].into_iter().find(|name| *name == pair[0])?;
         Some((name, u64::from(pair.get(1)?.parse::<u32>().ok().filter(|number| *number > 0)?)))
     };
     let options = words.chunks(2).map(parse).collect::<Option<BTreeMap<_, _>>>();
     let Some(options) = options.filter(|options| options.len() == 1 || !options.contains_key("--seed")) else {
-        eprintln!("{USAGE}\n\nEach N is from 1 to {}, and --seed goes only with --fault.", u32::MAX);
+        eprintln!("{USAGE}\n\nEach N is from 1 to {}, and --seed goes only with --fault or --scenario.", u32::MAX);
         return ExitCode::from(if words == ["--help"] { 0 } else { 2 });
     };
     let option = |name, default| options.get(name).copied().unwrap_or(default);
@@ -65,17 +112,17 @@ pub fn main() -> ExitCode {
                 &libc::rlimit { rlim_cur: MAX_CPU_SECONDS, rlim_max: MAX_CPU_SECONDS + 1 },
             );
         }
-        kernel::boot(seed, move || scenario::run(seed, fault));
+        kernel::boot(seed, move || mode.run(seed));
     }
     let first = option("--from", fastrand::u64(1..1_000_000_000));
-    let wanted = (first..=u32::MAX.into()).filter(|seed| !only_layouts || scenario::has_layout(*seed));
+    let wanted = (first..=u32::MAX.into()).filter(|seed| !only_layouts || random_run::has_layout(*seed));
     let seeds = Mutex::new(wanted.take(option("--runs", u64::MAX) as usize));
     let (began, time) = (Instant::now(), Duration::from_secs(60 * option("--minutes", 30)));
     let (next, tally) = (|| seeds.lock().next().filter(|_| began.elapsed() < time), Mutex::new(Tally::default()));
     println!("seeds from {first} on");
     std::thread::scope(|scope| {
         for _ in 0..option("--jobs", std::thread::available_parallelism().map_or(1, usize::from) as u64).min(1_024) {
-            scope.spawn(|| std::iter::from_fn(next).for_each(|seed| run(seed, fault, &tally, began)));
+            scope.spawn(|| std::iter::from_fn(next).for_each(|seed| run(seed, mode, &tally, began)));
         }
     });
     let Tally { runs, failed, counts, .. } = tally.into_inner();
@@ -84,10 +131,10 @@ pub fn main() -> ExitCode {
     ExitCode::from(u8::from(!failed.is_empty()))
 }
 
-fn run(seed: u64, fault: Option<&str>, tally: &Mutex<Tally>, began: Instant) {
+fn run(seed: u64, mode: Mode, tally: &Mutex<Tally>, began: Instant) {
     // By this path the program stays the same while it is built again.
     let mut program = Command::new("/proc/self/exe");
-    program.args(fault.iter().flat_map(|name| ["--fault", name]));
+    program.args(mode.option().into_iter().flatten());
     let output = program.args(["--seed", &seed.to_string()]).env("RUST_BACKTRACE", "0").output().unwrap();
     let (trace, tally) = (String::from_utf8_lossy(&output.stdout), &mut *tally.lock());
     for line in trace.lines() {
@@ -98,7 +145,7 @@ fn run(seed: u64, fault: Option<&str>, tally: &Mutex<Tally>, began: Instant) {
     tally.runs += 1;
     if !output.status.success() {
         tally.failed.push(seed);
-        let only = fault.map(|name| format!(" --fault '{name}'")).unwrap_or_default();
+        let only = mode.option().map(|[option, name]| format!(" {option} '{name}'")).unwrap_or_default();
         println!(
             "\nseed {seed} failed ({}). For its whole trace: npm run simulate -- --seed {seed}{only}",
             output.status

@@ -1,4 +1,4 @@
-//! The fixed seeds. `npm test` runs the first ones, and `npm run test:slow` the module `slow`.
+//! `npm test` runs the scenarios and the first seeds, and `npm run test:slow` the module `slow`.
 
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 #![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
@@ -19,15 +19,60 @@ fn run_seeds(seeds: RangeInclusive<u32>, options: &[&str]) {
     assert!(report.contains(&format!("{runs} seeds in")), "{report}");
 }
 
+/// Runs a seed twice, and demands the same trace.
+fn repeated_trace(seed: &str) -> String {
+    let [first, second] = [(); 2].map(|()| simulate(&["--seed", seed]));
+    assert_eq!(first.lines().zip(second.lines()).find(|(first, second)| first != second), None);
+    assert!(first.contains("thread switches with the digest"));
+    first
+}
+
 #[test]
 fn the_first_seeds_keep_every_promise() {
     run_seeds(1..=4, &[]);
 }
 
 #[test]
-fn replica_groups_keep_users_and_messages_through_a_take_over_and_a_move_back() {
-    let trace = simulate(&["--seed", "128"]);
-    assert!(trace.contains("groups: 2, sets: 1, has_second_site: true"), "this seed has another layout now");
+fn a_seed_gives_the_same_trace_again() {
+    repeated_trace("1");
+}
+
+mod scenario {
+    use super::*;
+
+    fn run(name: &str) {
+        run_seeds(1..=1, &["--scenario", name]);
+    }
+
+    #[test]
+    fn a_further_set_stops_after_a_take_over_although_no_controller_confirms_its_own_stop() {
+        run("lost-response");
+    }
+
+    #[test]
+    fn a_revocation_reaches_a_node_through_a_neighbor_that_it_has_never_listed() {
+        run("unlisted-neighbor");
+    }
+
+    #[test]
+    fn nodes_that_never_run_at_the_same_time_keep_their_roles() {
+        run("staggered-pauses");
+    }
+
+    #[test]
+    fn a_pause_of_the_controllers_majority_costs_no_broker_its_role() {
+        run("paused-majority");
+    }
+
+    #[test]
+    fn a_broker_confirms_that_it_is_read_only_once_its_routes_say_so() {
+        run("read-only-routes");
+    }
+
+    #[test]
+    fn a_restored_set_follows_what_has_changed_before_it_joins_again() {
+        run("restored-sets");
+    }
 }
 
 mod slow {
@@ -36,6 +81,12 @@ mod slow {
     #[test]
     fn the_other_seeds_keep_every_promise() {
         run_seeds(5..=60, &[]);
+    }
+
+    #[test]
+    fn replica_groups_keep_users_and_messages_through_a_take_over_and_a_move_back() {
+        let trace = simulate(&["--seed", "128"]);
+        assert!(trace.contains("groups: 2, sets: 1, has_second_site: true"), "this seed has another layout now");
     }
 
     /// The other seeds have a further set only with one replica group.
@@ -72,12 +123,8 @@ mod slow {
 
     #[test]
     fn a_seed_gives_the_same_trace_again_and_the_next_seed_another() {
-        let traces = ["1", "2", "3", "4"].map(|seed| [(); 2].map(|()| simulate(&["--seed", seed])));
-        for [first, second] in &traces {
-            assert_eq!(first.lines().zip(second.lines()).find(|(first, second)| first != second), None);
-            assert!(first.contains("thread switches with the digest"));
-        }
-        assert!(traces.iter().any(|[trace, _]| trace.contains("elected replica")));
+        let traces = ["1", "2", "3", "4"].map(repeated_trace);
+        assert!(traces.iter().any(|trace| trace.contains("elected replica")));
         assert!(traces[0] != traces[1]);
     }
 }

@@ -94,13 +94,13 @@ struct State {
 
 /// Shared by the administrator, and by the revoked users who keep trying every node.
 #[derive(Clone)]
-pub(super) struct Access {
+pub(crate) struct Access {
     plan: Plan,
     state: Arc<Mutex<State>>,
 }
 
 impl Access {
-    pub(super) fn set_up(cluster: &Cluster) -> Self {
+    pub(crate) fn set_up(cluster: &Cluster) -> Self {
         let plan = cluster.plan;
         let to_revoke: VecDeque<_> = (0..USERS).map(User).collect();
         let mut client = until(|| cluster.client_of_master(Group::FIRST));
@@ -130,7 +130,7 @@ impl Access {
         Ok(())
     }
 
-    pub(super) fn revoke_on_any_master(&self, cluster: &Cluster) -> Attempt {
+    pub(crate) fn revoke_on_any_master(&self, cluster: &Cluster) -> Attempt {
         self.revoke(&mut cluster.client_of_master(random::pick(&cluster.groups()))?)
     }
 
@@ -158,7 +158,7 @@ impl Access {
     }
 
     /// Demands of these hosts all that is revoked by now, unless they have lost their links before [`GRACE`] is over.
-    pub(super) fn demand(&self, cluster: &Cluster, hosts: &[Host], are_still_linked: impl Fn() -> bool) {
+    pub(crate) fn demand(&self, cluster: &Cluster, hosts: &[Host], are_still_linked: impl Fn() -> bool) {
         let revoked = self.revoked();
         let deadline = kernel::now() + GRACE;
         trace!("the nodes {hosts:?} of {:?} have to follow {} revocations", cluster.hosts(), revoked.len());

@@ -18,7 +18,7 @@ use crate::plan::Plan;
 use crate::workloads::create_topic;
 
 #[derive(Clone)]
-pub(super) struct Administrator {
+pub(crate) struct Administrator {
     access: Access,
     settings: Settings,
     topics: Topics,
@@ -26,13 +26,13 @@ pub(super) struct Administrator {
 }
 
 impl Administrator {
-    pub(super) fn new(access: &Access) -> Self {
+    pub(crate) fn new(access: &Access) -> Self {
         let (settings, topics, messages) = Default::default();
         Self { access: access.clone(), settings, topics, messages }
     }
 
     /// Each set has topics of its own.
-    pub(super) fn set_up(&self, cluster: &Cluster, set: Set) {
+    pub(crate) fn set_up(&self, cluster: &Cluster, set: Set) {
         for group in cluster.plan.layout.groups_of(set) {
             for topic in [access::TOPIC, messages::KEPT, messages::DOOMED] {
                 until(|| create_topic(&mut cluster.client_of_master(group)?, topic, 1, ""));

@@ -1,13 +1,13 @@
 //! A run with a [layout](crate::layout): users, replica groups, a further set and a second site. An administrator
 //! changes the cluster while it grows, suffers faults and changes sites, and every node has to follow.
 
-mod access;
-mod administrator;
+pub(crate) mod access;
+pub(crate) mod administrator;
 mod commands;
 mod messages;
 mod reach;
-mod settings;
-mod sites;
+pub(crate) mod settings;
+pub(crate) mod sites;
 mod topics;
 
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub(crate) fn run(plan: Plan, fault: Option<&str>) {
 }
 
 /// The further sets and the standbys join a cluster that has a past. Nobody gives them its users or settings.
-fn grow(cluster: &mut Cluster, access: &Access, administrator: &Administrator) {
+pub(crate) fn grow(cluster: &mut Cluster, access: &Access, administrator: &Administrator) {
     let plan = cluster.plan;
     until(|| access.revoke_on_any_master(cluster));
     let sets = plan.layout.sets_at(cluster.first_set.site);

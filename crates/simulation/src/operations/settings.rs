@@ -16,7 +16,7 @@ const SETTING: &str = "fileReservedTime";
 const FIRST_VALUE: u64 = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Key {
+pub(crate) enum Key {
     Setting,
     /// The rate of this topic.
     Quota(String),
@@ -30,7 +30,7 @@ struct Change {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     changes: BTreeMap<Key, Vec<Change>>,
     serial: u64,
 }
@@ -65,16 +65,21 @@ impl Key {
 impl Settings {
     pub(super) fn change(&mut self, client: &mut Client) -> Attempt {
         client.connection()?;
+        let key = if random::one_in(3) { Key::Setting } else { Key::Quota(format!("Mark{}", random::number(0..4))) };
+        self.set(client, key)
+    }
+
+    /// Gives it a value that it has not had.
+    pub(crate) fn set(&mut self, client: &mut Client, key: Key) -> Attempt {
         self.serial += 1;
         let value = FIRST_VALUE + self.serial;
-        let key = if random::one_in(3) { Key::Setting } else { Key::Quota(format!("Mark{}", random::number(0..4))) };
         let outcome = key.write(client, value);
         let confirmed_at = outcome.is_ok().then(kernel::now);
         self.changes.entry(key).or_default().push(Change { value, confirmed_at });
         outcome
     }
 
-    pub(super) fn check(&self, cluster: &Cluster) -> Attempt {
+    pub(crate) fn check(&self, cluster: &Cluster) -> Attempt {
         let mut clients: Vec<_> =
             cluster.brokers().into_iter().map(|(_, broker)| Client::new(cluster.plan, Some(broker))).collect();
         for (key, changes) in &self.changes {

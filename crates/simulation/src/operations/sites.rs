@@ -70,7 +70,7 @@ pub(super) fn move_back(mut second: Cluster, access: &Access) -> Cluster {
 }
 
 /// Returns a time up to which the standbys have copied the logs.
-fn await_standbys(cluster: &Cluster) -> Duration {
+pub(crate) fn await_standbys(cluster: &Cluster) -> Duration {
     let began = kernel::now();
     for standby in cluster.nodes.iter().filter(|node| node.is_standby()) {
         for group in standby.groups() {
@@ -93,14 +93,7 @@ fn log_end(client: &mut Client) -> Attempt<i64> {
 /// Cuts the link between the sites, and lets the first one go on.
 fn write_unreplicated_tail(first: &mut Cluster) {
     kernel::sleep(random::millis(0..2_000));
-    let plan = first.plan;
-    let sets = plan.layout.sets_at(first.first_set.site);
-    trace!("FAULT the link between the sites is cut");
-    for here in sets.iter().flat_map(|set| plan.hosts_of(*set)) {
-        for there in sets.iter().flat_map(|set| plan.hosts_of(set.at_other_site())) {
-            kernel::with(|kernel| kernel.separate(here, there));
-        }
-    }
+    cut_off(first);
     if !random::one_in(4) {
         trace!("FAULT a deletion that the standby misses");
         let group = random::pick(&first.groups());
@@ -109,15 +102,27 @@ fn write_unreplicated_tail(first: &mut Cluster) {
     kernel::sleep(random::millis(0..3_000));
 }
 
+/// Cuts the link between the sites.
+pub(crate) fn cut_off(first: &Cluster) {
+    let plan = first.plan;
+    let sets = plan.layout.sets_at(first.first_set.site);
+    trace!("FAULT the link between the sites is cut");
+    for here in sets.iter().flat_map(|set| plan.hosts_of(*set)) {
+        for there in sets.iter().flat_map(|set| plan.hosts_of(set.at_other_site())) {
+            kernel::with(|kernel| kernel.separate(here, there));
+        }
+    }
+}
+
 /// Takes them out of the cluster. That of the first set comes first.
-fn stop_standbys(cluster: &mut Cluster) -> Vec<Node> {
+pub(crate) fn stop_standbys(cluster: &mut Cluster) -> Vec<Node> {
     let standbys: Vec<_> = cluster.nodes.extract_if(.., |node| node.is_standby()).collect();
     standbys.iter().for_each(Node::stop);
     standbys
 }
 
 /// Starts each standby together with two empty nodes, one set after the other.
-fn take_over(plan: Plan, standbys: Vec<Node>, access: &Access) -> Cluster {
+pub(crate) fn take_over(plan: Plan, standbys: Vec<Node>, access: &Access) -> Cluster {
     access.keep_only_those_of(standbys[0].host);
     let mut cluster = Cluster { plan, first_set: standbys[0].set.at_other_site(), nodes: Vec::new() };
     for mut standby in standbys {
@@ -132,7 +137,7 @@ fn take_over(plan: Plan, standbys: Vec<Node>, access: &Access) -> Cluster {
 }
 
 /// The first site gets its link and its power back, while the second one acknowledges.
-fn watch_return(first: &mut Cluster, second: &Cluster, was_running: bool) {
+pub(crate) fn watch_return(first: &mut Cluster, second: &Cluster, was_running: bool) {
     let plan = first.plan;
     let await_sends = |cluster: &Cluster| {
         for group in cluster.groups() {
