@@ -5,10 +5,10 @@ import type { Mode } from './world.js'
 
 const SHRINK_MS = 90_000
 
-/** `npm test` runs the first seeds of each mode, and `npm run test:slow` the others. Together they cover every step. */
+/** `npm test` runs the first seed of each mode, and `npm run test:slow` the others. Together they cover every step. */
 export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly number[] }> = {
   // 63 and 96 add the steps and consumers that the others lack.
-  single: { first: [5, 96], others: [1, 2, 3, 4, 6, 7, 8, 63] },
+  single: { first: [5], others: [1, 2, 3, 4, 6, 7, 8, 63, 96] },
   // A run with replicas takes longer, so these are chosen to cover every step.
   replicated: { first: [2074], others: [133, 305, 396, 493] },
   // These also cover two and three groups, and each change of a topic while a group is away.
