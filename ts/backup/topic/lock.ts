@@ -1,5 +1,4 @@
 /** Lets one restore at a time write to a topic. */
-import { randomUUID } from 'node:crypto'
 import { TOOLS_GROUP } from '../../admin/requests/read-queue.js'
 import type { AdminRequests, BrokerAt } from '../../admin/requests/requests.js'
 import type { QueueLockSet } from '../../client/broker-api.js'
@@ -11,9 +10,6 @@ const RENEW_MS = 1_000
 /** A broker that has restarted keeps a lock for 30 seconds. */
 const TRUSTED_MS = 25_000
 const POLL_MS = 200
-
-/** Every attempt of this process has the same id, so none waits for the lock of the one before. */
-const clientId = `restore@${randomUUID()}`
 
 /** The lock may have been free for a moment, so another restore may have written to the topic. */
 export class LockLapsed extends Error {}
@@ -31,7 +27,8 @@ export class RestoreLock implements AsyncDisposable {
 
   constructor(
     private readonly requests: AdminRequests,
-    private readonly topic: string
+    private readonly topic: string,
+    private readonly clientId: string
   ) {}
 
   /** Waits until it has the lock. All restores must pass the brokers in the same order. */
@@ -86,6 +83,6 @@ export class RestoreLock implements AsyncDisposable {
   }
 
   #locksOn({ brokerName }: BrokerAt): QueueLockSet {
-    return { consumerGroup: TOOLS_GROUP, clientId, mqSet: [new MessageQueue(this.topic, brokerName, 0)] }
+    return { consumerGroup: TOOLS_GROUP, clientId: this.clientId, mqSet: [new MessageQueue(this.topic, brokerName, 0)] }
   }
 }

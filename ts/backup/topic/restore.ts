@@ -2,6 +2,7 @@
  * Brings one topic of a snapshot back into a running cluster. The target alone says what is still missing, so a restore
  * keeps no state, and can be repeated at any time.
  */
+import { randomUUID } from 'node:crypto'
 import type { Admin } from '../../admin/admin.js'
 import { BrokerError, ConnectionError, RouteError, TimeoutError, hasCause, toError } from '../../errors.js'
 import { counted } from '../../format.js'
@@ -53,6 +54,8 @@ export async function restoreTopic(
 
 class TopicRestore {
   readonly written = new Written()
+  /** Every attempt has the same id, so none waits for the lock of the one before. */
+  readonly #lockOwner = `restore@${randomUUID()}`
   /** Whether all brokers were up at some time. Until then it waits for none, because they may be down for good. */
   #hasBegun = false
 
@@ -86,7 +89,7 @@ class TopicRestore {
     const { admin, source, topic, progress, written } = this
     const target = await TargetTopic.open(admin, topic)
     this.#hasBegun = true
-    await using lock = new RestoreLock(admin.requests, topic)
+    await using lock = new RestoreLock(admin.requests, topic, this.#lockOwner)
     await lock.take(target.masters, () =>
       progress.begin(
         `waiting for another restore of topic ${topic}; one that was killed can block it for up to a minute`
