@@ -22,7 +22,7 @@ describe('the command line as a function', () => {
 
     assert.deepEqual(await Promise.all([run(SEND, signed), run(SEND, unsigned)]), [0, 1])
     assert.match(signed.stdout.text, /^SEND_OK .*\n$/)
-    assert.match(unsigned.stderr.text, /^rocketmq-native: .*ROCKETMQ_ACCESS_KEY.*\n$/)
+    assert.match(unsigned.stderr.text, /^rocketmq-native: .*the request is not signed/m)
     assert.deepEqual([signed.stderr.text, unsigned.stdout.text], ['', ''])
   })
 

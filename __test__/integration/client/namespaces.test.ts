@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { after, before, describe, it } from 'node:test'
 import { Admin, type Server, startServer } from '../../../ts/index.js'
-import { Cli } from '../../support/cli.js'
+import { Cli, spawnCli } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 import { onFrames } from '../helpers/tls-balancer.js'
@@ -101,8 +101,8 @@ it('the commands send namespaceV2 from the flag, or else from the variable', asy
   await once(endpoint.listen(0, '127.0.0.1'), 'listening')
   t.after(() => endpoint.close())
   const env = { NAMESRV_ADDR: `127.0.0.1:${(endpoint.address() as AddressInfo).port}`, ROCKETMQ_NAMESPACE_V2: 'rmq-1' }
-  await using send = new Cli(['send', '-t', 'Jobs', 'x'], env)
-  await using exporting = new Cli(['messages', 'export', '-t', 'Jobs', '--namespace-v2', 'rmq-2'], env)
+  await using send = spawnCli(['send', '-t', 'Jobs', 'x'], env)
+  await using exporting = spawnCli(['messages', 'export', '-t', 'Jobs', '--namespace-v2', 'rmq-2'], env)
   await until('both have sent a request', () => new Set(seen).size >= 2)
   assert.deepEqual(new Set(seen), new Set(['rmq-1', 'rmq-2']), send.stderr + exporting.stderr)
 })
