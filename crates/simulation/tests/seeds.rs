@@ -20,8 +20,8 @@ fn run_seeds(seeds: RangeInclusive<u32>, options: &[&str]) {
 }
 
 /// Runs a seed twice, and demands the same trace.
-fn repeated_trace(seed: &str) -> String {
-    let [first, second] = [(); 2].map(|()| simulate(&["--seed", seed]));
+fn repeated_trace(arguments: &[&str]) -> String {
+    let [first, second] = [(); 2].map(|()| simulate(arguments));
     assert_eq!(first.lines().zip(second.lines()).find(|(first, second)| first != second), None);
     assert!(first.contains("thread switches with the digest"));
     first
@@ -34,7 +34,7 @@ fn the_first_seeds_keep_every_promise() {
 
 #[test]
 fn a_seed_gives_the_same_trace_again() {
-    repeated_trace("1");
+    repeated_trace(&["--seed", "1", "--scenario", "unlisted-neighbor"]);
 }
 
 mod scenario {
@@ -123,7 +123,7 @@ mod slow {
 
     #[test]
     fn a_seed_gives_the_same_trace_again_and_the_next_seed_another() {
-        let traces = ["1", "2", "3", "4"].map(repeated_trace);
+        let traces = ["1", "2", "3", "4"].map(|seed| repeated_trace(&["--seed", seed]));
         assert!(traces.iter().any(|trace| trace.contains("elected replica")));
         assert!(traces[0] != traces[1]);
     }
