@@ -26,8 +26,8 @@ const SLOW_FILES = [
   ...integration('grpc', ['grpc-limits']),
   ...integration('producer', ['restarts']),
   ...integration('store', ['kill-9', 'kill-9-waiting']),
-  // They start a process for each command or program of the manual, and use features that have tests of their own.
-  ...integration('manual', ['documented-commands', 'documented-programs', 'examples', 'job-queue-example']),
+  // They start a process for each program of the manual, or use features that have tests of their own.
+  ...integration('manual', ['documented-programs', 'examples', 'job-queue-example']),
   ...integration('package', ['package']),
   ...integration('security', ['secured-commands'])
 ]
@@ -49,7 +49,7 @@ const LONGEST_FILES = [
   ...INTEROP_CORE,
   'interop/store-directory',
   'simulation/first-seeds',
-  ...integration('cli', ['cli', 'admin-commands', 'store-cli']),
+  ...integration('cli', ['cli']),
   ...integration('jobs', ['schedules']),
   ...integration('store', ['retention', 'damage']),
   ...integration('cluster', ['drain']),
