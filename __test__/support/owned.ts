@@ -30,8 +30,12 @@ export function ownedUntilExit(release: () => void): () => void {
 
 /** A directory that is removed with all it holds when disposed, or when this process ends. */
 export class TemporaryDirectory {
-  readonly path = mkdtempSync(join(tmpdir(), 'rocketmq-native-'))
+  readonly path: string
   readonly #disown = ownedUntilExit(() => this.#remove())
+
+  constructor(parent = tmpdir()) {
+    this.path = mkdtempSync(join(parent, 'rocketmq-native-'))
+  }
 
   #remove(): void {
     rmSync(this.path, { recursive: true, force: true, maxRetries: 5 })

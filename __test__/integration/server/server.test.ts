@@ -201,7 +201,10 @@ describe('startServer', () => {
 
   it('refuses sends above the given use of the disk as Apache does, and takes them with 100', async () => {
     {
-      await using server = await startServer({ config: { diskFullRatio: 1 } })
+      // Use is rounded up, so with this file even an otherwise empty disk is above 0 %.
+      using directory = new TemporaryDirectory()
+      await writeFile(join(directory.path, 'file'), 'x')
+      await using server = await startServer({ config: { diskFullRatio: 0 } })
       await using producer = await startProducer(server)
       await assert.rejects(sendTexts(producer, 'Full', ['no']), /disk/)
     }

@@ -1,7 +1,8 @@
 /** The message store with no broker, as a program embeds it. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { closeSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, rmSync, statfsSync, writeSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { NativeMessageStore } from '#binding'
@@ -235,17 +236,23 @@ describe('MessageStore', () => {
     assert.deepEqual(readdirSync(directory.path, { recursive: true }).sort(), before)
   })
 
-  it('refuses puts above the given use of the disk, and takes them with 100', async () => {
+  it('refuses puts above the given use of the disk, and takes them with 100', async t => {
+    // The lowest limit is 1 %, and a temporary folder in memory is often emptier.
+    const parent = [tmpdir(), join(repositoryRoot(), 'build')].find(path => {
+      const { blocks, bfree } = statfsSync(path)
+      return bfree / blocks < 0.98
+    })
+    if (parent === undefined) return t.skip('no disk is full enough for the lowest limit')
+    using directory = new TemporaryDirectory(parent)
+    await using store = await MessageStore.open({ directory: directory.path, diskFullRatio: 1 })
+    await assert.rejects(store.put({ topic: 'T', body: 'no' }), /the disk is \d+ % full, writes are refused above 1 %/)
+    await store.close()
+    await using reopened = await MessageStore.open({ directory: directory.path, diskFullRatio: 100 })
+    await reopened.put({ topic: 'T', body: 'yes' })
+  })
+
+  it('refuses a limit of the disk above 100', async () => {
     using directory = new TemporaryDirectory()
-    {
-      await using store = await MessageStore.open({ directory: directory.path, diskFullRatio: 1 })
-      await assert.rejects(
-        store.put({ topic: 'T', body: 'no' }),
-        /the disk is \d+ % full, writes are refused above 1 %/
-      )
-    }
-    await using store = await MessageStore.open({ directory: directory.path, diskFullRatio: 100 })
-    await store.put({ topic: 'T', body: 'yes' })
     await assert.rejects(MessageStore.open({ directory: directory.path, diskFullRatio: 101 }), ConfigError)
   })
 

@@ -251,7 +251,8 @@ fn changed_size_and_disk_limits_apply_without_a_restart() {
     update("maxMessageSize=1000\nmaxTransferCountOnMessageInMemory=2");
     assert_eq!(peer.send("T", 0, &[0; 2_000], "").code, response_code::MESSAGE_ILLEGAL);
     assert_eq!(peer.pull("T", 0, 0, "*").records().len(), 2);
-    update("diskFullRatio=1");
+    // Use is rounded up, so these messages alone put any disk above this.
+    update("diskFullRatio=0");
     crate::support::until("sends are refused", || {
         peer.send("T", 0, b"x", "").code == response_code::SERVICE_NOT_AVAILABLE
     });
