@@ -169,10 +169,20 @@ export declare class NativeNameServer {
   get warnings(): Array<string>
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
   onPanic(report: (arg: string) => void): void
+  /** For it and the brokers that share its threads; `null` if it has stopped or has no controller. */
+  pulse(brokers: Array<NativeBroker>): NativePulse | null
   /** Ends it; resolves to the number of connections closed. */
   shutdown(): Promise<number>
   /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
   abandon(): void
+}
+
+/** Ties the running time of a node to beats. It keeps none of the node's threads alive. */
+export declare class NativePulse {
+  /** Whether the node's event loops and its controller have all run since the last beat. */
+  get hasRun(): boolean
+  /** Lets the running time pass for so long. After that the node counts as paused until the next beat. */
+  beat(nextInMs: number): void
 }
 
 /** A restore into an empty directory, which runs on a thread of its own. */

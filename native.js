@@ -842,6 +842,7 @@ module.exports.NativeClock = nativeBinding.NativeClock
 module.exports.NativeLock = nativeBinding.NativeLock
 module.exports.NativeMessageStore = nativeBinding.NativeMessageStore
 module.exports.NativeNameServer = nativeBinding.NativeNameServer
+module.exports.NativePulse = nativeBinding.NativePulse
 module.exports.NativeRestore = nativeBinding.NativeRestore
 module.exports.checkBackupRecords = nativeBinding.checkBackupRecords
 module.exports.checkBackupState = nativeBinding.checkBackupState

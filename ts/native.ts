@@ -55,6 +55,7 @@ export type {
   NativeObjectLayout,
   NativeObjectRun,
   NativePlacement,
+  NativePulse,
   NativeRecord,
   NativeRecoveryProgress,
   NativeShutdownSummary,

@@ -15,6 +15,7 @@ import { pause, timers } from '../timers.js'
 import { Network } from './network.js'
 import { ClusterNode } from './node.js'
 
+/** In the nodes' running time. */
 const READY_TIMEOUT_MS = 20_000
 const POLL_MS = 25
 const MAX_POLL_MS = 1_000
@@ -77,6 +78,7 @@ export class Cluster {
     this.nodes = network.nodes.map(
       (plan, index) =>
         new ClusterNode(
+          network,
           plan,
           {
             replicaGroups,
@@ -116,7 +118,7 @@ export class Cluster {
    * Waits until the cluster has settled: the running nodes that are not isolated have a master, form the in-sync set, and all vote.
    * With `replicaGroups` this holds for each group. It does not wait for masters to move back, which they do about 15 s later.
    *
-   * @throws ServerError after 20 s, for example if those nodes are not a majority
+   * @throws ServerError after 20 s (later on a busy machine), for example if those nodes are not a majority
    */
   async ready(): Promise<void> {
     await this.#masters(false)
@@ -139,14 +141,15 @@ export class Cluster {
   }
 
   async #masters(mustBeSpread: boolean): Promise<ClusterNode[]> {
+    const { pulse } = this.#network
     // If another replica won the first election, the controller waits about 15 s before it moves the master.
-    const deadlineMs = timers.now() + (mustBeSpread ? 3 : 1) * READY_TIMEOUT_MS
+    const deadlineMs = pulse.runningMs + (mustBeSpread ? 3 : 1) * READY_TIMEOUT_MS
     for (;;) {
       const beganMs = timers.now()
       try {
         return await this.#settledMasters(mustBeSpread)
       } catch (cause) {
-        if (timers.now() > deadlineMs)
+        if (pulse.runningMs > deadlineMs)
           throw new ServerError(`the cluster is not ready: ${toError(cause).message}`, { cause })
       }
       // On a busy machine, asking at once again would take the CPU time that the nodes need to get ready.

@@ -1,7 +1,10 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { groupDirectory } from '../data-directory/groups.js'
+import type { ServerOptions } from '../server/options.js'
+import { type Server, startServer } from '../server/server.js'
 import { PORT_BLOCK, type PortReservation, reservePorts } from './ports.js'
+import { Pulse } from './pulse.js'
 import { type Blockage, LOOPBACK, Relay } from './relay.js'
 
 /** A slave's handshake ends with its id. With authentication, a greeting precedes it. */
@@ -20,6 +23,7 @@ export interface NodePlan {
 /** Nodes on one machine whose elections, registrations and replication pass through relays, so that links can be cut. */
 export class Network {
   readonly nodes: NodePlan[] = []
+  readonly pulse = new Pulse()
   readonly #relays: Relay[] = []
   readonly #reservations: PortReservation[] = []
   #isCut: (from: number, to: number) => boolean = () => false
@@ -40,6 +44,13 @@ export class Network {
     return this.nodes.map(({ nameServerPort }) => `${LOOPBACK}:${nameServerPort}`).join(';')
   }
 
+  /** Starts a node in this process, with its timeouts tied to the {@link pulse}. */
+  async startNode(options: ServerOptions): Promise<Server> {
+    const server = await startServer(options)
+    this.pulse.add(server)
+    return server
+  }
+
   /** Sets the rule that decides which links between nodes, by index, are cut. */
   cut(isCut: (from: number, to: number) => boolean): void {
     this.#isCut = isCut
@@ -47,6 +58,7 @@ export class Network {
   }
 
   close(): void {
+    this.pulse.stop()
     for (const server of [...this.#relays, ...this.#reservations]) server.close()
   }
 

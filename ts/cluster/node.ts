@@ -1,7 +1,7 @@
 import type { ServerOptions } from '../server/options.js'
 import { PORT_STRIDE } from '../server/replica-groups.js'
-import { type Server, startServer } from '../server/server.js'
-import type { NodePlan } from './network.js'
+import type { Server } from '../server/server.js'
+import type { Network, NodePlan } from './network.js'
 import { LOOPBACK } from './relay.js'
 
 /** A name server, a controller and a broker of a {@link Cluster}. Its addresses and data survive restarts. */
@@ -16,6 +16,7 @@ export class ClusterNode {
   readonly grpcAddress: string | undefined
   /** The directory of its data. */
   readonly dataDir: string
+  readonly #network: Network
   readonly #options: ServerOptions
   readonly #onIsolation: () => void
   #server: Server | undefined
@@ -24,7 +25,7 @@ export class ClusterNode {
   #last: Promise<unknown> = Promise.resolve()
 
   /** @internal */
-  constructor(plan: NodePlan, options: ServerOptions, onIsolation: () => void) {
+  constructor(network: Network, plan: NodePlan, options: ServerOptions, onIsolation: () => void) {
     this.brokerAddress = `${LOOPBACK}:${plan.port}`
     this.brokerAddresses = Array.from(
       { length: options.replicaGroups ?? 1 },
@@ -36,6 +37,7 @@ export class ClusterNode {
     const grpcPort = options.grpcPort === 0 ? plan.grpcPort : options.grpcPort
     this.grpcAddress = grpcPort === undefined ? undefined : `${LOOPBACK}:${grpcPort}`
     this.#options = { ...options, ...plan, grpcPort, config: { ...options.config, ...plan.config } }
+    this.#network = network
     this.#onIsolation = onIsolation
   }
 
@@ -58,7 +60,7 @@ export class ClusterNode {
   restart(): Promise<void> {
     return this.#inTurn(async () => {
       await this.#stop()
-      const server = (this.#server = await startServer(this.#options))
+      const server = (this.#server = await this.#network.startNode(this.#options))
       // The server has reported the reason as an event, and its shutdown only repeats it.
       void server.panicked.then(() =>
         this.#inTurn(async () => (this.#server === server ? this.#stop().catch(() => undefined) : undefined))

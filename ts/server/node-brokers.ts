@@ -1,4 +1,4 @@
-import type { NativeNameServer } from '../native.js'
+import type { NativeBroker, NativeNameServer } from '../native.js'
 import { Broker, type ShutdownSummary } from './broker.js'
 import type { BrokerOptions } from './options.js'
 import type { GroupPlan } from './replica-groups.js'
@@ -78,6 +78,10 @@ export class NodeBrokers {
   /** The broker of the first group, which has the node's users and serves its metrics. */
   get first(): Broker {
     return this.#brokers[0]!
+  }
+
+  get natives(): NativeBroker[] {
+    return this.#brokers.map(({ native }) => native)
   }
 
   get warnings(): string[] {

@@ -20,7 +20,7 @@ use rocketmq_broker_core::stats::history::Totals;
 use rocketmq_env::{Clocks, Fs, sleep};
 use rocketmq_log::with_causes;
 use rocketmq_remoting::task::spawn_blocking;
-use rocketmq_remoting::{ChannelOptions, Client, EventLoops, Server, ServerOptions};
+use rocketmq_remoting::{ChannelOptions, Client, EventLoops, LoopProbe, Server, ServerOptions};
 
 use crate::cluster::master_location::MasterLocation;
 use crate::cluster::node::Node;
@@ -300,6 +300,13 @@ impl Broker {
     /// What its store is, as it tells its controllers; `None` unless it is in controller mode.
     pub fn store_claim(&self) -> Option<rocketmq_codec::header::StoreClaim<'static>> {
         Some(self.replication.lock().as_ref()?.controller.as_ref()?.claim())
+    }
+
+    /// Has `probe` watch the event loop that copies the log and changes the role.
+    pub fn add_replication_to(&self, probe: &mut LoopProbe) {
+        if let Some(replication) = &*self.replication.lock() {
+            replication.tasks.loops.add_to(probe);
+        }
     }
 
     /// Waits for the first registration with the name servers; then clients find the broker.

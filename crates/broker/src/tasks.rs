@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 /// Runs tasks until it is stopped or dropped, and reports one that panics.
 pub(crate) struct Tasks {
-    loops: Arc<EventLoops>,
+    pub(crate) loops: Arc<EventLoops>,
     stats: Arc<BrokerStats>,
     stop: watch::Sender<bool>,
 }

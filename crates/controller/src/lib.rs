@@ -35,7 +35,7 @@ use rocketmq_codec::{Command, response_code};
 use rocketmq_env::Fs;
 use rocketmq_env::panics::{FaultDomain, injection_point};
 use rocketmq_remoting::reply::{Handled, Refusal, Responder};
-use rocketmq_remoting::{Client, Connection};
+use rocketmq_remoting::{Client, Connection, LoopProbe};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -47,7 +47,7 @@ pub use raft::network::RAFT_REQUEST;
 use raft::runtime::use_time;
 use raft::storage::Storage;
 use superseded::Superseded;
-use time::Time;
+pub use time::Time;
 
 const MAX_REQUESTS_IN_FLIGHT: usize = 1024;
 
@@ -258,6 +258,16 @@ impl Controller {
     /// Whether it has caught up, and is a voter in a majority that has a leader.
     pub fn votes(&self) -> bool {
         self.node.consensus.status().votes()
+    }
+
+    /// Has `probe` watch its thread.
+    pub fn add_to(&self, probe: &mut LoopProbe) {
+        probe.watch(&self.runtime);
+    }
+
+    /// The time by which it judges its peers.
+    pub fn time(&self) -> Arc<Time> {
+        Arc::clone(&self.node.consensus.time)
     }
 
     /// Its own `host:port` among the [peers](Self::peers).

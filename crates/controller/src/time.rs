@@ -9,7 +9,8 @@ use rocketmq_env::Pauses;
 /// A vote then has 2 s, which is enough for a disk whose syncs take most of a second.
 const MAX_DOUBLINGS: u64 = 2;
 
-pub(crate) struct Time {
+/// The running time of one controller.
+pub struct Time {
     started: Instant,
     state: Mutex<State>,
 }
@@ -52,6 +53,13 @@ impl Time {
         let mut state = self.state.lock();
         state.advance(self.started.elapsed());
         state.reading_interval = Some(interval);
+    }
+
+    /// See [`Pauses::beat`].
+    pub fn beat(&self, next_in: Duration) {
+        let mut state = self.state.lock();
+        state.advance(self.started.elapsed());
+        state.pauses.beat(next_in);
     }
 
     /// Sets how many elections in a row have produced no working leader.

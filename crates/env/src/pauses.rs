@@ -11,18 +11,25 @@ const TOLERANCE: Duration = Duration::from_millis(25);
 pub struct Pauses {
     total: Duration,
     observed_at: Duration,
+    beat_due: Option<Duration>,
 }
 
 impl Pauses {
     /// Returns the length of all pauses up to `now`. `due` is the earliest timer that was pending since the previous
     /// call.
     pub fn observe(&mut self, now: Duration, due: Option<Duration>) -> Duration {
-        if let Some(due) = due {
+        if let Some(due) = due.into_iter().chain(self.beat_due).min() {
             let overdue_since = due.saturating_add(TOLERANCE).max(self.observed_at);
             self.total += now.saturating_sub(overdue_since);
         }
         self.observed_at = now;
         self.total
+    }
+
+    /// Expects another call this long after the last [observation](Self::observe), and counts its delay like that of a
+    /// timer. It is for a server that also depends on threads which its own timers know nothing about.
+    pub fn beat(&mut self, next_in: Duration) {
+        self.beat_due = Some(self.observed_at + next_in);
     }
 }
 
@@ -37,5 +44,14 @@ mod tests {
         assert_eq!([observe(5_000, None), observe(5_100, Some(9_000)), observe(5_225, Some(5_200))], [0, 0, 0]);
         assert_eq!([observe(6_325, Some(5_300)), observe(6_325, Some(5_400))], [1_000, 1_000]);
         assert_eq!(observe(6_335, Some(5_500)), 1_010);
+    }
+
+    #[test]
+    fn a_late_beat_is_a_pause_although_the_timers_are_on_time() {
+        let (mut pauses, ms) = (Pauses::default(), Duration::from_millis);
+        pauses.beat(ms(50));
+        assert_eq!(pauses.observe(ms(1_075), Some(ms(1_075))), ms(1_000));
+        pauses.beat(ms(50));
+        assert_eq!(pauses.observe(ms(1_150), None), ms(1_000));
     }
 }

@@ -45,6 +45,13 @@ impl SystemClock {
         let shared = Shared { started: Instant::now(), state: Mutex::default(), changed: Condvar::new() };
         Self { shared: Arc::new(shared) }
     }
+
+    /// See [`Pauses::beat`].
+    pub fn beat(&self, next_in: Duration) {
+        let mut state = self.shared.state.lock();
+        state.observe_pauses(self.uptime());
+        state.pauses.beat(next_in);
+    }
 }
 
 impl Default for SystemClock {

@@ -26,7 +26,7 @@ use std::time::Duration;
 use rocketmq_auth::{AccessControl, AuditKind, AuditLine, AuditLog, SecurityConfig, SecurityError};
 use rocketmq_codec::header::StoreClaim;
 use rocketmq_controller::{Controller, ControllerError};
-pub use rocketmq_controller::{ControllerConfig, Event};
+pub use rocketmq_controller::{ControllerConfig, Event, Time as ControllerTime};
 use rocketmq_env::panics::injection_point;
 use rocketmq_env::{Clock, Fs, OsFs, sleep};
 use rocketmq_remoting::{Admission, ChannelOptions, Client, EventLoops, Server, ServerOptions, TlsClient};
@@ -229,6 +229,11 @@ impl NameServer {
         if let Some(controller) = &self.service.controller {
             controller.set_store(Some((broker_name, claim)));
         }
+    }
+
+    /// Its controller, if it has one.
+    pub fn controller(&self) -> Option<&Controller> {
+        self.service.controller.as_ref()
     }
 
     /// A function that tells whether its controller [votes](Controller::votes); `None` if it has no controller.

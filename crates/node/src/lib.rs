@@ -15,6 +15,7 @@ mod logging;
 mod migration;
 mod offline;
 mod pulls;
+mod pulse;
 mod reader;
 mod recovery;
 mod sends;

@@ -17,12 +17,13 @@ use rocketmq_codec::with_excerpts;
 use rocketmq_env::panics::{catch, injection_point};
 use rocketmq_env::{Clock, Clocks, OsFs};
 use rocketmq_namesrv::{ControllerConfig, Event, EventListener, NameServer, NameServerConfig};
-use rocketmq_remoting::{EventLoops, SelfSigned};
+use rocketmq_remoting::{EventLoops, LoopProbe, SelfSigned};
 
 use crate::clock::NativeClock;
 use crate::drain::{DrainNode, HandOver};
 use crate::failure::failure;
 use crate::guard::{Promised, guard_finalizer, promise};
+use crate::pulse::NativePulse;
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
 use crate::threads::ServerThreads;
 
@@ -125,6 +126,21 @@ impl NativeNameServer {
     #[napi(catch_unwind)]
     pub fn on_panic(&self, report: Function<'_, String, ()>) -> Result<()> {
         on_panic(&self.running, &report)
+    }
+
+    /// For it and the brokers that share its threads; `null` if it has stopped or has no controller.
+    #[napi(catch_unwind)]
+    pub fn pulse(&self, brokers: Vec<ClassInstance<'_, NativeBroker>>) -> Option<NativePulse> {
+        let mut probe = LoopProbe::default();
+        for broker in brokers {
+            broker.running.lock().as_ref()?.0.add_replication_to(&mut probe);
+        }
+        let running = self.running.lock();
+        let (server, threads) = running.as_ref()?;
+        let controller = server.controller()?;
+        controller.add_to(&mut probe);
+        threads.loops.add_to(&mut probe);
+        Some(NativePulse { clock: Arc::downgrade(&threads.real_time), controller_time: controller.time(), probe })
     }
 
     /// Ends it; resolves to the number of connections closed.
@@ -564,7 +580,7 @@ impl Task for StartBroker {
         config.store.on_recovery = Some(self.on_recovery.listener());
         let shared = self.first.as_ref().map(threads_of).or_else(|| self.own_name_server.as_ref().map(threads_of));
         let threads = shared.map_or_else(ServerThreads::start, |threads| threads.ok_or_else(stopped))?;
-        let connections = Arc::clone(&threads.real_time);
+        let connections = Arc::clone(&threads.real_time) as Arc<dyn Clock>;
         let clocks = Clocks { messages: self.clock.take().unwrap_or_else(|| Arc::clone(&connections)), connections };
         let first = self.first.as_ref().map(|first| first.lock());
         let beside = first.as_ref().and_then(|running| running.as_ref()).map(|(broker, _)| broker);

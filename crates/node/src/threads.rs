@@ -15,7 +15,7 @@ use crate::failure::failure;
 #[derive(Clone)]
 pub struct ServerThreads {
     pub loops: Arc<EventLoops>,
-    pub real_time: Arc<dyn Clock>,
+    pub real_time: Arc<SystemClock>,
     pub domain: FaultDomain,
 }
 

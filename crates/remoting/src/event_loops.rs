@@ -13,6 +13,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 
 use crate::pool::{ConnectionPool, PoolLimits};
+use crate::probe::LoopProbe;
 
 /// A fixed set of event loops. Dropping it stops them; tasks that are still on them are dropped at their await points.
 #[derive(Debug)]
@@ -83,6 +84,11 @@ impl EventLoops {
     /// The first loop, for background tasks that are not tied to a connection.
     pub fn first(&self) -> &Handle {
         &self.handles[0]
+    }
+
+    /// Has `probe` watch every loop.
+    pub fn add_to(&self, probe: &mut LoopProbe) {
+        self.handles.iter().for_each(|handle| probe.watch(handle));
     }
 
     /// Runs `task` on the first loop.

@@ -28,7 +28,7 @@ const STOP_POLL: Duration = Duration::from_millis(5);
 
 /// Running replication. Dropping it waits for its event loop to end.
 pub(crate) struct Replication {
-    tasks: Tasks,
+    pub(crate) tasks: Tasks,
     pub(crate) controller: Option<Arc<ControllerApi>>,
     node: Arc<Node>,
 }

@@ -1,0 +1,30 @@
+/** `startCluster()` in a process whose main thread, which carries the links between the nodes, does not get to run. */
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { startCluster } from '../../../ts/index.js'
+import { startProducer } from '../../support/clients/clients.js'
+
+/** Longer than the timeouts of heartbeats, of Raft, and of a broker's polls for its role. */
+const STALL_MS = 4_000
+const onError = (): void => undefined
+
+it('a blocked event loop changes no role, and an isolated master is still replaced', async () => {
+  const events: string[] = []
+  await using cluster = await startCluster({ onEvent: line => events.push(line) })
+  await using producer = await startProducer(cluster, { sendMsgTimeout: 60_000, onError })
+  const send = (): Promise<unknown> => producer.send({ topic: 'Orders', body: 'x' })
+  await send()
+  const master = await cluster.master()
+
+  events.length = 0
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, STALL_MS)
+  await send()
+  assert.equal(await cluster.master(), master)
+  assert.deepEqual(
+    events.filter(line => /elected|new leader|in-sync set|unavailable/.test(line)),
+    []
+  )
+
+  master.isolate()
+  assert.notEqual(await cluster.master(), master)
+})
