@@ -64,7 +64,7 @@ describe('the status of a message', () => {
       assert.deepEqual([status?.state, status?.attempts], [state, attempts])
       return status!
     }
-    return until(`it is ${state}`, check, { timeoutMs: 20_000 })
+    return until(`it is ${state}`, check)
   }
 
   for (const consumeMode of ['POP', 'PULL'] as const) {

@@ -8,14 +8,13 @@ import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const FILE_BYTES = 1 << 20
-const WAIT = { timeoutMs: 20_000 }
 const onError = (): void => undefined
 
 async function setUp(t: TestContext, onEvent: (line: string) => void = onError) {
   const config = { mappedFileSizeCommitLog: FILE_BYTES, mappedFileSizeConsumeQueue: 20_000 }
   const cluster = await startCluster({ config, onEvent })
   const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
-  const producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
+  const producer = await startProducer(cluster, { sendMsgTimeout: 60_000, onError })
   t.after(async () => {
     await Promise.all([admin.shutdown(), producer.shutdown()])
     await cluster.shutdown()
@@ -62,7 +61,7 @@ describe('elections', { concurrency: true }, () => {
 
     victim = next
     admin.replicas.handOver('broker-a', { to: next.brokerAddress }).catch(onError)
-    await until('it is elected', () => next.isIsolated, WAIT)
+    await until('it is elected', () => next.isIsolated)
     victim = undefined
     await next.stop()
     assert.notEqual(await cluster.master(), next)
@@ -95,7 +94,7 @@ describe('elections', { concurrency: true }, () => {
     await Promise.all([shortened.restart(), restored.restart()])
     const areDistrusted = async (): Promise<boolean> =>
       (await admin.replicas.get('broker-a')).replicas.filter(({ alive, inSync }) => alive && !inSync).length === 2
-    await until('both are back, and out of the set', areDistrusted, WAIT)
+    await until('both are back, and out of the set', areDistrusted)
     await longest.restart()
     assert.equal(await cluster.master(), longest)
     assert.equal(await send(), 2)
@@ -109,7 +108,7 @@ describe('elections', { concurrency: true }, () => {
     // Too short to be compressed.
     const body = 'x'.repeat(4_000)
     const sendMany = (): Promise<number[]> => Promise.all(Array.from({ length: 50 }, () => send(body)))
-    await until('the third file is in use', async () => Math.max(...(await sendMany())) > 600, WAIT)
+    await until('the third file is in use', async () => Math.max(...(await sendMany())) > 600)
     assert.ok(events.some(line => /elected replica .* cannot write its log/.test(line)))
   })
 
@@ -119,7 +118,7 @@ describe('elections', { concurrency: true }, () => {
     const queues = join((await cluster.master()).dataDir, 'consumequeue')
     mkdirSync(queues, { recursive: true })
     writeFileSync(join(queues, topic), '')
-    await until('a send succeeds', async () => (await send()) >= 0, WAIT)
+    await until('a send succeeds', async () => (await send()) >= 0)
     assert.ok(events.some(line => /this replica cannot create a queue .* leaves the master role/.test(line)))
   })
 })

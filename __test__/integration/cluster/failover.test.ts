@@ -7,6 +7,8 @@ import { until } from '../../support/until.js'
 
 const topic = 'Orders'
 const onError = (): void => undefined
+/** No periodic refresh of the routes helps this producer to find a new master. */
+const PRODUCER = { sendMsgTimeout: 60_000, pollNameServerInterval: 3_600_000, onError }
 
 test('no send fails and no message is lost when the master hands over, stops or is isolated', async () => {
   const events: string[] = []
@@ -14,8 +16,7 @@ test('no send fails and no message is lost when the master hands over, stops or 
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
   await admin.start()
   await admin.topics.create(topic)
-  // Shorter than the 30 s after which routes are refreshed anyway.
-  await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
+  await using producer = await startProducer(cluster, PRODUCER)
   await using consumer = await TestConsumer.start(cluster, { topic, onError })
   const sent: string[] = []
   const sendDuring = async (change: Promise<unknown>): Promise<void> => {
@@ -41,7 +42,6 @@ test('no send fails and no message is lost when the master hands over, stops or 
   await sendDuring(run('replicas', 'hand-over', 'broker-a', '--to', chosen.brokerAddress))
   assert.match(events.join('\n'), new RegExp(`at ${chosen.brokerAddress} as master`))
 
-  // On a loaded machine that one may have missed its heartbeats since.
   const second = await cluster.master()
   await sendDuring(second.stop())
   await assert.rejects(admin.replicas.handOver('broker-a', { to: second.brokerAddress }), /alive and in sync/)
@@ -64,7 +64,7 @@ test('Admin leaves a name server that is cut off from the cluster', async () => 
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, rpcHook, onError })
   await admin.start()
   await admin.topics.create(topic)
-  await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000, onError })
+  await using producer = await startProducer(cluster, PRODUCER)
   await producer.send({ topic, body: 'before' })
   cluster.nodes.find(node => node.nameServerAddress === nameServer)!.isolate()
   await producer.send({ topic, body: 'after' })

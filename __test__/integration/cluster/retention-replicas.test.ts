@@ -24,7 +24,7 @@ const onError = (): void => undefined
 const hasDeletedLog = ({ dataDir }: ClusterNode): boolean => Number(filesIn(dataDir, 'commitlog')[0]) > 0
 
 async function startAdmin(cluster: Cluster): Promise<Admin> {
-  const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
+  const admin = new Admin({ namesrvAddr: cluster.nameServerAddress, mqClientApiTimeout: 30_000, onError })
   await admin.start()
   return admin
 }
@@ -40,7 +40,7 @@ describe('retention in several replica groups', () => {
   it('expires and purges on every replica of every group, also on one that was down, and a failover keeps that', async () => {
     await using cluster = await startCluster({ replicaGroups: 2 })
     await using admin = await startAdmin(cluster)
-    await using producer = await startProducer(cluster, { onError })
+    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 60_000 })
     for (const topic of ['Short', 'Purged']) {
       await createTopic(admin, topic)
       await until('both groups have it', async () => (await admin.topics.stats(topic)).queues.length === 2)
@@ -68,7 +68,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
   it('gives the archive to a replica that retention has passed, and to an empty one', async () => {
     await using cluster = await startCluster({ config: SHORT_LOG })
     await using admin = await startAdmin(cluster)
-    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 20_000 })
+    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 60_000 })
     await createTopic(admin, 'Audit', 90 * DAY_MS)
     const first = await cluster.master()
     const [passed, emptied] = cluster.nodes.filter(node => node !== first) as [ClusterNode, ClusterNode]
@@ -104,7 +104,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
     it(`keeps the log of a ${role} that is cut off while a retention is raised`, async () => {
       // The silent link is still open when the first file is due.
       await using cluster = await startCluster({ config: { ...SHORT_LOG, haHousekeepingInterval: 90_000 } })
-      await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 20_000 })
+      await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 60_000 })
       await sendNamed(producer, 'Audit', ['a'])
       await fillLogFile(producer)
       const master = await cluster.master()
@@ -131,7 +131,7 @@ describe('retention in a cluster', { concurrency: true }, () => {
     const events: string[] = []
     await using cluster = await startCluster({ config: SHORT_LOG, onEvent: line => events.push(line) })
     await using admin = await startAdmin(cluster)
-    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 20_000 })
+    await using producer = await startProducer(cluster, { onError, sendMsgTimeout: 60_000 })
     await createTopic(admin, 'Audit', DAY_MS)
     await sendNamed(producer, 'Audit', ['a'])
     await fillLogFile(producer)

@@ -117,6 +117,7 @@ describe('a message that the listener fails at', () => {
       namesrvAddr: server.nameServerAddress,
       consumerGroup: 'waiting',
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+      awaitTerminationMillisWhenShutdown: 600_000,
       onError: assert.fail
     })
     consumer.subscribe('Waiting')
@@ -127,9 +128,7 @@ describe('a message that the listener fails at', () => {
     })
     await consumer.start()
     await until('the listener waits', () => calls === 1)
-    const beganMs = Date.now()
-    await consumer.shutdown()
-    assert.ok(Date.now() - beganMs < 10_000)
+    await until('it has shut down', () => consumer.shutdown().then(() => true), { retryOn: () => false })
   })
 })
 

@@ -118,7 +118,7 @@ describe('the tools for lite topics', () => {
     await admin.topics.create('Tailed', LITE, { brokers: ['second'] })
     for (const name of ['a', 'b']) await run(`send -t Tailed --lite-topic ${name} ${name}.0`)
     await using tail = cli('lite', 'tail', '-t', 'Tailed', 'a', '--count', '2', '-n', server.nameServerAddress)
-    await until('the stored message is printed', () => tail.lines.length === 1, { timeoutMs: 10_000 })
+    await until('the stored message is printed', () => tail.lines.length === 1)
     await run('send -t Tailed --lite-topic a later')
     assert.equal(await tail.exited(), 0, tail.stderr)
     assert.deepEqual(

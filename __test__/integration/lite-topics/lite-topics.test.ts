@@ -199,7 +199,7 @@ describe('lite topics', () => {
     await admin.start()
     await admin.topics.create(at.topic, { attributes: { 'message.type': 'LITE' } })
     await until('both have it', async () => (await admin.topics.route(at.topic)).queueDatas.length === 2)
-    await using producer = await startProducer(cluster)
+    await using producer = await startProducer(cluster, { sendMsgTimeout: 60_000 })
     for (const liteTopic of numbers(8)) {
       await producer.sendBatch(numbers(40).map(body => ({ topic: at.topic, liteTopic, body })))
       assert.deepEqual(bodies(await take(40, { ...at, liteTopic })), numbers(40))

@@ -1,7 +1,5 @@
 //! What clients and operators learn while slaves confirm nothing.
 
-use std::time::{Duration, Instant};
-
 use super::scripted_controller::Controller;
 use super::*;
 
@@ -11,10 +9,10 @@ fn obstacle(replica: &Replica) -> String {
 
 #[test]
 fn a_flushed_send_waits_for_slaves_no_longer_than_slave_timeout() {
-    let settings = "brokerRole=SYNC_MASTER flushDiskType=SYNC_FLUSH syncFlushTimeout=20000 slaveTimeout=1000";
-    let (master, began) = (Replica::start(Arc::default(), settings), Instant::now());
+    // The peer would give up long before `syncFlushTimeout`.
+    let settings = "brokerRole=SYNC_MASTER flushDiskType=SYNC_FLUSH syncFlushTimeout=3600000 slaveTimeout=1000";
+    let master = Replica::start(Arc::default(), settings);
     assert_eq!(master.send("a"), FLUSH_SLAVE_TIMEOUT);
-    assert!(began.elapsed() < Duration::from_secs(10));
     assert_eq!(obstacle(&master), "too_few_replicas");
 }
 
