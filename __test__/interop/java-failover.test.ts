@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, describe, it } from 'node:test'
 import { Admin, startCluster } from '../../ts/index.js'
-import { PATIENT_CLUSTER } from '../support/servers/patient-cluster.js'
 import { until } from '../support/until.js'
 import { JavaClient, type SteadyReport } from './helpers/java-client.js'
 
@@ -28,7 +27,7 @@ async function during(report: () => Promise<SteadyReport>, count: number, t?: Te
 
 describe("Apache's Java client on a cluster", { concurrency: true }, () => {
   it('fails no send during hand-overs, not even an ordered one', async t => {
-    await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+    await using cluster = await startCluster()
     await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
     await admin.start()
     await admin.topics.create(topic)

@@ -11,7 +11,6 @@ import { PEER_JVM_FLAGS, ownClassPath } from '../interop/helpers/java-peer.js'
 import { Sdk } from '../interop/helpers/sdks.js'
 import { TemporaryDirectory } from '../support/owned.js'
 import { repositoryRoot } from '../support/repository.js'
-import { PATIENT_CLUSTER } from '../support/servers/patient-cluster.js'
 import { until } from '../support/until.js'
 
 const programs = join(repositoryRoot(), '__test__', 'long', 'old-clients')
@@ -61,7 +60,7 @@ for (const version of ['4.5', '4.9']) {
     })
 
     it('creates and deletes topics and groups on three nodes with its mqadmin', async () => {
-      await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+      await using cluster = await startCluster()
       await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
       await admin.start()
       const mqadmin = async (...command: string[]): Promise<void> => {

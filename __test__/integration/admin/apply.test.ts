@@ -7,7 +7,6 @@ import { Admin, type Declaration, type Server, startCluster, startServer } from 
 import { describeDeclarations, summaryOf } from '../../support/checks/declarations.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
 
@@ -250,7 +249,7 @@ it('an empty topic loses queues, a static one is left alone, and dead letters ke
 })
 
 it('a topic cannot be declared for one of the replica groups that share it', async () => {
-  await using cluster = await startCluster({ replicaGroups: 2, config: PATIENT_CLUSTER })
+  await using cluster = await startCluster({ replicaGroups: 2 })
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   const declaration = { topics: { Orders: { retentionMs: 1_000, brokers: ['broker-a'] } } }
@@ -258,7 +257,7 @@ it('a topic cannot be declared for one of the replica groups that share it', asy
 })
 
 it('a declaration is completed at the next master', async () => {
-  await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+  await using cluster = await startCluster()
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress })
   await admin.start()
   const groups = Object.fromEntries(Array.from({ length: 200 }, (_, index) => [`g${index}`, {}]))

@@ -4,7 +4,7 @@ import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
-import { Admin, type Server, type ServerOptions, startServer } from '../../../ts/index.js'
+import { Admin, type Server, type ServerOptions } from '../../../ts/index.js'
 import { numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { handOverWhenInSync } from '../../support/servers/masters.js'
@@ -28,7 +28,7 @@ async function nodes(t: TestContext, replicaGroups: number, options: ServerOptio
   })
   const start = async (index: number, groups: number): Promise<void> => {
     await servers[index]?.shutdown()
-    servers[index] = await startServer({ ...network.nodes[index], ...options, replicaGroups: groups })
+    servers[index] = await network.startNode({ ...network.nodes[index], ...options, replicaGroups: groups })
   }
   const ready = async (index: number): Promise<void> => {
     const check = async (): Promise<boolean> => {

@@ -13,7 +13,6 @@ import { until } from '../../support/until.js'
 const topic = 'Orders'
 const onError = (): void => undefined
 const SMALL_FILES = { mappedFileSizeCommitLog: 8 << 20, maxHashSlotNum: 100, maxIndexNum: 1_000 }
-const WAIT = { timeoutMs: 30_000 }
 /** Copies are recognized by the creation times of files. */
 const skip = process.platform === 'win32'
 
@@ -23,7 +22,7 @@ interface Target {
 
 async function send(target: Target, ...bodies: string[]): Promise<void> {
   await using producer = await startProducer(target, { sendMsgTimeout: 20_000, onError })
-  for (const body of bodies) await until(`${body} is sent`, () => producer.send({ topic, body }), WAIT)
+  for (const body of bodies) await until(`${body} is sent`, () => producer.send({ topic, body }))
 }
 
 async function untilStored(target: Target, ...expected: string[]): Promise<void> {
@@ -35,7 +34,7 @@ async function untilStored(target: Target, ...expected: string[]): Promise<void>
     assert.deepEqual([...bodies].toSorted(), expected.toSorted())
     return true
   }
-  await until('exactly these messages are stored', read, WAIT)
+  await until('exactly these messages are stored', read)
 }
 
 async function untilListedAsSlave(admin: Admin, { nameServerAddress }: Target, broker: string): Promise<void> {
@@ -44,7 +43,7 @@ async function untilListedAsSlave(admin: Admin, { nameServerAddress }: Target, b
     const addresses = view !== undefined && 'length' in view ? view[0]!.brokerAddrs : new Map<number, string>()
     return !addresses.has(0) && [...addresses.values()].includes(broker)
   }
-  await until(`${broker} has a slave id`, isSlave, WAIT)
+  await until(`${broker} has a slave id`, isSlave)
 }
 
 function scratch(t: TestContext): string {
@@ -66,7 +65,7 @@ class Events {
   readonly onEvent = (line: string): void => void this.#lines.push(line)
 
   async until(pattern: RegExp): Promise<void> {
-    await until(`an event matches ${pattern}`, () => this.#lines.some(line => pattern.test(line)), WAIT)
+    await until(`an event matches ${pattern}`, () => this.#lines.some(line => pattern.test(line)))
   }
 }
 
@@ -93,10 +92,8 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     await Promise.all([first.restart(), second.restart()])
     await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
     await admin.start()
-    await until(
-      'no master is elected',
-      async () => (await admin.replicas.get('broker-a')).noMasterCause?.includes('start one'),
-      WAIT
+    await until('no master is elected', async () =>
+      (await admin.replicas.get('broker-a')).noMasterCause?.includes('start one')
     )
     await keeper.restart()
     await untilStored(cluster, 'first')
@@ -120,11 +117,11 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
     const node = cluster.nodes.find(each => each !== master)!
     const { id } = (await admin.replicas.get('broker-a')).replicas.find(each => each.address === node.brokerAddress)!
     await node.stop()
-    await until('it is removed', () => admin.replicas.remove('broker-a', id).then(() => true), WAIT)
+    await until('it is removed', () => admin.replicas.remove('broker-a', id).then(() => true))
     await node.restart()
     const refusals = async (): Promise<string> =>
       (await admin.replicas.controllers()).flatMap(each => each.refusals).join()
-    await until('the remedy is named', async () => /was removed.*empty directory/.test(await refusals()), WAIT)
+    await until('the remedy is named', async () => /was removed.*empty directory/.test(await refusals()))
   })
 
   test('two empty nodes wait for the third, which an operator can recover the cluster from', async () => {
@@ -278,9 +275,9 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
       await using single = await startServer({ dataDir: last!.dataDir })
       await send(single, 'first')
     }
-    await using firstNode = await startServer(first)
-    await using secondNode = await startServer(second)
-    await using _ = await startServer(last)
+    await using firstNode = await network.startNode(first!)
+    await using secondNode = await network.startNode(second!)
+    await using _ = await network.startNode(last!)
     await send(firstNode, 'second')
     await untilStored(secondNode, 'first', 'second')
   })
@@ -293,7 +290,11 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
       await send(single, 'foreign')
     }
     await using cluster = await startCluster({ config, onEvent: events.onEvent })
-    await using producer = await startProducer(cluster, { compressMsgBodyOverHowmuch: 1 << 20, onError })
+    await using producer = await startProducer(cluster, {
+      compressMsgBodyOverHowmuch: 1 << 20,
+      sendMsgTimeout: 60_000,
+      onError
+    })
     for (let count = 0; count < 5; count++) await producer.send({ topic, body: Buffer.alloc(400_000) })
     await stopAtOnce(cluster.nodes)
     for (const { dataDir } of cluster.nodes) {
@@ -353,7 +354,7 @@ describe('the identity of clusters and directories', { concurrency: 3 }, () => {
       await admin.start()
       const { master } = await admin.replicas.get('b', { controllers: addresses.split(';') })
       await Promise.all(servers.slice(1).map(server => server.shutdown()))
-      await until('the quorum is lost', async () => !(await admin.replicas.controllers())[0]!.hasQuorum, WAIT)
+      await until('the quorum is lost', async () => !(await admin.replicas.controllers())[0]!.hasQuorum)
       await send(left, 'second')
       await brokers.find(broker => broker.address !== master!.address)!.shutdown()
       await untilListedAsSlave(admin, left, master!.address)

@@ -75,7 +75,12 @@ describe('a drain', () => {
     const start = (index: number, logFileBytes = 1 << 20) => {
       const node = network.nodes[index]!
       const config = { ...node.config, mappedFileSizeCommitLog: logFileBytes, maxMessageSize: 1 << 18 }
-      return startServer({ ...node, config, dataDir: join(directory.path, `${index}-${logFileBytes}`), metricsPort: 0 })
+      return network.startNode({
+        ...node,
+        config,
+        dataDir: join(directory.path, `${index}-${logFileBytes}`),
+        metricsPort: 0
+      })
     }
     const servers = await Promise.all([0, 1, 2].map(index => start(index)))
     t.after(async () => {

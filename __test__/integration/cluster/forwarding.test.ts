@@ -6,7 +6,6 @@ import { Admin, type Cluster, MessageQueue, startCluster, startServer } from '..
 import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
 import { TestConsumer } from '../../support/clients/clients.js'
 import { StaleClient, sendFields } from '../../support/clients/stale-client.js'
-import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 import { until } from '../../support/until.js'
 
 const FORWARD_FOR_CLIENT = 21_020
@@ -23,7 +22,7 @@ describe('a node of a cluster that is not the master', () => {
   }
 
   before(async () => {
-    cluster = await startCluster({ config: PATIENT_CLUSTER })
+    cluster = await startCluster()
     admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError })
     await admin.start()
   })

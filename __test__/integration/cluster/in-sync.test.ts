@@ -22,7 +22,7 @@ describe('/in-sync', () => {
     const directory = new TemporaryDirectory()
     const network = await Network.open(3, directory.path, 2)
     const start = (index: number): Promise<Server> =>
-      startServer({ ...network.nodes[index], replicaGroups: 2, metricsPort: 0 })
+      network.startNode({ ...network.nodes[index], replicaGroups: 2, metricsPort: 0 })
     const servers = await Promise.all([0, 1, 2].map(start))
     t.after(async () => {
       await Promise.all(servers.map(server => server.shutdown()))

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
-import { Admin, type Server, type ServerOptions, startServer } from '../../../ts/index.js'
+import { Admin, type Server, type ServerOptions } from '../../../ts/index.js'
 import { type Cli, cli, spawnCli } from '../../support/cli.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
@@ -45,7 +45,7 @@ class Machines {
       const options = { dataDir, nameServerPort, port, config: { ...SMALL_FILES, brokerName: 'broker-a', ...config } }
       this.#running.set(
         machine,
-        await startServer({ ...options, peers: peers.map(this.address), replicaGroups: this.replicaGroups })
+        await this.network.startNode({ ...options, peers: peers.map(this.address), replicaGroups: this.replicaGroups })
       )
     }
     await Promise.all(machines.map(start))

@@ -5,7 +5,6 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Admin, type Server, startCluster, startServer } from '../../../ts/index.js'
 import { type Decoded, GrpcClient, message } from '../../support/clients/grpc.js'
 import { freePort } from '../../support/ports.js'
-import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 
@@ -162,7 +161,7 @@ describe('the gRPC port of one of two brokers', () => {
 })
 
 it('the gRPC port of a node fails no call while the role moves, and keeps a message in flight', async () => {
-  await using cluster = await startCluster({ grpcPort: 0, config: PATIENT_CLUSTER })
+  await using cluster = await startCluster({ grpcPort: 0 })
   await using admin = new Admin({ namesrvAddr: cluster.nameServerAddress, onError: () => undefined })
   await admin.start()
   const first = await cluster.master()

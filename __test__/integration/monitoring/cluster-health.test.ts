@@ -25,7 +25,7 @@ async function get({ metricsAddress }: Server, path: string): Promise<string> {
 test('readiness, doctor, console and metrics show each node that is lost, and when sends stop', async t => {
   const directory = new TemporaryDirectory()
   const network = await Network.open(3, directory.path)
-  const start = (index: number): Promise<Server> => startServer({ ...network.nodes[index], metricsPort: 0 })
+  const start = (index: number): Promise<Server> => network.startNode({ ...network.nodes[index], metricsPort: 0 })
   const servers = await Promise.all([0, 1, 2].map(start))
   t.after(async () => {
     await Promise.all(servers.map(server => server.shutdown()))

@@ -10,7 +10,6 @@ import { certificateOf, mixedVersions, versionOf } from '../../../ts/doctor/upke
 import { Admin, type Server, startCluster, startServer } from '../../../ts/index.js'
 import { succeeds } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 import { tlsFixture } from '../../support/tls.js'
 import { until } from '../../support/until.js'
 
@@ -72,7 +71,7 @@ describe('doctor', () => {
   })
 
   it('warns of a setting that only the master has, until it is set on all replicas', async () => {
-    await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+    await using cluster = await startCluster()
     const namesrvAddr = cluster.nameServerAddress
     await using admin = new Admin({ namesrvAddr })
     await admin.start()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
-import { Admin, type NodeCredentials, type Server, startServer } from '../../../ts/index.js'
+import { Admin, type NodeCredentials, type Server } from '../../../ts/index.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { until } from '../../support/until.js'
@@ -16,7 +16,7 @@ test("the nodes' credentials are rotated node by node while sends go on, which e
   const directory = new TemporaryDirectory()
   const network = await Network.open(3, directory.path)
   const start = (index: number, nameServerCredentials: NodeCredentials): Promise<Server> =>
-    startServer({ ...network.nodes[index], auth: { admin: ADMIN }, nameServerCredentials })
+    network.startNode({ ...network.nodes[index], auth: { admin: ADMIN }, nameServerCredentials })
   const servers = await Promise.all([0, 1, 2].map(index => start(index, OLD)))
   t.after(async () => {
     await Promise.all(servers.map(server => server.shutdown()))

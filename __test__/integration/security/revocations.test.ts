@@ -102,7 +102,7 @@ describe('a revocation in a cluster with cut links', () => {
     }
     servers = await Promise.all(
       network.nodes.map(plan =>
-        startServer({ ...plan, ...options, config: { ...plan.config, advertisedPort: plan.port + TO_RELAY } })
+        network.startNode({ ...plan, ...options, config: { ...plan.config, advertisedPort: plan.port + TO_RELAY } })
       )
     )
     admin = new Admin({ namesrvAddr: network.nameServerAddress, credentials: ADMIN, onError: () => undefined })

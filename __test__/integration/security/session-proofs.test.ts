@@ -225,7 +225,7 @@ describe('a cluster with TLS', () => {
     const network = await Network.open(3, directory.path)
     const secured = { auth: { admin: ROOT }, nameServerCredentials: { accessKey: 'nodes', secretKey: 'nodes-secret' } }
     const servers = await Promise.all(
-      network.nodes.map(plan => startServer({ ...plan, ...secured, onEvent: line => log.push(line) }))
+      network.nodes.map(plan => network.startNode({ ...plan, ...secured, onEvent: line => log.push(line) }))
     )
     t.after(async () => {
       await Promise.all(servers.map(server => server.shutdown()))

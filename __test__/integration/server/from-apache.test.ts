@@ -10,7 +10,6 @@ import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/
 import { StaleClient } from '../../support/clients/stale-client.js'
 import { bodiesIn } from '../../support/clients/stored.js'
 import { TemporaryDirectory } from '../../support/owned.js'
-import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { until } from '../../support/until.js'
 
@@ -65,7 +64,7 @@ it('an imported account may look at what it can consume, and at nothing else', a
 })
 
 it('a static topic is spread over the masters, grows, and takes no send to a queue of another broker', async () => {
-  await using cluster = await startCluster({ replicaGroups: 2, config: PATIENT_CLUSTER })
+  await using cluster = await startCluster({ replicaGroups: 2 })
   await using admin = await adminOf(cluster)
   await using producer = await startProducer(cluster, { sendMsgTimeout: 20_000, pollNameServerInterval: 100 })
   const sent: string[] = []
@@ -111,7 +110,7 @@ it('a static topic is spread over the masters, grows, and takes no send to a que
 })
 
 it("a slave passes on a deletion of Apache's tools", async () => {
-  await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+  await using cluster = await startCluster()
   await using admin = await adminOf(cluster)
   await admin.apply({ topics: { [topic]: {} } })
   const master = await cluster.master()

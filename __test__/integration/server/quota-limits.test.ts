@@ -232,7 +232,7 @@ describe('quotas in a cluster', () => {
     const directory = new TemporaryDirectory()
     const network = await Network.open(3, directory.path, 2)
     const options = { replicaGroups: 2, auth: { admin: keyOf('root') }, nameServerCredentials: keyOf('nodes') }
-    const servers = await Promise.all(network.nodes.map(plan => startServer({ ...plan, ...options })))
+    const servers = await Promise.all(network.nodes.map(plan => network.startNode({ ...plan, ...options })))
     t.after(async () => {
       await Promise.all(servers.map(server => server.shutdown()))
       network.close()

@@ -10,7 +10,6 @@ import { Broker, type Server, startCluster, startServer } from '../../../ts/inde
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { PATIENT_CLUSTER } from '../../support/servers/patient-cluster.js'
 
 const MIB = 2 ** 20
 const FIRST_LOG_FILE = join('commitlog', '0'.repeat(20))
@@ -53,7 +52,7 @@ describe('a temporary directory', () => {
   })
 
   it('of a cluster takes the largest batch of small messages', async () => {
-    await using cluster = await startCluster({ config: PATIENT_CLUSTER })
+    await using cluster = await startCluster()
     // With assertions the batch takes seconds, and a heartbeat that timed out behind it would close its connection.
     await using producer = await startProducer(cluster, { mqClientApiTimeout: 60_000 })
     const topic = 'T'.repeat(127)

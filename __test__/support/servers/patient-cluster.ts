@@ -1,2 +1,2 @@
-/** Settings with which a loaded machine causes no failovers of its own. */
+/** For nodes in processes of their own, where one that is starved looks frozen. `startCluster()` does not need it. */
 export const PATIENT_CLUSTER = { controllerHeartBeatTimeoutMills: 10_000, haMaxTimeSlaveNotCatchup: 10_000 }
