@@ -24,6 +24,8 @@ class Flow {
   advance(): void {
     if (this.isBlocked()) return void this.from.pause()
     for (const chunk of this.#held.splice(0)) this.to.write(chunk)
+    // On a destroyed socket, each `destroySoon()` would leave a listener behind.
+    if (this.from.destroyed && this.to.destroyed) return
     if (this.from.destroyed) this.to.destroySoon()
     else if (this.to.writableNeedDrain) this.from.pause()
     else this.from.resume()
