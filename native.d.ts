@@ -170,19 +170,11 @@ export declare class NativeNameServer {
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
   onPanic(report: (arg: string) => void): void
   /** For it and the brokers that share its threads; `null` if it has stopped or has no controller. */
-  pulse(brokers: Array<NativeBroker>): NativePulse | null
+  runningTime(brokers: Array<NativeBroker>): NativeRunningTime | null
   /** Ends it; resolves to the number of connections closed. */
   shutdown(): Promise<number>
   /** Ends it and closes its files before this returns, for a process that exits. Throws after five seconds. */
   abandon(): void
-}
-
-/** Ties the running time of a node to beats. It keeps none of the node's threads alive. */
-export declare class NativePulse {
-  /** Whether the node's event loops and its controller have all run since the last beat. */
-  get hasRun(): boolean
-  /** Lets the running time pass for so long. After that the node counts as paused until the next beat. */
-  beat(nextInMs: number): void
 }
 
 /** A restore into an empty directory, which runs on a thread of its own. */
@@ -193,6 +185,14 @@ export declare class NativeRestore {
   write(parts: Array<Buffer>): Promise<boolean>
   /** Ends the input, and waits until the store is closed. */
   finish(): Promise<void>
+}
+
+/** Ties the running time of a node to beats. It keeps none of the node's threads alive. */
+export declare class NativeRunningTime {
+  /** Whether the node's event loops and its controller have all run since the last beat. */
+  get hasRun(): boolean
+  /** Lets the running time pass for so long. After that the node counts as paused until the next beat. */
+  beat(nextInMs: number): void
 }
 
 /** Checks the complete records at the start of `bytes`, which begin at `position` of a log. */

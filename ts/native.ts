@@ -55,7 +55,7 @@ export type {
   NativeObjectLayout,
   NativeObjectRun,
   NativePlacement,
-  NativePulse,
+  NativeRunningTime,
   NativeRecord,
   NativeRecoveryProgress,
   NativeShutdownSummary,

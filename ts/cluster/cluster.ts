@@ -141,15 +141,15 @@ export class Cluster {
   }
 
   async #masters(mustBeSpread: boolean): Promise<ClusterNode[]> {
-    const { pulse } = this.#network
+    const { runningTime } = this.#network
     // If another replica won the first election, the controller waits about 15 s before it moves the master.
-    const deadlineMs = pulse.runningMs + (mustBeSpread ? 3 : 1) * READY_TIMEOUT_MS
+    const deadlineMs = runningTime.elapsedMs + (mustBeSpread ? 3 : 1) * READY_TIMEOUT_MS
     for (;;) {
       const beganMs = timers.now()
       try {
         return await this.#settledMasters(mustBeSpread)
       } catch (cause) {
-        if (pulse.runningMs > deadlineMs)
+        if (runningTime.elapsedMs > deadlineMs)
           throw new ServerError(`the cluster is not ready: ${toError(cause).message}`, { cause })
       }
       // On a busy machine, asking at once again would take the CPU time that the nodes need to get ready.

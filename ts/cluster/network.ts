@@ -4,7 +4,7 @@ import { groupDirectory } from '../data-directory/groups.js'
 import type { ServerOptions } from '../server/options.js'
 import { type Server, startServer } from '../server/server.js'
 import { PORT_BLOCK, type PortReservation, reservePorts } from './ports.js'
-import { Pulse } from './pulse.js'
+import { RunningTime } from './running-time.js'
 import { type Blockage, LOOPBACK, Relay } from './relay.js'
 
 /** A slave's handshake ends with its id. With authentication, a greeting precedes it. */
@@ -23,7 +23,7 @@ export interface NodePlan {
 /** Nodes on one machine whose elections, registrations and replication pass through relays, so that links can be cut. */
 export class Network {
   readonly nodes: NodePlan[] = []
-  readonly pulse = new Pulse()
+  readonly runningTime = new RunningTime()
   readonly #relays: Relay[] = []
   readonly #reservations: PortReservation[] = []
   #isCut: (from: number, to: number) => boolean = () => false
@@ -44,10 +44,10 @@ export class Network {
     return this.nodes.map(({ nameServerPort }) => `${LOOPBACK}:${nameServerPort}`).join(';')
   }
 
-  /** Starts a node in this process, with its timeouts tied to the {@link pulse}. */
+  /** Starts a node in this process, with its timeouts tied to the {@link runningTime}. */
   async startNode(options: ServerOptions): Promise<Server> {
     const server = await startServer(options)
-    this.pulse.add(server)
+    this.runningTime.add(server)
     return server
   }
 
@@ -58,7 +58,7 @@ export class Network {
   }
 
   close(): void {
-    this.pulse.stop()
+    this.runningTime.stop()
     for (const server of [...this.#relays, ...this.#reservations]) server.close()
   }
 

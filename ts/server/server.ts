@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LocatedStore } from '../data-directory/locate.js'
 import { ClientStateError, ConfigError, toError } from '../errors.js'
-import { type NativeBrokerConf, type NativePulse, readBrokerConf, readSetting } from '../native.js'
+import { type NativeBrokerConf, type NativeRunningTime, readBrokerConf, readSetting } from '../native.js'
 import { type OptionsOf, readOptions } from '../options.js'
 import { type ServerSecurity, type ShutdownSummary, brokerConf } from './broker.js'
 import { asClusterNode } from './cluster-node.js'
@@ -158,8 +158,8 @@ export class Server {
   }
 
   /** For `startCluster()`; `undefined` unless it runs a controller. @internal */
-  pulse(): NativePulse | undefined {
-    return this.#nameServer?.native.pulse(this.#brokers.natives) ?? undefined
+  runningTime(): NativeRunningTime | undefined {
+    return this.#nameServer?.native.runningTime(this.#brokers.natives) ?? undefined
   }
 
   /** Whether the server started a name server itself. */

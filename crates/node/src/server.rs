@@ -23,8 +23,8 @@ use crate::clock::NativeClock;
 use crate::drain::{DrainNode, HandOver};
 use crate::failure::failure;
 use crate::guard::{Promised, guard_finalizer, promise};
-use crate::pulse::NativePulse;
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
+use crate::running_time::NativeRunningTime;
 use crate::threads::ServerThreads;
 
 /// A server and the threads that it runs on; both go when it is shut down, however long JavaScript keeps its object.
@@ -130,7 +130,7 @@ impl NativeNameServer {
 
     /// For it and the brokers that share its threads; `null` if it has stopped or has no controller.
     #[napi(catch_unwind)]
-    pub fn pulse(&self, brokers: Vec<ClassInstance<'_, NativeBroker>>) -> Option<NativePulse> {
+    pub fn running_time(&self, brokers: Vec<ClassInstance<'_, NativeBroker>>) -> Option<NativeRunningTime> {
         let mut probe = LoopProbe::default();
         for broker in brokers {
             broker.running.lock().as_ref()?.0.add_replication_to(&mut probe);
@@ -140,7 +140,7 @@ impl NativeNameServer {
         let controller = server.controller()?;
         controller.add_to(&mut probe);
         threads.loops.add_to(&mut probe);
-        Some(NativePulse { clock: Arc::downgrade(&threads.real_time), controller_time: controller.time(), probe })
+        Some(NativeRunningTime { clock: Arc::downgrade(&threads.real_time), controller_time: controller.time(), probe })
     }
 
     /// Ends it; resolves to the number of connections closed.

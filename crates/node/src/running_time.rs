@@ -1,4 +1,4 @@
-//! One node's end of the pulse of a cluster in this process. `ts/cluster/pulse.ts` says what that is for.
+//! One node's part in the running time of a cluster in this process, which `ts/cluster/running-time.ts` explains.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,16 +12,16 @@ use crate::guard::guard_finalizer;
 
 /// Ties the running time of a node to beats. It keeps none of the node's threads alive.
 #[napi(custom_finalize)]
-pub struct NativePulse {
+pub struct NativeRunningTime {
     pub(crate) clock: Weak<SystemClock>,
     pub(crate) controller_time: Arc<ControllerTime>,
     pub(crate) probe: LoopProbe,
 }
 
-guard_finalizer!(NativePulse);
+guard_finalizer!(NativeRunningTime);
 
 #[napi]
-impl NativePulse {
+impl NativeRunningTime {
     /// Whether the node's event loops and its controller have all run since the last beat.
     #[napi(catch_unwind, getter)]
     pub fn has_run(&self) -> bool {

@@ -1,4 +1,4 @@
-import type { NativePulse } from '../native.js'
+import type { NativeRunningTime } from '../native.js'
 import type { Server } from '../server/server.js'
 import { timers } from '../timers.js'
 
@@ -16,21 +16,21 @@ const NEVER_MS = 2 ** 32 - 1
  * running time passes only from beat to beat, and a beat needs this thread and those of every node to have run. The
  * threads of an isolated node do run, so it times out as usual.
  */
-export class Pulse {
-  readonly #nodes: NativePulse[] = []
+export class RunningTime {
+  readonly #nodes: NativeRunningTime[] = []
   readonly #timer = timers.setInterval(() => this.#beat(), BEAT_MS).unref()
   #skippedBeats = 0
-  #runningMs = 0
+  #elapsedMs = 0
   #stoppedAtMs: number | undefined
 
   /** About how much running time the nodes have had. */
-  get runningMs(): number {
-    return this.#runningMs + (this.#stoppedAtMs === undefined ? 0 : timers.now() - this.#stoppedAtMs)
+  get elapsedMs(): number {
+    return this.#elapsedMs + (this.#stoppedAtMs === undefined ? 0 : timers.now() - this.#stoppedAtMs)
   }
 
   /** A server need not be removed: once it has stopped, it holds up no beat. */
   add(server: Server): void {
-    const node = server.pulse()
+    const node = server.runningTime()
     if (node !== undefined) this.#nodes.push(node)
   }
 
@@ -48,6 +48,6 @@ export class Pulse {
     }
     this.#skippedBeats = 0
     for (const node of this.#nodes) node.beat(BEAT_MS)
-    this.#runningMs += BEAT_MS
+    this.#elapsedMs += BEAT_MS
   }
 }
