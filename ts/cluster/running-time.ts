@@ -18,7 +18,7 @@ const NEVER_MS = 2 ** 32 - 1
  */
 export class RunningTime {
   readonly #nodes: NativeRunningTime[] = []
-  readonly #timer = timers.setInterval(() => this.#beat(), BEAT_MS).unref()
+  #timer = this.#scheduleBeat()
   #skippedBeats = 0
   #elapsedMs = 0
   #stoppedAtMs: number | undefined
@@ -36,12 +36,18 @@ export class RunningTime {
 
   /** Leaves the nodes to their own time, so that their requests still time out. */
   stop(): void {
-    timers.clearInterval(this.#timer)
+    timers.clearTimeout(this.#timer)
     this.#stoppedAtMs ??= timers.now()
     for (const node of this.#nodes.splice(0)) node.beat(NEVER_MS)
   }
 
+  /** A cluster needs a working `setTimeout` to start, but a test may have faked `setInterval` before the import. */
+  #scheduleBeat(): NodeJS.Timeout {
+    return timers.setTimeout(() => this.#beat(), BEAT_MS).unref()
+  }
+
   #beat(): void {
+    this.#timer = this.#scheduleBeat()
     if (this.#skippedBeats < MAX_SKIPPED_BEATS && !this.#nodes.every(node => node.hasRun)) {
       this.#skippedBeats++
       return

@@ -27,6 +27,8 @@ pub(crate) struct Reading {
 #[derive(Default)]
 struct State {
     pauses: Pauses,
+    /// Those that a late beat shows. All nodes get their beats together.
+    common_pauses: Pauses,
     last: Reading,
     /// In Raft's time. A longer gap between two readings was a pause. `None` before Raft runs.
     reading_interval: Option<Duration>,
@@ -58,8 +60,17 @@ impl Time {
     /// See [`Pauses::beat`].
     pub fn beat(&self, next_in: Duration) {
         let mut state = self.state.lock();
-        state.advance(self.started.elapsed());
+        let real = state.advance(self.started.elapsed()).real;
         state.pauses.beat(next_in);
+        state.common_pauses.observe(real, None);
+        state.common_pauses.beat(next_in);
+    }
+
+    /// The time for which the other controllers may have run. Without beats that is real time.
+    pub(crate) fn of_peers(&self) -> Instant {
+        let mut state = self.state.lock();
+        let real = self.started.elapsed();
+        self.started + (real - state.common_pauses.observe(real, None))
     }
 
     /// Sets how many elections in a row have produced no working leader.

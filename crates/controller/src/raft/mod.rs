@@ -128,7 +128,7 @@ pub(crate) struct Consensus {
     pub(crate) peers: Arc<Peers>,
     /// The connection on which the leader's entries arrive.
     leader_connection: Mutex<Option<u64>>,
-    /// When a leader with a majority last sent some.
+    /// When a leader with a majority last sent some, by [`Time::of_peers`].
     leader_heard: Mutex<Option<Instant>>,
     leader_lost: Notify,
     pub(crate) time: Arc<Time>,
@@ -248,16 +248,16 @@ impl Consensus {
 
     /// `None` unless this node leads and a majority has responded to it once.
     fn majority_responded_at(&self) -> Option<Instant> {
-        Some(self.raft()?.metrics().borrow_watched().last_quorum_acked?.into_inner().real)
+        Some(self.raft()?.metrics().borrow_watched().last_quorum_acked?.into_inner().of_peers)
     }
 
     fn majority_responds(&self) -> Option<bool> {
-        self.majority_responded_at().map(|at| at.elapsed() < QUORUM_TIMEOUT)
+        self.majority_responded_at().map(|at| self.time.of_peers() - at < QUORUM_TIMEOUT)
     }
 
     /// Whether it has recently heard from a leader that has a majority.
     pub(crate) fn follows_a_leader(&self) -> bool {
-        self.leader_heard.lock().is_some_and(|at| at.elapsed() < QUORUM_TIMEOUT)
+        self.leader_heard.lock().is_some_and(|at| self.time.of_peers() - at < QUORUM_TIMEOUT)
     }
 
     /// Whether this node was recently part of a majority, or followed one.
@@ -367,7 +367,7 @@ impl Consensus {
     async fn keep_time(self: Arc<Self>, raft: Raft<Types, Storage>) {
         loop {
             let last_contact = self.majority_responded_at().max(*self.leader_heard.lock());
-            let needs_ticks = last_contact.is_none_or(|at| at.elapsed() > HEARTBEAT_LATE_AFTER);
+            let needs_ticks = last_contact.is_none_or(|at| self.time.of_peers() - at > HEARTBEAT_LATE_AFTER);
             raft.runtime_config().tick(needs_ticks);
             self.time.expect_readings(if needs_ticks { TICK } else { HEARTBEAT_INTERVAL });
             if raft.is_leader() {

@@ -1,7 +1,7 @@
 //! Messages from other controllers.
 
 use std::fmt::Display;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::response_code::{CONTROLLER_INVALID_REQUEST, CONTROLLER_NOT_LEADER};
@@ -60,7 +60,7 @@ impl Consensus {
                 if matches!(appended, Ok(AppendResponse::Success)) {
                     *self.leader_connection.lock() = Some(connection);
                     if !is_cut_off {
-                        *self.leader_heard.lock() = Some(Instant::now());
+                        *self.leader_heard.lock() = Some(self.time.of_peers());
                     }
                 }
                 encode(appended)

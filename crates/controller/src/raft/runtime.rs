@@ -26,15 +26,17 @@ pub(crate) fn use_time(time: &Arc<Time>) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment {
     raft: Instant,
+    /// It orders the moments within a pause.
+    real: Instant,
     /// For what must not last longer because of a pause, since the other controllers went on meanwhile.
-    pub(super) real: Instant,
+    pub(super) of_peers: Instant,
 }
 
 impl openraft::Instant for Moment {
     fn now() -> Self {
         TIME.with_borrow(|time| {
             let reading = time.read();
-            Self { raft: time.started() + reading.raft, real: time.started() + reading.real }
+            Self { raft: time.started() + reading.raft, real: time.started() + reading.real, of_peers: time.of_peers() }
         })
     }
 }
@@ -43,7 +45,7 @@ impl Add<Duration> for Moment {
     type Output = Self;
 
     fn add(self, span: Duration) -> Self {
-        Self { raft: self.raft + span, real: self.real + span }
+        Self { raft: self.raft + span, real: self.real + span, of_peers: self.of_peers + span }
     }
 }
 
@@ -51,7 +53,7 @@ impl Sub<Duration> for Moment {
     type Output = Self;
 
     fn sub(self, span: Duration) -> Self {
-        Self { raft: self.raft - span, real: self.real - span }
+        Self { raft: self.raft - span, real: self.real - span, of_peers: self.of_peers - span }
     }
 }
 
