@@ -19,4 +19,6 @@ const io: Io = {
 
 // A failure to write to stderr cannot be reported anywhere.
 process.stderr.on('error', () => undefined)
-void run(process.argv.slice(2), io).then(exitCode => (process.exitCode = exitCode))
+// Under `node --eval` no script precedes the arguments.
+const hasScript = !process.execArgv.some(flag => /^(-e|--eval|-p|--print)$/.test(flag))
+void run(process.argv.slice(hasScript ? 2 : 1), io).then(exitCode => (process.exitCode = exitCode))

@@ -190,7 +190,18 @@ describe('rocketmq-native send and consume', () => {
     input.stdin.end('line 1\n\nline 2')
     assert.deepEqual([await argument.exited(), await input.exited()], [0, 0])
     assert.match(argument.stdout, /^SEND_OK [0-9A-F]{32} \S+ \d+ \d+\n$/)
-    await using consume = spawnCli(['consume', '-n', nameServer, '-t', 'Pass', '--from-first', '--count', '3'])
+    await using consume = spawnCli([
+      'consume',
+      '-n',
+      nameServer,
+      '-t',
+      'Pass',
+      '-g',
+      'pass',
+      '--from-first',
+      '--count',
+      '3'
+    ])
     assert.equal(await consume.exited(), 0)
     const bodies = consume.lines.map(line => line.replace(/^\S+ \S+:\d+@\d+ /, ''))
     assert.deepEqual(bodies.toSorted(), ['- line 1', '- line 2', 'A from argument'])

@@ -69,7 +69,7 @@ describe('loading the package', () => {
   })
 
   it('loads neither the clients nor the addon before a command runs', async () => {
-    const program = `process.argv.push('main.js', '--version'); require('./dist/cli/main.js')`
+    const program = `process.argv.push('--version'); require('./dist/cli/main.js')`
     const builtIns = [
       'child_process',
       'perf_hooks',
