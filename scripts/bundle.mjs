@@ -31,6 +31,7 @@ const ENTRIES = [INDEX, COMMAND_LINE, 'telemetry/opentelemetry.js', 'threads/thr
 const DEFERRING_MODULES = new Set([
   INDEX,
   'admin/admin.js',
+  'cluster/cluster.js',
   'consumer/consumer-queries.js',
   'consumer/follow/follow.js',
   'consumer/lite-pull/consumer.js',
