@@ -4,6 +4,8 @@
 
 results=$(mktemp -d)
 trap 'rm -rf "$results"' EXIT
+# A step that handles Ctrl+C itself would only count as failed.
+trap 'exit 130' INT
 
 # The incremental cache costs time, and pays only at a second build.
 export CARGO_INCREMENTAL=0
