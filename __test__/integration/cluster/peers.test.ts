@@ -119,7 +119,7 @@ async function succeeds(command: Cli): Promise<string> {
   return command.stdout
 }
 
-describe('changing the peers', { concurrency: 2, timeout: 180_000 }, () => {
+describe('changing the peers', { concurrency: 2 }, () => {
   test('three nodes become five, which survive the loss of two and a restart with outdated peers', async () => {
     await using machines = await Machines.open(5)
     await machines.start([0, 1, 2])
