@@ -6,8 +6,8 @@ import { constants } from 'node:os'
 const SAME_KEY_PRESS_MS = 300
 
 /**
- * Aborts on the first SIGINT, SIGTERM, SIGHUP or SIGBREAK (Ctrl-Break on Windows). A second signal exits at once, with a shell's
- * exit code. A closing terminal may send SIGHUP several times, so that does not.
+ * Aborts on the first SIGINT, SIGTERM, SIGHUP or SIGBREAK (Ctrl-Break on Windows). A second signal exits at once, with
+ * a shell's exit code. A closing terminal may send SIGHUP several times, so that does not.
  */
 export function stopSignal(): AbortSignal {
   const controller = new AbortController()
@@ -25,7 +25,7 @@ export function stopSignal(): AbortSignal {
   return controller.signal
 }
 
-/** On exit Node.js restores the terminal settings, and aborts if the terminal is gone, unless the streams are closed. */
+/** On exit Node.js restores the terminal's settings, and aborts if it is gone, unless the streams are closed. */
 function closeStandardStreams(): void {
   for (const fd of [0, 1, 2]) {
     try {
