@@ -166,7 +166,8 @@ fn an_entry_that_was_paused_does_not_pass_on_what_has_waited() {
     let (entry, _target) = entry_and_target("");
     let mut client = outcome(request(&entry, Some("broker:1"))).unwrap();
     client.route("A");
-    entry.clock.advance(Duration::from_secs(3));
+    // During `advance` the entry may run at each of its timers, which is no pause.
+    entry.clock.jump(Duration::from_secs(3));
     assert!(is_closed(client));
 }
 
