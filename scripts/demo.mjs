@@ -12,7 +12,7 @@ function run(program, words, options) {
   return stdout
 }
 
-beforeBuild({ what: 'the addon of the demo', minutes: '4 to 7', isRebuild: existsSync(QUICK_ADDON) })
+beforeBuild({ what: 'the addon of the demo', minutes: '5 to 8', isRebuild: existsSync(QUICK_ADDON) })
 const build = ['build', '--package', 'rocketmq-node', '--config', '.cargo/quick.toml', LIST_ARTIFACTS]
 const output = run('cargo', build, { stdio: ['inherit', 'pipe', 'inherit'], encoding: 'utf8', maxBuffer: Infinity })
 placeAddon(output, QUICK_ADDON)
