@@ -40,6 +40,7 @@ export class Member {
       onError: (error: Error) => {
         common.onError(error)
         if (REQUEST_ERRORS.some(type => error instanceof type)) subscriber.popLostAt = world.model.next()
+        if (error.name === 'DeliveryLimitError') subscriber.deliveryLimitAt = world.model.next()
         if (!(error instanceof MessagesExpiredError)) return
         const { topic, brokerName, queueId } = error.messageQueue
         subscriber.expiryReports.add(`${topic}@${brokerName}:${queueId}`)

@@ -44,6 +44,8 @@ export class Subscriber {
   deadLetters: Topic
   /** When a response to a pop, or a release of its messages, may last have been lost. */
   popLostAt = 0
+  /** When a member last got a message whose attempts were used up without an outcome. */
+  deliveryLimitAt = 0
   /** See `Model#lostRetries`. */
   lostRetries: ReadonlySet<SentMessage> = new Set()
   /** By the key of an entry: it must be handled after this time, or need not be at all. */

@@ -4,6 +4,8 @@ import { Producer } from '../../../ts/index.js'
 import { javaStringHash } from '../../../ts/message/java-hash.js'
 import { clientOptions } from '../clients/options.js'
 import { toInit } from '../clients/producers.js'
+import type { SentMessage } from '../model/message.js'
+import type { Subscriber } from '../model/subscriber.js'
 import { SECOND } from '../model/time.js'
 import { type Topic, isSameQueue } from '../model/topic.js'
 import { sendsAreAccepted } from '../oracle/replicas.js'
@@ -75,9 +77,13 @@ async function messagesFlow(world: World, topic: string): Promise<void> {
     if (messages.some(({ fate }) => fate !== 'required')) throw new Error('a send is not acknowledged')
     return messages
   })
+  // An invisible time that ends uses an attempt, so a message can arrive only to become a dead letter. The audits
+  // after the group's return check that it has become one, and for a reason.
+  const lacks = (subscriber: Subscriber, message: SentMessage): boolean =>
+    !subscriber.of(message).succeeded && subscriber.deliveryLimitAt < message.id
   await wait.until('delivered', SECOND / 10, () =>
     model.subscribers
-      .flatMap(each => sent.filter(message => !each.of(message).succeeded).map(message => `${each} lacks ${message}`))
+      .flatMap(each => sent.filter(message => lacks(each, message)).map(message => `${each} lacks ${message}`))
       .join('\n')
   )
 }
