@@ -206,6 +206,10 @@ impl Election<'_> {
         };
         let copies = self.alive().filter(can_copy).count();
         self.best_complete(|_, report| {
+            // `planned_successor` would hand the role straight back, and the drain would never end.
+            if report.is_draining && impairment == Impairment::WrongClock {
+                return false;
+            }
             report.is_fit() && report.steady_for >= report.timeout * 2 && copies >= report.min_in_sync.unwrap_or(1)
         })
     }
@@ -552,6 +556,22 @@ mod tests {
         for (drained, expected) in [(1, Some(3)), (3, Some(2)), (2, None)] {
             drain(&mut liveness, drained);
             assert_eq!(preferred_successor(&group(), &liveness), expected);
+        }
+    }
+
+    #[test]
+    fn a_drained_replica_replaces_a_master_that_cannot_write_but_not_one_with_a_wrong_clock() {
+        for (impairment, expected) in [(Impairment::CannotWrite, 2), (Impairment::WrongClock, 1)] {
+            let mut liveness = Liveness::default();
+            for tenth in 0..30 {
+                liveness.advance(Duration::from_millis(tenth * 100));
+                drain(&mut liveness, 2);
+                for (id, impairment) in [(1, Some(impairment)), (3, Some(Impairment::WrongClock))] {
+                    let header = BrokerHeartbeatRequestHeader { impairment, ..heartbeat(id) };
+                    liveness.record(id.unsigned_abs(), &header);
+                }
+            }
+            assert_eq!(winner(&liveness), Some(expected), "{impairment:?}");
         }
     }
 
