@@ -69,6 +69,14 @@ async function setGroup(world: World, group: string, settings: { retryMaxTimes: 
   world.model.confirmed.set(`group ${group}`, settings)
 }
 
+/**
+ * An invisible time that ends uses an attempt, so a message can arrive only to become a dead letter. The audits after
+ * the replica group's return check that it has become one, and for a reason.
+ */
+function lacks(subscriber: Subscriber, message: SentMessage): boolean {
+  return !subscriber.of(message).succeeded && subscriber.deliveryLimitAt < message.id
+}
+
 /** Needs every consumer group to run, but no audit, which would need all masters. */
 async function messagesFlow(world: World, topic: string): Promise<void> {
   const { model, wait } = world
@@ -77,10 +85,6 @@ async function messagesFlow(world: World, topic: string): Promise<void> {
     if (messages.some(({ fate }) => fate !== 'required')) throw new Error('a send is not acknowledged')
     return messages
   })
-  // An invisible time that ends uses an attempt, so a message can arrive only to become a dead letter. The audits
-  // after the group's return check that it has become one, and for a reason.
-  const lacks = (subscriber: Subscriber, message: SentMessage): boolean =>
-    !subscriber.of(message).succeeded && subscriber.deliveryLimitAt < message.id
   await wait.until('delivered', SECOND / 10, () =>
     model.subscribers
       .flatMap(each => sent.filter(message => lacks(each, message)).map(message => `${each} lacks ${message}`))
