@@ -75,8 +75,8 @@ export declare class NativeChannels {
   leave(channel: number): void
   /** Closes the connection of the channel at once; requests in flight fail with `reason`. */
   disconnect(channel: number, reason: string): void
-  /** Registers the constant part of send headers; returns its number. */
-  sendTemplate(template: NativeSendTemplate): number
+  /** Registers the constant part of send headers, with the arguments of `compressAsync`; returns its number. */
+  sendTemplate(template: NativeSendTemplate, level: number, producer: number): number
   /**
    * Sends the entries of a batch (`rocketmq_codec::message::sends`): in one frame if the broker takes that and they
    * are several, and otherwise in Apache's request for each. Each gets a completion with its index.
@@ -207,8 +207,8 @@ export declare function checkMigration(settings: string, topics?: Buffer | undef
 /** Compresses a body; `kind` is `ZLIB`, `LZ4` or `ZSTD`. */
 export declare function compress(kind: string, level: number, body: Uint8Array): Buffer
 
-/** The same for several bodies, on one thread of the pool. */
-export declare function compressAsync(kind: string, level: number, bodies: Array<Buffer>): Promise<Array<Buffer>>
+/** The same for several bodies, in one turn of `producer` on the compression threads. */
+export declare function compressAsync(kind: string, level: number, bodies: Array<Buffer>, producer: number): Promise<Array<Buffer>>
 
 /** The CRC-32 of the bytes that gave `crc`, followed by `bytes`. That of no bytes is 0. */
 export declare function continueCrc32(crc: number, bytes: Uint8Array): number

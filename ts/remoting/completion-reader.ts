@@ -18,7 +18,9 @@ export const enum FailureKind {
   Malformed = 5,
   Unsendable = 6,
   /** The time ran out before there was a connection. */
-  ConnectTimedOut = 7
+  ConnectTimedOut = 7,
+  /** The time ran out while it, or a send before it, waited for compression. */
+  CompressionTimedOut = 8
 }
 
 /** A request that has ended without a response. */
@@ -56,7 +58,8 @@ export class CompletionReader {
     offsetMsgId: '',
     traceOn: true,
     regionId: undefined,
-    recallHandle: undefined
+    recallHandle: undefined,
+    bodyBytes: 0
   }
   #buffer: Buffer = EMPTY
   #view: DataView = new DataView(new ArrayBuffer(0))
@@ -115,14 +118,15 @@ export class CompletionReader {
     const view = this.#view
     const sent = this.#sent
     const flags = view.getUint32(at + 16, true)
-    const msgIdEnd = at + 28 + view.getUint32(at + 20, true)
+    const msgIdEnd = at + 32 + view.getUint32(at + 20, true)
     const regionBytes = view.getUint32(at + 24, true)
     const handleAt = msgIdEnd + regionBytes
     sent.code = view.getInt32(at, true)
     sent.queueId = view.getInt32(at + 4, true)
     sent.queueOffsetLow = view.getInt32(at + 8, true)
     sent.queueOffsetHigh = view.getInt32(at + 12, true)
-    sent.offsetMsgId = this.#offsetIds.read(this.#buffer, view, at + 28, msgIdEnd)
+    sent.offsetMsgId = this.#offsetIds.read(this.#buffer, view, at + 32, msgIdEnd)
+    sent.bodyBytes = view.getUint32(at + 28, true)
     sent.traceOn = (flags & 1) !== 0
     sent.regionId = flags & 2 ? this.#text(msgIdEnd, regionBytes) : undefined
     sent.recallHandle = flags & 4 ? this.#text(handleAt + 4, this.#u32(handleAt)) : undefined

@@ -10,6 +10,7 @@ import {
   toError
 } from '../errors.js'
 import type { ErrorReporter } from '../diagnostics.js'
+import type { Compressor } from '../message/compressor.js'
 import { NativeChannels } from '../native.js'
 import { type CompletionSink, type Failure, CompletionReader, FailureKind } from './completion-reader.js'
 import { retryAfterGoAway } from './go-away.js'
@@ -114,7 +115,7 @@ export class RemotingClient {
   #closed = false
   readonly #hooks: RPCHooks | undefined
   /** Kept to register them again after a panic. */
-  readonly #templates: SendTemplateFields[] = []
+  readonly #templates: [SendTemplateFields, Compressor][] = []
   readonly #credentials: SessionCredentials | undefined
   #credentialsVersion = 0
   readonly #tls: TlsRenewal | undefined
@@ -161,13 +162,18 @@ export class RemotingClient {
     this.#native.setTunnelEntries(this.#tunnelEntries)
   }
 
-  /** Registers the constant part of a send header. Register once per producer and broker, and reuse. */
-  sendTemplate(fields: SendTemplateFields): SendTemplate {
+  /**
+   * Registers the constant part of a send header. Register once per producer and broker, and reuse. Everything that is
+   * submitted with one template leaves in that order, even if some of it has to be compressed first.
+   */
+  sendTemplate(fields: SendTemplateFields, compressor: Compressor): SendTemplate {
     const namespaceV2 = this.#namespaceV2
     const template = this.#native.sendTemplate(
-      namespaceV2 === undefined ? fields : { ...fields, namespaceV2 }
+      namespaceV2 === undefined ? fields : { ...fields, namespaceV2 },
+      compressor.level,
+      compressor.id
     ) as SendTemplate
-    this.#templates[template] = fields
+    this.#templates[template] = [fields, compressor]
     return template
   }
 
@@ -184,6 +190,7 @@ export class RemotingClient {
 
   /**
    * Sends a batch of entries (`send-entries.ts`) that {@link flushSoon} has announced. Their memory is free afterwards.
+   * Bodies that are marked for it are compressed off the main thread, within the timeout.
    *
    * @param mayShare whether the broker takes them in one frame
    */
@@ -216,12 +223,18 @@ export class RemotingClient {
    * Sends the request of one send, which is repeated after GO_AWAY only if the waiter does that.
    * @throws ClientStateError when closed, and what a hook throws
    */
-  request(address: string, plain: RemotingRequest, timeoutMs: number, waiter: RequestWaiter): void {
+  request(
+    address: string,
+    plain: RemotingRequest,
+    timeoutMs: number,
+    waiter: RequestWaiter,
+    template: SendTemplate
+  ): void {
     const hooked = this.#hooks?.before(address, plain)
     const { code, extFields, body } = hooked ?? plain
     const channel = this.#writable(address)
     const token = this.#register(hooked === undefined ? waiter : new HookedSend(waiter, this.#hooks!, address, hooked))
-    channel.writer.invoke(token, timeoutMs, code, this.#withCommon(extFields), body)
+    channel.writer.invoke(token, timeoutMs, code, this.#withCommon(extFields), body, undefined, template)
     this.#submitSoon(channel)
   }
 
@@ -256,18 +269,18 @@ export class RemotingClient {
   }
 
   /** Sends a one-way request. A waiter learns whether the socket has taken it, possibly at once. */
-  invokeOneway(address: string, request: RemotingRequest, waiter?: RequestWaiter): void {
+  invokeOneway(address: string, request: RemotingRequest, waiter?: RequestWaiter, template?: SendTemplate): void {
     const { code, extFields, body, remark } = this.#hooks?.before(address, request) ?? request
     const channel = this.#writable(address)
     const { writer } = channel
     if (waiter === undefined) {
-      writer.invoke(NO_TOKEN, 0, code, this.#withCommon(extFields), body, remark)
+      writer.invoke(NO_TOKEN, 0, code, this.#withCommon(extFields), body, remark, template)
       this.#submitSoon(channel)
       return
     }
     this.#submitWritten(channel)
     const token = this.#register(waiter)
-    writer.invoke(token, 0, code, this.#withCommon(extFields), body, remark)
+    writer.invoke(token, 0, code, this.#withCommon(extFields), body, remark, template)
     const record = writer.bytes.subarray(0, writer.used)
     const isWritten = this.#callNative(channel.index, native => native.submitOneway(channel.index, record))
     writer.reset()
@@ -518,7 +531,7 @@ export class RemotingClient {
       this.#hasPanicked = false
       this.#native.setTunnelEntries(this.#tunnelEntries)
       // In the same order, so that they keep their numbers.
-      this.#templates.forEach(fields => this.sendTemplate(fields))
+      this.#templates.forEach(([fields, compressor]) => this.sendTemplate(fields, compressor))
       for (const { address, writer } of this.#byIndex) {
         this.#native.channel(address)
         writer.reset()
@@ -590,7 +603,8 @@ function errorOf({ kind, waitedMs, address, message }: Failure): RocketMQError {
   switch (kind) {
     case FailureKind.TimedOut:
     case FailureKind.ConnectTimedOut:
-      return new TimeoutError(message, waitedMs, { outage: kind === FailureKind.ConnectTimedOut, address })
+    case FailureKind.CompressionTimedOut:
+      return new TimeoutError(message, waitedMs, { outage: kind !== FailureKind.TimedOut, address })
     case FailureKind.TooManyRequests:
       return new BusyError(message)
     case FailureKind.Closed:

@@ -1,7 +1,8 @@
-import type { ExtField, RemotingResponse } from './types.js'
+import type { ExtField, RemotingResponse, SendTemplate } from './types.js'
 
 /** The token of a one-way request. */
 export const NO_TOKEN = 0xffffffff
+const NO_TEMPLATE = -1
 
 const enum Kind {
   Invoke = 2,
@@ -57,9 +58,11 @@ export class SubmissionWriter {
     code: number,
     extFields: Readonly<Record<string, ExtField>> | undefined,
     body: Uint8Array = EMPTY,
-    remark = ''
+    remark = '',
+    template?: SendTemplate
   ): void {
     const start = this.#begin(Kind.Invoke, token, timeoutMs)
+    this.#int32(template ?? NO_TEMPLATE)
     this.#int32(code)
     const counts = this.#skip(12)
     const remarkBytes = this.#text(remark)

@@ -108,6 +108,8 @@ export interface Sent {
   /** Undefined for the default region. */
   regionId: string | undefined
   recallHandle: string | undefined
+  /** The size on the wire of a body that the addon was asked to compress, and otherwise 0. */
+  bodyBytes: number
 }
 
 /** In place of the index of an entry: the whole request, or all entries of a batch that have no outcome yet. */

@@ -67,7 +67,7 @@ describe('a panic in a call', { skip }, () => {
 
   for (const place of ['compute', 'resolve']) {
     it(`rejects its promise: ${place}`, async () => {
-      await assert.rejects(() => compressAsync('ZLIB', 5, [Buffer.from('body')]), inject(place))
+      await assert.rejects(() => compressAsync('ZLIB', 5, [Buffer.from('body')], 0), inject(place))
     })
   }
 
