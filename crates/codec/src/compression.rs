@@ -4,7 +4,17 @@ mod lz4;
 mod zlib;
 mod zstd;
 
+use std::cell::Cell;
+
 use crate::message::sys_flag;
+
+/// A thread keeps an output buffer up to this size.
+const MAX_SCRATCH_BYTES: usize = 256 * 1024;
+
+thread_local! {
+    /// The compressors need initialized memory of the worst case's size, which is zeroed only once this way.
+    static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// A way to compress a body (`CompressionType.java`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,11 +89,36 @@ pub fn from_sys_flag(flag: i32) -> Result<Option<CompressionType>, CompressionEr
 /// # Errors
 /// [`CompressionError::Compress`].
 pub fn compress(kind: CompressionType, level: i32, data: &[u8]) -> Result<Vec<u8>, CompressionError> {
-    match kind {
-        CompressionType::Lz4 => lz4::compress(data),
-        CompressionType::Zstd => zstd::compress(data, level),
-        CompressionType::Zlib => zlib::compress(data, level),
+    with_compressed(kind, level, data, <[u8]>::to_vec)
+}
+
+/// [`compress`] without an allocation: `read` borrows the result.
+pub(crate) fn with_compressed<T>(
+    kind: CompressionType,
+    level: i32,
+    data: &[u8],
+    read: impl FnOnce(&[u8]) -> T,
+) -> Result<T, CompressionError> {
+    let mut scratch = SCRATCH.take();
+    let bytes = match kind {
+        CompressionType::Lz4 => lz4::compress(data, &mut scratch).map_err(|error| error.to_string()),
+        CompressionType::Zstd => zstd::compress(data, level, &mut scratch),
+        CompressionType::Zlib => zlib::compress(data, level, &mut scratch),
+    };
+    let bytes = bytes.map_err(|what| CompressionError::Compress { kind, what })?;
+    let result = read(scratch.split_at(bytes).0);
+    if scratch.len() <= MAX_SCRATCH_BYTES {
+        SCRATCH.set(scratch);
     }
+    Ok(result)
+}
+
+/// At least `bytes` of `scratch`, with any content.
+fn at_least(scratch: &mut Vec<u8>, bytes: usize) -> &mut [u8] {
+    if scratch.len() < bytes {
+        *scratch = vec![0; bytes];
+    }
+    scratch
 }
 
 /// Inflates. Memory grows with what is really inflated, never with what the data claims.

@@ -1,21 +1,36 @@
 //! LZ4 frames (`Lz4Compressor.java`).
 //!
 //! Frames are taken apart here and only their blocks left to the library: its own frame reader allocates two buffers of the block size
-//! that the frame declares, 4 MiB each for everything Java writes, however short the message.
+//! that the frame declares, 4 MiB each for everything Java writes, however short the message. Its frame writer
+//! allocates about 150 KiB for each body, and copies it, so frames are also put together here.
 
-use std::io::Write;
+use std::cell::RefCell;
+use std::io::{self, Write};
 
-use lz4_flex::block::{DecompressError, decompress_into_with_dict};
-use lz4_flex::frame::FrameEncoder;
+use lz4_flex::block::{
+    CompressTable, DecompressError, compress_into_with_table, decompress_into_with_dict, get_maximum_output_size,
+};
 use twox_hash::XxHash32;
 
-use super::{CompressionError, CompressionType, next_room};
+use super::{CompressionError, CompressionType, at_least, next_room};
 use crate::bytes::Reader;
 
 const MAGIC: u32 = 0x184D_2204;
 const SKIPPABLE_MAGIC: u32 = 0x184D_2A50;
 /// How far back a block may refer into the ones before.
 const WINDOW_BYTES: usize = 65_536;
+/// Version 1 with independent blocks, the only kind that Java reads. Only the header has a checksum.
+const WRITTEN_FLAGS: u8 = 0x60;
+/// The header and the end mark.
+const FRAME_BYTES: usize = 11;
+/// The length before a block.
+const MARK_BYTES: usize = 4;
+/// In that length: the block is not compressed.
+const RAW_BLOCK: u32 = 1 << 31;
+
+thread_local! {
+    static TABLE: RefCell<CompressTable> = RefCell::new(CompressTable::large());
+}
 
 fn malformed(what: impl ToString) -> CompressionError {
     CompressionError::Malformed { kind: CompressionType::Lz4, what: what.to_string() }
@@ -25,11 +40,45 @@ fn cut() -> CompressionError {
     malformed("it ends early")
 }
 
-pub(super) fn compress(data: &[u8]) -> Result<Vec<u8>, CompressionError> {
-    let failed = |what: String| CompressionError::Compress { kind: CompressionType::Lz4, what };
-    let mut encoder = FrameEncoder::new(Vec::with_capacity(data.len() / 2 + 64));
-    encoder.write_all(data).map_err(|error| failed(error.to_string()))?;
-    encoder.finish().map_err(|error| failed(error.to_string()))
+fn block_bytes(size_code: u8) -> usize {
+    1 << (2 * size_code + 8)
+}
+
+fn header_checksum(descriptor: &[u8]) -> u8 {
+    let [_, checksum, ..] = XxHash32::oneshot(0, descriptor).to_le_bytes();
+    checksum
+}
+
+pub(super) fn compress(data: &[u8], scratch: &mut Vec<u8>) -> io::Result<usize> {
+    // 64 KiB, 256 KiB or 4 MiB. Java's reader allocates what the frame declares.
+    let size_code = [4, 5].into_iter().find(|code| data.len() <= block_bytes(*code)).unwrap_or(7);
+    let blocks = data.chunks(block_bytes(size_code));
+    let bound: usize = blocks.clone().map(|block| MARK_BYTES + get_maximum_output_size(block.len())).sum();
+    let mut out = at_least(scratch, FRAME_BYTES + bound);
+    let capacity = out.len();
+    let descriptor = [WRITTEN_FLAGS, size_code << 4];
+    out.write_all(&MAGIC.to_le_bytes())?;
+    out.write_all(&descriptor)?;
+    out.write_all(&[header_checksum(&descriptor)])?;
+    for block in blocks {
+        out = write_block(block, out)?;
+    }
+    out.write_all(&[0; MARK_BYTES])?;
+    Ok(capacity - out.len())
+}
+
+/// Returns the rest of `out`.
+fn write_block<'o>(block: &[u8], out: &'o mut [u8]) -> io::Result<&'o mut [u8]> {
+    let (mark, mut rest) = out.split_at_mut(MARK_BYTES);
+    let bytes =
+        TABLE.with_borrow_mut(|table| compress_into_with_table(block, rest, table)).map_err(io::Error::other)?;
+    if bytes < block.len() {
+        mark.copy_from_slice(&(bytes as u32).to_le_bytes());
+        return Ok(rest.split_at_mut(bytes).1);
+    }
+    mark.copy_from_slice(&(block.len() as u32 | RAW_BLOCK).to_le_bytes());
+    rest.write_all(block)?;
+    Ok(rest)
 }
 
 /// Inflates one frame or several concatenated ones; skippable frames are skipped.
@@ -74,13 +123,12 @@ fn read_descriptor(reader: &mut Reader<'_>) -> Result<Descriptor, CompressionErr
         return Err(malformed("it needs a dictionary"));
     }
     let max_block_bytes = match block >> 4 {
-        size @ 4..=7 => 1 << (2 * size + 8),
+        size @ 4..=7 => block_bytes(size),
         _ => return Err(malformed("unknown block size")),
     };
     let has_content_bytes = flags & 0x08 != 0;
     let described = reader.bytes(if has_content_bytes { 10 } else { 2 }).ok_or_else(cut)?;
-    let [_, checksum, ..] = XxHash32::oneshot(0, described).to_le_bytes();
-    if reader.u8().ok_or_else(cut)? != checksum {
+    if reader.u8().ok_or_else(cut)? != header_checksum(described) {
         return Err(malformed("bad header checksum"));
     }
     let content_bytes = described.get(2..).and_then(|bytes| bytes.first_chunk()).copied().map(u64::from_le_bytes);
@@ -106,14 +154,14 @@ fn decode_frame(
         if mark == 0 {
             break;
         }
-        let block = reader.bytes((mark & 0x7FFF_FFFF) as usize).ok_or_else(cut)?;
+        let block = reader.bytes((mark & !RAW_BLOCK) as usize).ok_or_else(cut)?;
         if block.len() > frame.max_block_bytes {
             return Err(malformed("block is too large"));
         }
         if frame.block_checksums && read_u32(reader)? != XxHash32::oneshot(0, block) {
             return Err(malformed("bad block checksum"));
         }
-        if mark >> 31 == 1 {
+        if mark & RAW_BLOCK != 0 {
             out.extend_from_slice(block);
         } else {
             let history =
@@ -155,5 +203,39 @@ fn inflate_block(block: &[u8], history: usize, room_limit: usize, out: &mut Vec<
             Err(DecompressError::OutputTooSmall { .. }) => return Ok(false),
             Err(error) => return Err(malformed(error)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lz4_flex::frame::FrameEncoder;
+
+    use super::*;
+    use crate::compression::{compress, decompress};
+
+    fn text(bytes: usize) -> Vec<u8> {
+        (0..).flat_map(|id| format!(r#"{{"id":{id},"state":"paid"}}"#).into_bytes()).take(bytes).collect()
+    }
+
+    fn noise(bytes: usize) -> Vec<u8> {
+        (0..).flat_map(|seed| XxHash32::oneshot(seed, &[]).to_le_bytes()).take(bytes).collect()
+    }
+
+    #[test]
+    fn a_frame_has_the_bytes_that_the_library_writes() {
+        for data in
+            [8_192, 0, 1, 65_536, 65_537, 262_145, 100].into_iter().flat_map(|bytes| [text(bytes), noise(bytes)])
+        {
+            let mut encoder = FrameEncoder::new(Vec::new());
+            encoder.write_all(&data).unwrap();
+            assert!(compress(CompressionType::Lz4, 0, &data).unwrap() == encoder.finish().unwrap(), "{}", data.len());
+        }
+    }
+
+    #[test]
+    fn a_body_of_several_blocks_is_read_back() {
+        let data = [noise(block_bytes(7)), text(1_000)].concat();
+        let frame = compress(CompressionType::Lz4, 0, &data).unwrap();
+        assert!(decompress(CompressionType::Lz4, &frame, data.len()).unwrap() == data);
     }
 }

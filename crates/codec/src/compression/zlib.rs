@@ -7,7 +7,7 @@ use flate2::bufread::MultiGzDecoder;
 use flate2::{Decompress, FlushDecompress, Status};
 use libdeflater::{CompressionLvl, Compressor};
 
-use super::{CompressionError, CompressionType, next_room};
+use super::{CompressionError, CompressionType, at_least, next_room};
 
 thread_local! {
     /// Inflating state is tens of kilobytes; one per thread serves all bodies.
@@ -21,18 +21,13 @@ fn malformed(what: impl ToString) -> CompressionError {
     CompressionError::Malformed { kind: CompressionType::Zlib, what: what.to_string() }
 }
 
-pub(super) fn compress(data: &[u8], level: i32) -> Result<Vec<u8>, CompressionError> {
-    let failed = |what: String| CompressionError::Compress { kind: CompressionType::Zlib, what };
-    let level = CompressionLvl::new(level.clamp(0, 9)).map_err(|error| failed(format!("{error:?}")))?;
+pub(super) fn compress(data: &[u8], level: i32, scratch: &mut Vec<u8>) -> Result<usize, String> {
+    let level = CompressionLvl::new(level.clamp(0, 9)).map_err(|error| format!("{error:?}"))?;
     DEFLATE.with_borrow_mut(|kept| {
         kept.take_if(|(kept_level, _)| *kept_level != level);
         let (_, compressor) = kept.get_or_insert_with(|| (level, Compressor::new(level)));
-        let mut out = vec![0; compressor.zlib_compress_bound(data.len())];
-        let bytes = compressor.zlib_compress(data, &mut out).map_err(|error| failed(error.to_string()))?;
-        out.truncate(bytes);
-        // A send keeps it until it is acknowledged.
-        out.shrink_to_fit();
-        Ok(out)
+        let out = at_least(scratch, compressor.zlib_compress_bound(data.len()));
+        compressor.zlib_compress(data, out).map_err(|error| error.to_string())
     })
 }
 

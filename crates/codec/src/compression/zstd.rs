@@ -1,26 +1,31 @@
 //! Zstandard (`ZstdCompressor.java`).
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
-use zstd::zstd_safe::{self, DCtx};
+use zstd::zstd_safe::{self, CCtx, DCtx};
 
-use super::{CompressionError, CompressionType, next_room};
+use super::{CompressionError, CompressionType, at_least, next_room};
 
 /// `ZSTD_error_dstSize_tooSmall`: error codes are small negative numbers in a `size_t`.
 const DESTINATION_TOO_SMALL: usize = 0_usize.wrapping_sub(70);
+/// High levels take tens of megabytes for a large body, which a thread should not keep.
+const MAX_KEPT_ENCODER_BYTES: usize = 4 * 1024 * 1024;
 
 thread_local! {
+    /// A new one has to allocate and clear its tables.
+    static ENCODER: Cell<Option<CCtx<'static>>> = const { Cell::new(None) };
     /// Decoding state is over a hundred kilobytes; one per thread serves all bodies.
     static CONTEXT: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
 }
 
-pub(super) fn compress(data: &[u8], level: i32) -> Result<Vec<u8>, CompressionError> {
-    let mut out = Vec::with_capacity(zstd_safe::compress_bound(data.len()));
-    zstd_safe::compress(&mut out, data, level.clamp(1, 22)).map_err(|code| CompressionError::Compress {
-        kind: CompressionType::Zstd,
-        what: zstd_safe::get_error_name(code).to_owned(),
-    })?;
-    Ok(out)
+pub(super) fn compress(data: &[u8], level: i32, scratch: &mut Vec<u8>) -> Result<usize, String> {
+    let mut encoder = ENCODER.take().or_else(CCtx::try_create).ok_or("out of memory")?;
+    let out = at_least(scratch, zstd_safe::compress_bound(data.len()));
+    let bytes = encoder.compress(out, data, level.clamp(1, 22)).map_err(zstd_safe::get_error_name)?;
+    if encoder.sizeof() <= MAX_KEPT_ENCODER_BYTES {
+        ENCODER.set(Some(encoder));
+    }
+    Ok(bytes)
 }
 
 /// Decodes in one call into an estimated size, and retries with more if that was too small. Unlike the streaming
