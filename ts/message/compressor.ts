@@ -1,4 +1,3 @@
-import { threadId } from 'node:worker_threads'
 import { InvalidArgumentError, addonError } from '../errors.js'
 import { compressAsync } from '../native.js'
 import { afterMicrotasks } from '../timers.js'
@@ -26,8 +25,7 @@ interface Job {
 }
 
 let bytesOfTick = 0
-/** Worker threads share the addon's threads, so each has its own range. */
-let nextId = threadId * 2 ** 32
+let nextId = 0
 
 /** One producer's share of the addon's compression threads. */
 export class Compressor {

@@ -1,5 +1,7 @@
 //! The client's channels as JavaScript drives them: submissions in, completions out, one wake-up a batch.
 
+mod outgoing;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -8,24 +10,26 @@ use napi::bindgen_prelude::{Buffer, Function, Uint8Array};
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Error, Result, Status};
 use napi_derive::napi;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::message::TagSet;
-use rocketmq_codec::message::sends::Entries;
 use rocketmq_codec::{
     Command, FLAG_ONEWAY, FLAG_RESPONSE, FrameError, FrameWriter, Head, SerializeType, Signer, language_code,
     request_code,
 };
 use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::{
-    Channel, ChannelHandler, ChannelOptions, Channels, Connection, Failure, Limits, Submission, TlsClient,
+    Channel, ChannelHandler, ChannelOptions, Channels, Connection, Failure, Held, Limits, Submission, TlsClient,
     TlsClientOptions, TunnelEntries, Verification,
 };
 
+use self::outgoing::{Outgoing, Template};
 use crate::completions::{Completions, Target};
+use crate::compression_threads::CompressionThreads;
 use crate::failure::invalid;
 use crate::guard::guard_finalizer;
 use crate::pulls::PendingPull;
-use crate::sends::{Framer, NativeSendTemplate, PendingAlone, PendingShared};
+use crate::send_queue::SendQueue;
+use crate::sends::{NativeSendTemplate, PendingAlone, PendingShared};
 use crate::submission::{NONE, Record, Records};
 use crate::threads::SharedThreads;
 
@@ -68,7 +72,7 @@ pub struct NativeCredentials {
 enum Pending {
     Alone(PendingAlone),
     Shared(PendingShared),
-    /// Any other request, or one-way requests that wait for the socket.
+    /// Any other request, sends in their queue, or one-way requests that wait for the socket.
     Invoke(u32),
     Pull(PendingPull),
 }
@@ -95,6 +99,8 @@ struct Handler {
     awake: AtomicBool,
     /// Thrown by `fetch`, upon which JavaScript replaces the channels.
     panic: OnceLock<String>,
+    /// Read while queued sends are submitted. `close` waits for that, or their outcome could follow the last `fetch`.
+    submitting: RwLock<()>,
 }
 
 impl ChannelHandler for Handler {
@@ -159,9 +165,10 @@ pub struct NativeChannels {
     handler: Arc<Handler>,
     /// `None` once they are closed, so that the threads end with the last client, and not when this is collected.
     channels: Mutex<Option<Channels<Handler>>>,
-    templates: Mutex<Vec<NativeSendTemplate>>,
-    serialize_type: SerializeType,
-    signer: Mutex<Option<Signer>>,
+    /// Keeps those threads between batches, until the channels are closed.
+    compression: Mutex<Option<Arc<CompressionThreads>>>,
+    templates: Mutex<Vec<Arc<Template>>>,
+    encoding: Mutex<Encoding>,
     tls: Option<TlsClient>,
     tunnel: Option<Arc<TunnelEntries>>,
 }
@@ -185,6 +192,7 @@ impl NativeChannels {
             wake: Mutex::new(Some(wake)),
             awake: AtomicBool::new(false),
             panic: OnceLock::new(),
+            submitting: RwLock::default(),
         });
         let limits = Limits { max_frame_bytes: options.max_frame_bytes as usize, ..Limits::default() };
         let tls = options.tls.as_ref().map(|tls| TlsClient::new(tls_options(tls)));
@@ -201,8 +209,9 @@ impl NativeChannels {
         };
         let serialize_type = if options.json_headers { SerializeType::Json } else { SerializeType::RocketMq };
         let channels = Mutex::new(Some(Channels::new(Arc::clone(&handler), loops, clock, channel_options)));
-        let signer = Mutex::new(options.credentials.as_ref().map(signer));
-        Ok(Self { handler, channels, templates: Mutex::default(), serialize_type, signer, tls, tunnel })
+        let encoding = Mutex::new(Encoding { serialize_type, signer: options.credentials.as_ref().map(signer) });
+        let compression = Mutex::new(Some(CompressionThreads::get()));
+        Ok(Self { handler, channels, compression, templates: Mutex::default(), encoding, tls, tunnel })
     }
 
     /// The `host:port` through which new connections go, with the option `tunnel`.
@@ -216,7 +225,7 @@ impl NativeChannels {
     /// Signs what is submitted from now on for another user, or the same with another key.
     #[napi(catch_unwind)]
     pub fn set_credentials(&self, credentials: NativeCredentials) {
-        *self.signer.lock() = Some(signer(&credentials));
+        self.encoding.lock().signer = Some(signer(&credentials));
     }
 
     /// Uses these certificates for new connections. If it throws, the previous ones stay in use.
@@ -263,11 +272,11 @@ impl NativeChannels {
         }
     }
 
-    /// Registers the constant part of send headers; returns its number.
+    /// Registers the constant part of send headers, with the arguments of `compressAsync`; returns its number.
     #[napi(catch_unwind)]
-    pub fn send_template(&self, template: NativeSendTemplate) -> u32 {
+    pub fn send_template(&self, template: NativeSendTemplate, level: i32, producer: u32) -> u32 {
         let mut templates = self.templates.lock();
-        templates.push(template);
+        templates.push(Arc::new(Template { fields: template, level, producer, queue: SendQueue::default() }));
         u32::try_from(templates.len() - 1).unwrap_or(NONE)
     }
 
@@ -283,80 +292,33 @@ impl NativeChannels {
         timeout_ms: u32,
         may_share: bool,
     ) -> Result<()> {
-        let channel = self.channel_at(channel)?;
-        let entries = Entries::new(bytes).map_err(|error| invalid(&error))?;
         let timeout = Duration::from_millis(timeout_ms.into());
-        self.with_framer(template, Some(timeout), |framer| {
-            injection_point("submit");
-            if let (1, Some(entry)) = (entries.len(), entries.clone().next()) {
-                let pending = Pending::Alone(PendingAlone::new(Target { token, entry: 0 }, &entry));
-                let write_head =
-                    |out: &mut Vec<u8>, opaque, binding| framer.bound_to(binding).head_alone(out, opaque, &entry);
-                return channel.submit_with_body(pending, timeout, write_head, entry.body);
-            }
-            if may_share {
-                let pending = Pending::Shared(PendingShared::new(token, &entries));
-                let write_head =
-                    |out: &mut Vec<u8>, opaque, binding| framer.bound_to(binding).shared(out, opaque, bytes);
-                return channel.submit_with_body(pending, timeout, write_head, bytes);
-            }
-            channel.submit(|submission| {
-                for (index, entry) in (0..).zip(entries) {
-                    let pending = Pending::Alone(PendingAlone::new(Target { token, entry: index }, &entry));
-                    submission.request(pending, timeout, |out, opaque| framer.alone(out, opaque, &entry));
-                }
-            });
-        })
+        self.outgoing(channel, template, token, Some(timeout))?.send(bytes, may_share)
     }
 
     /// Sends the entries of a batch one-way. Returns true if the socket has taken them, and otherwise a completion follows.
     #[napi(catch_unwind)]
     pub fn send_oneway(&self, channel: u32, template: u32, bytes: &[u8], token: u32) -> Result<bool> {
-        let channel = self.channel_at(channel)?;
-        let mut entries = Entries::new(bytes).map_err(|error| invalid(&error))?;
-        self.with_framer(template, None, |framer| {
-            channel.submit_oneways(Pending::Invoke(token), |out, opaque| {
-                entries.try_for_each(|entry| framer.oneway(out, opaque, &entry))
-            })
-        })
+        self.outgoing(channel, template, token, None)?.send_oneway(bytes)
     }
 
     /// As [`send_oneway`](Self::send_oneway), for the one request that `record` describes.
     #[napi(catch_unwind)]
     pub fn submit_oneway(&self, channel: u32, record: &[u8]) -> Result<bool> {
-        let channel = self.channel_at(channel)?;
-        let Some(Record::Invoke { token, code, remark, ext, body, .. }) = Records::new(record).next_record()? else {
-            return Err(Error::new(Status::InvalidArg, "the record is no request"));
-        };
-        let signer = self.signer.lock();
-        Ok(channel.submit_oneways(Pending::Invoke(token), |out, opaque| {
-            let head = Head { flag: FLAG_ONEWAY, remark, ..head(code, opaque) };
-            write_frame(out, self.serialize_type, head, signer.as_ref(), &ext, body)
-        }))
+        if let Some(Record::Invoke { token, template: Some(template), .. }) = Records::new(record).next_record()? {
+            return self.outgoing(channel, template, token, None)?.request_oneway(record);
+        }
+        self.encoding.lock().submit_oneway(&self.channel_at(channel)?, None, record)
     }
 
     /// Sends what the first `used` bytes of `records` describe, in one write as a rule.
     #[napi(catch_unwind)]
     pub fn submit(&self, channel: u32, records: &[u8], used: u32) -> Result<()> {
-        let channel = self.channel_at(channel)?;
         let records =
             records.get(..used as usize).ok_or_else(|| Error::new(Status::InvalidArg, "used is too large"))?;
-        let signer = self.signer.lock();
         let mut result = Ok(());
-        channel.submit(|submission| {
-            injection_point("submit");
-            let mut records = Records::new(records);
-            loop {
-                match records.next_record() {
-                    Ok(Some(record)) => self.add(submission, signer.as_ref(), record),
-                    Ok(None) => break,
-                    Err(error) => {
-                        result = Err(error);
-                        break;
-                    }
-                }
-            }
-        });
+        self.channel_at(channel)?
+            .submit(|submission| result = self.add_all(channel, submission, Records::new(records)));
         result
     }
 
@@ -391,6 +353,8 @@ impl NativeChannels {
         if let Some(channels) = self.channels.lock().take() {
             channels.close();
         }
+        drop(self.handler.submitting.write());
+        self.compression.lock().take();
         self.handler.channels.lock().clear();
         self.handler.wake.lock().take();
     }
@@ -400,22 +364,55 @@ impl NativeChannels {
         channel.ok_or_else(|| Error::new(Status::InvalidArg, "unknown channel"))
     }
 
-    fn with_framer<T>(
-        &self,
-        template: u32,
-        timeout: Option<Duration>,
-        send: impl FnOnce(&Framer<'_>) -> T,
-    ) -> Result<T> {
-        let templates = self.templates.lock();
-        let template =
-            templates.get(template as usize).ok_or_else(|| Error::new(Status::InvalidArg, "unknown send template"))?;
-        Ok(send(&Framer::new(template, timeout, self.serialize_type, self.signer.lock().as_ref())))
+    fn template_at(&self, index: u32) -> Result<Arc<Template>> {
+        let template = self.templates.lock().get(index as usize).cloned();
+        template.ok_or_else(|| Error::new(Status::InvalidArg, "unknown send template"))
     }
 
-    fn add(&self, submission: &mut Submission<'_, Handler>, signer: Option<&Signer>, record: Record<'_>) {
-        let serialize_type = self.serialize_type;
+    fn outgoing(&self, channel: u32, template: u32, token: u32, timeout: Option<Duration>) -> Result<Outgoing> {
+        let (channel, template) = (self.channel_at(channel)?, self.template_at(template)?);
+        let (handler, encoding) = (Arc::clone(&self.handler), self.encoding.lock().clone());
+        Ok(Outgoing { handler, channel, template, encoding, token, timeout, held: None })
+    }
+
+    fn add_all(&self, channel: u32, submission: &mut Submission<'_, Handler>, mut records: Records<'_>) -> Result<()> {
+        injection_point("submit");
+        let encoding = self.encoding.lock().clone();
+        while let Some(record) = records.next_record()? {
+            if let Record::Invoke { token, timeout, template: Some(template), bytes, .. } = record
+                && !self.template_at(template)?.queue.is_empty()
+            {
+                self.outgoing(channel, template, token, (token != NONE).then_some(timeout))?.enqueue_request(bytes);
+                continue;
+            }
+            encoding.add(submission, record);
+        }
+        Ok(())
+    }
+}
+
+/// How requests are written. One that is queued keeps the credentials with which it was submitted.
+#[derive(Clone)]
+struct Encoding {
+    serialize_type: SerializeType,
+    signer: Option<Arc<Signer>>,
+}
+
+impl Encoding {
+    fn submit_oneway(&self, channel: &Arc<Channel<Handler>>, held: Option<Held>, record: &[u8]) -> Result<bool> {
+        let Some(Record::Invoke { token, code, remark, ext, body, .. }) = Records::new(record).next_record()? else {
+            return Err(Error::new(Status::InvalidArg, "the record is no request"));
+        };
+        Ok(channel.submit_oneways(held, Pending::Invoke(token), |out, opaque| {
+            let head = Head { flag: FLAG_ONEWAY, remark, ..head(code, opaque) };
+            write_frame(out, self.serialize_type, head, self.signer.as_deref(), &ext, body)
+        }))
+    }
+
+    fn add(&self, submission: &mut Submission<'_, Handler>, record: Record<'_>) {
+        let (serialize_type, signer) = (self.serialize_type, self.signer.as_deref());
         match record {
-            Record::Invoke { token, timeout, code, remark, ext, body } => {
+            Record::Invoke { token, timeout, code, remark, ext, body, .. } => {
                 let head = |opaque, flag| Head { flag, remark, ..head(code, opaque) };
                 if token == NONE {
                     submission.oneway(|out, opaque| {
@@ -447,8 +444,8 @@ impl NativeChannels {
     }
 }
 
-fn signer(credentials: &NativeCredentials) -> Signer {
-    Signer::new(&credentials.access_key, &credentials.secret_key, credentials.security_token.as_deref())
+fn signer(credentials: &NativeCredentials) -> Arc<Signer> {
+    Arc::new(Signer::new(&credentials.access_key, &credentials.secret_key, credentials.security_token.as_deref()))
 }
 
 fn tls_options(tls: &NativeTls) -> TlsClientOptions<'_> {

@@ -3,14 +3,15 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use napi::bindgen_prelude::{BigInt, Buffer};
+use napi::bindgen_prelude::{BigInt, Buffer, Object};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use rocketmq_codec::compression::{self, CompressionType};
 use rocketmq_codec::message::{HostAddr, RecordFields, body_crc, decode_record, encode_record, patch_record};
 use rocketmq_codec::{Command, FrameWriter, Head, SerializeType};
 
-use crate::guard::{Promised, promise};
+use crate::compression_threads::CompressionThreads;
+use crate::guard::promise_on;
 use crate::inflate::{Bounds, inflate};
 
 fn invalid(error: impl std::fmt::Display) -> Error {
@@ -180,15 +181,16 @@ pub fn compress(kind: String, level: i32, body: &[u8]) -> Result<Buffer> {
     compression::compress(compression_type(&kind)?, level, body).map(Buffer::from).map_err(invalid)
 }
 
-/// The same for several bodies, on one thread of the pool.
+/// The same for several bodies, in one turn of `producer` on the compression threads.
 #[napi(catch_unwind, ts_return_type = "Promise<Array<Buffer>>")]
-pub fn compress_async(kind: String, level: i32, bodies: Vec<Buffer>) -> Result<Promised<Compress>> {
+pub fn compress_async(env: &Env, kind: String, level: i32, bodies: Vec<Buffer>, producer: u32) -> Result<Object<'_>> {
     // Copied, because a send can be aborted meanwhile, and its caller may then detach and free the buffer.
     let bodies = bodies.iter().map(|body| body.to_vec()).collect();
-    Ok(promise(Compress { kind: compression_type(&kind)?, level, bodies }))
+    let task = Compress { kind: compression_type(&kind)?, level, bodies };
+    promise_on(env, task, |job| CompressionThreads::get().run(producer, job))
 }
 
-pub struct Compress {
+struct Compress {
     kind: CompressionType,
     level: i32,
     bodies: Vec<Vec<u8>>,

@@ -4,7 +4,7 @@
 //! ```text
 //! every record  u32 kind | u32 record bytes | u32 token | u32 entry of a batch of sends, or NONE for all that are open | ...
 //! 1 SENT        i32 code | i32 queueId | i64 queueOffset | u32 flags (1 traceOn, 2 region given, 4 handle given) | u32 msgId len
-//!               u32 region len | msgId | region | if given: u32 recall handle len | recall handle
+//!               u32 region len | u32 body bytes | msgId | region | if given: u32 recall handle len | recall handle
 //! 2 RESPONSE    i32 code | i32 version | u32 remark len or NONE | u32 ext count | u32 body index or NONE | remark | ext*
 //! 3 PULLED      i32 code | i32 suggestWhichBrokerId | i64 nextBegin | i64 min | i64 max | i64 offsetDelta | u32 message count
 //!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline body len
@@ -23,7 +23,7 @@ use std::collections::HashMap;
 
 use rocketmq_codec::Command;
 use rocketmq_codec::header::PullMessageResponseHeader;
-use rocketmq_remoting::{Failure, FailureKind};
+use rocketmq_remoting::{Awaited, Failure, FailureKind};
 
 use crate::submission::NONE;
 
@@ -66,6 +66,8 @@ pub struct Sent<'a> {
     /// Empty for the default region.
     pub region: &'a str,
     pub trace_on: bool,
+    /// The size on the wire of a body that was to be compressed, and otherwise 0.
+    pub body_bytes: u32,
 }
 
 /// The messages of a pull's answer.
@@ -195,12 +197,21 @@ impl Completions {
 
     /// A send's answer in its short form.
     pub fn sent(&mut self, target: Target, sent: &Sent<'_>) {
-        let Sent { code, queue_id, queue_offset, msg_id: [id_start, id_end], recall_handle, region, trace_on } = *sent;
+        let Sent {
+            code,
+            queue_id,
+            queue_offset,
+            msg_id: [id_start, id_end],
+            recall_handle,
+            region,
+            trace_on,
+            body_bytes,
+        } = *sent;
         let flags =
             u32::from(trace_on) | (u32::from(!region.is_empty()) << 1) | (u32::from(recall_handle.is_some()) << 2);
         let mut record = RecordWriter::begin(&mut self.bytes, 1, target);
         record.i32(code).i32(queue_id).i64(queue_offset).u32(flags);
-        record.u32(length(id_start.len() + id_end.len())).u32(length(region.len()));
+        record.u32(length(id_start.len() + id_end.len())).u32(length(region.len())).u32(body_bytes);
         record.out.extend_from_slice(id_start);
         record.out.extend_from_slice(id_end);
         record.text(region);
@@ -266,8 +277,11 @@ impl Completions {
         let kind = match failure.kind {
             FailureKind::ConnectFailed => 0,
             FailureKind::ConnectionLost => 1,
-            FailureKind::TimedOut if failure.timeout.is_some_and(|timeout| !timeout.was_connected) => 7,
-            FailureKind::TimedOut => 2,
+            FailureKind::TimedOut => match failure.timeout.map(|timeout| timeout.awaited) {
+                Some(Awaited::Response) | None => 2,
+                Some(Awaited::Connection) => 7,
+                Some(Awaited::Compression) => 8,
+            },
             FailureKind::TooManyRequests => 3,
             FailureKind::Closed => 4,
             FailureKind::Unsendable => 6,

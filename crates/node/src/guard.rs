@@ -1,9 +1,9 @@
 //! Keeps panics from unwinding into Node.js, which would abort the process.
 //!
-//! Every exported function has `catch_unwind`, every promise comes from [`promise`], and every class has [`guard_finalizer`].
-//! `__test__/unit/addon-guards.test.ts` checks that.
+//! Every exported function has `catch_unwind`, every promise comes from [`promise`] or [`promise_on`], and every class
+//! has [`guard_finalizer`]. `__test__/unit/addon-guards.test.ts` checks that.
 
-use napi::bindgen_prelude::AsyncTask;
+use napi::bindgen_prelude::{AsyncTask, Object};
 use napi::{Env, Error, Result, Task};
 use rocketmq_env::panics::{catch, injection_point};
 
@@ -13,6 +13,25 @@ pub type Promised<T> = AsyncTask<Guarded<T>>;
 /// Runs `task` on the thread pool.
 pub fn promise<T: Task>(task: T) -> Promised<T> {
     AsyncTask::new(Guarded(Some(task)))
+}
+
+/// As [`promise`], on a thread that `spawn` chooses.
+pub fn promise_on<T: Task + 'static>(
+    env: &Env,
+    task: T,
+    spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> Result<()>,
+) -> Result<Object<'_>> {
+    let (deferred, promise) = env.create_deferred()?;
+    let (unstarted, mut task) = (deferred.clone(), Guarded(Some(task)));
+    let spawned = spawn(Box::new(move || {
+        let output = task.compute();
+        deferred.resolve(move |env| task.resolve(env, output?));
+    }));
+    // Throwing would leave the promise pending, which keeps the process alive.
+    if let Err(error) = spawned {
+        unstarted.reject(error);
+    }
+    Ok(promise)
 }
 
 /// `None` only while it is dropped.

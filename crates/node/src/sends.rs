@@ -119,13 +119,14 @@ fn end_of(id: &str) -> Option<IdEnd> {
 pub struct PendingAlone {
     pub target: Target,
     id: Option<IdEnd>,
+    body_bytes: u32,
 }
 
 impl PendingAlone {
-    pub fn new(target: Target, entry: &Entry<'_>) -> Self {
+    pub fn new(target: Target, entry: &Entry<'_>, body_bytes: u32) -> Self {
         // The properties begin with the unique id, unless a hook has seen them.
         let id = entry.properties.strip_prefix("UNIQ_KEY\u{1}").and_then(|rest| rest.split_once('\u{2}'));
-        Self { target, id: id.and_then(|(id, _)| end_of(id)) }
+        Self { target, id: id.and_then(|(id, _)| end_of(id)), body_bytes }
     }
 
     pub fn complete(&self, response: &Command<'_>, completions: &mut Completions) {
@@ -141,6 +142,7 @@ impl PendingAlone {
                 queue_offset: header.queue_offset,
                 msg_id: [header.msg_id.as_bytes(), &[]],
                 recall_handle: header.recall_handle.as_deref(),
+                body_bytes: self.body_bytes,
                 ..common_fields(response)
             };
             return completions.sent(self.target, &sent);
@@ -154,11 +156,13 @@ pub struct PendingShared {
     pub token: u32,
     /// For each entry, whether it has no response yet, and the number of those.
     open: Mutex<(Vec<bool>, usize)>,
+    /// By entry. Empty if no body was to be compressed.
+    body_bytes: Vec<u32>,
 }
 
 impl PendingShared {
-    pub fn new(token: u32, entries: &Entries<'_>) -> Self {
-        Self { token, open: Mutex::new((vec![true; entries.len()], entries.len())) }
+    pub fn new(token: u32, entries: &Entries<'_>, body_bytes: Vec<u32>) -> Self {
+        Self { token, open: Mutex::new((vec![true; entries.len()], entries.len())), body_bytes }
     }
 
     /// Completes the entries that a partial response is for. Returns whether it was valid, and others are still open.
@@ -183,7 +187,8 @@ impl PendingShared {
             if means_stored(response.code) {
                 let Stored { queue_id, queue_offset, recall_handle, .. } = stored;
                 let msg_id = [prefix.as_bytes(), &digits];
-                completions.sent(target, &Sent { queue_id, queue_offset, msg_id, recall_handle, ..common });
+                let body_bytes = self.body_bytes.get(usize::from(stored.entry)).copied().unwrap_or_default();
+                completions.sent(target, &Sent { queue_id, queue_offset, msg_id, recall_handle, body_bytes, ..common });
             } else {
                 // The id shows that the master has the message, although its replicas have not confirmed it.
                 let msg_id = format!("{prefix}{:016X}", stored.physical_offset);

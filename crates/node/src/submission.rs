@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! every record   u32 kind | u32 record bytes | u32 token | u32 timeout ms | ...
-//! 2 INVOKE       i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token NONE: oneway
+//! 2 INVOKE       u32 send template or NONE
+//!                i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token NONE: oneway
 //! 3 RESPOND      i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token: opaque
 //! 4 PULL         u32 room bytes | u32 ext count | u32 tag count | ext* | tag*
 //! ext            u32 key len | u32 value len | key | value
@@ -26,6 +27,10 @@ pub enum Record<'a> {
     Invoke {
         token: u32,
         timeout: Duration,
+        /// Of a send, which stays in order with that template's batches.
+        template: Option<u32>,
+        /// The whole record.
+        bytes: &'a [u8],
         code: i32,
         remark: Option<&'a str>,
         ext: Vec<(&'a str, &'a str)>,
@@ -60,9 +65,11 @@ impl<'a> Records<'a> {
         let (token, timeout) = (reader.u32()?, Duration::from_millis(u64::from(reader.u32()?)));
         let record = match kind {
             2 => {
+                let template = Some(reader.u32()?).filter(|template| *template != NONE);
                 let (code, remark, ext, body) = (reader.i32()?, reader.u32()?, reader.u32()?, reader.u32()?);
                 let remark = Some(reader.text(remark)?).filter(|remark| !remark.is_empty());
-                Record::Invoke { token, timeout, code, remark, ext: reader.ext(ext)?, body: reader.bytes(body)? }
+                let (ext, body) = (reader.ext(ext)?, reader.bytes(body)?);
+                Record::Invoke { token, timeout, template, bytes: record, code, remark, ext, body }
             }
             3 => {
                 let (code, remark, ext, body) = (reader.i32()?, reader.u32()?, reader.u32()?, reader.u32()?);

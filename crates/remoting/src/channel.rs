@@ -4,6 +4,9 @@
 //! completes exactly once: with a response, a timeout or the loss of the connection. A [`ChannelHandler`] receives the
 //! outcome: the addon packs completions for JavaScript, and [`crate::Client`] wakes futures.
 
+mod held;
+
+use std::fmt::Display;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,8 +20,9 @@ use rocketmq_env::sleep;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
+pub use self::held::Held;
 use crate::burst::Burst;
-use crate::channel_handler::{ChannelHandler, Failure, FailureKind, Timeout};
+use crate::channel_handler::{Awaited, ChannelHandler, Failure, FailureKind, Timeout};
 use crate::channels::Shared;
 use crate::connection::{ChannelBinding, Connection, PEER_CLOSED_UNHEARD, Service};
 use crate::identity::{Accepted, NameCheck};
@@ -49,6 +53,9 @@ struct State<P> {
     /// Retired connections, with their generation, while they have requests in flight.
     left: Vec<(Arc<Connection>, u32)>,
     pending: PendingTable<P>,
+    held: PendingTable<P>,
+    /// The reason of a [`Channel::leave`] that waits for the held requests.
+    postponed_leave: Option<String>,
     unwritten: Unwritten<P>,
     /// Start time of the first request that timed out on a connection that has been silent since.
     unanswered_since_ms: u64,
@@ -88,7 +95,8 @@ impl Phase {
 pub struct Submission<'a, H: ChannelHandler> {
     channel: &'a Channel<H>,
     collected: Collected<H::Pending>,
-    refused: Vec<(H::Pending, Option<FrameError>)>,
+    refused: Vec<(H::Pending, Option<String>)>,
+    held: Option<Held>,
     now_ms: u64,
     room_bytes: usize,
     earliest_ms: u64,
@@ -111,14 +119,19 @@ impl<H: ChannelHandler> Submission<'_, H> {
         }
         let opaque = self.opaque();
         if let Err(error) = write(&mut self.collected.frames, opaque) {
-            self.refused.push((pending, Some(error)));
-            return;
+            return self.unsendable(pending, &error);
         }
         shared.pending_requests.fetch_add(1, Ordering::Relaxed);
-        let deadline_ms = self.now_ms + u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX / 4).max(1);
-        self.earliest_ms = self.earliest_ms.min(deadline_ms);
-        let entry = Entry { pending, started_ms: self.now_ms, deadline_ms, generation: 0 };
+        let timed_from_ms = self.held.map_or(self.now_ms, |held| held.started_ms);
+        // The time for which it was held must not count as the silence of the connection.
+        let entry = Entry { started_ms: self.now_ms, ..Entry::new(pending, timed_from_ms, timeout) };
+        self.earliest_ms = self.earliest_ms.min(entry.deadline_ms);
         self.collected.requests.push((opaque, entry));
+    }
+
+    /// Fails a request for which no frame can be written.
+    pub fn unsendable(&mut self, pending: H::Pending, error: &dyn Display) {
+        self.refused.push((pending, Some(error.to_string())));
     }
 
     /// Adds a oneway request. Returns false if too many bytes are already queued or it does not fit a frame.
@@ -154,6 +167,8 @@ impl<H: ChannelHandler> Channel<H> {
             generation: 0,
             left: Vec::new(),
             pending: PendingTable::default(),
+            held: PendingTable::default(),
+            postponed_leave: None,
             unwritten: Unwritten::default(),
             unanswered_since_ms: 0,
         };
@@ -167,7 +182,12 @@ impl<H: ChannelHandler> Channel<H> {
 
     /// Adds requests and sends them together. Connects first if there is no connection.
     pub fn submit(self: &Arc<Self>, fill: impl FnOnce(&mut Submission<'_, H>)) {
-        let mut submission = self.begin_submission();
+        self.submit_held(None, fill);
+    }
+
+    /// As [`submit`](Self::submit), for requests that may have been [held](Self::hold). Their timeouts have begun then.
+    pub fn submit_held(self: &Arc<Self>, held: Option<Held>, fill: impl FnOnce(&mut Submission<'_, H>)) {
+        let mut submission = self.begin_submission(held);
         fill(&mut submission);
         self.end_submission(self.state.lock(), submission, &[]);
     }
@@ -179,12 +199,13 @@ impl<H: ChannelHandler> Channel<H> {
     /// It must be quick then, because the channel is locked.
     pub fn submit_with_body(
         self: &Arc<Self>,
+        held: Option<Held>,
         pending: H::Pending,
         timeout: Duration,
         write_head: impl FnOnce(&mut Vec<u8>, i32, Option<ChannelBinding>) -> Result<(), FrameError>,
         body: &[u8],
     ) {
-        let mut submission = self.begin_submission();
+        let mut submission = self.begin_submission(held);
         submission.reserve_opaque();
         let mut state = self.state.lock();
         let binding = state.phase.shared_binding();
@@ -201,34 +222,46 @@ impl<H: ChannelHandler> Channel<H> {
     /// `last_body` completes the last frame.
     fn end_submission(
         self: &Arc<Self>,
-        state: MutexGuard<'_, State<H::Pending>>,
+        mut state: MutexGuard<'_, State<H::Pending>>,
         submission: Submission<'_, H>,
         last_body: &[u8],
     ) {
-        let Submission { mut collected, mut refused, earliest_ms, .. } = submission;
+        let Submission { mut collected, mut refused, earliest_ms, held, .. } = submission;
+        if !self.release(&mut state, held) {
+            self.shared.pending_requests.fetch_sub(collected.requests.len(), Ordering::Relaxed);
+            return;
+        }
         let closed = self.send(state, &mut collected, last_body, &mut refused);
         self.keep(collected);
         self.shared.sweep_no_later_than(earliest_ms);
         self.refuse(refused, closed);
+        if held.is_some() {
+            self.resume_leave();
+        }
     }
 
     /// Sends the one-way requests that `write` appends, all or none. Returns true if the socket has taken them. Otherwise
     /// the handler gets `pending` when they are [written](ChannelHandler::written), or have failed.
     pub fn submit_oneways(
         self: &Arc<Self>,
+        held: Option<Held>,
         pending: H::Pending,
         write: impl FnOnce(&mut Vec<u8>, i32) -> Result<(), FrameError>,
     ) -> bool {
-        let mut submission = self.begin_submission();
+        let mut submission = self.begin_submission(held);
         let opaque = submission.opaque();
         let Submission { mut collected, room_bytes, .. } = submission;
         let encoded = write(&mut collected.frames, opaque);
         // The lock is held during the write, so that the connection cannot end before they are registered.
         let mut state = self.state.lock();
+        if !self.release(&mut state, held) {
+            return false;
+        }
         let closed = self.shared.closed.load(Ordering::Acquire);
         if closed || room_bytes == 0 || encoded.is_err() {
             drop(state);
-            self.refuse(vec![(pending, encoded.err())], closed);
+            self.refuse(vec![(pending, encoded.err().map(|error| error.to_string()))], closed);
+            self.resume_leave();
             return false;
         }
         let connection = self.open_or_backlog(&mut state, [&collected.frames, &[]]);
@@ -241,6 +274,9 @@ impl<H: ChannelHandler> Channel<H> {
         }
         drop(state);
         self.keep(collected);
+        if held.is_some() {
+            self.resume_leave();
+        }
         is_written
     }
 
@@ -251,7 +287,7 @@ impl<H: ChannelHandler> Channel<H> {
         }
     }
 
-    fn begin_submission(&self) -> Submission<'_, H> {
+    fn begin_submission(&self, held: Option<Held>) -> Submission<'_, H> {
         let shared = &*self.shared;
         let waiting = match &self.state.lock().phase {
             Phase::Idle => 0,
@@ -263,6 +299,7 @@ impl<H: ChannelHandler> Channel<H> {
             channel: self,
             collected: std::mem::take(&mut *self.collected.lock()),
             refused: Vec::new(),
+            held,
             now_ms: shared.now_ms(),
             room_bytes: if closed { 0 } else { shared.options.max_pending_bytes.saturating_sub(waiting) },
             earliest_ms: u64::MAX,
@@ -275,7 +312,7 @@ impl<H: ChannelHandler> Channel<H> {
         mut guard: MutexGuard<'_, State<H::Pending>>,
         collected: &mut Collected<H::Pending>,
         last_body: &[u8],
-        refused: &mut Vec<(H::Pending, Option<FrameError>)>,
+        refused: &mut Vec<(H::Pending, Option<String>)>,
     ) -> bool {
         let Collected { frames, requests, .. } = collected;
         let state = &mut *guard;
@@ -330,7 +367,7 @@ impl<H: ChannelHandler> Channel<H> {
         }
     }
 
-    fn refuse(&self, refused: Vec<(H::Pending, Option<FrameError>)>, closed: bool) {
+    fn refuse(&self, refused: Vec<(H::Pending, Option<String>)>, closed: bool) {
         if refused.is_empty() {
             return;
         }
@@ -433,9 +470,11 @@ impl<H: ChannelHandler> Channel<H> {
     pub(crate) fn end(&self, kind: FailureKind, message: &str) {
         let mut closes = false;
         let mut dropped;
+        let held;
         let waiting = {
             let mut state = self.state.lock();
             dropped = state.unwritten.take_of(None);
+            held = state.take_held();
             if let Phase::Open(connection) = std::mem::replace(&mut state.phase, Phase::Idle) {
                 connection.close(message);
                 dropped.append(&mut state.unwritten.take_of(Some(&connection)));
@@ -455,6 +494,7 @@ impl<H: ChannelHandler> Channel<H> {
         }
         self.report_dropped(dropped, kind, message);
         self.fail(waiting, kind, message);
+        self.fail_held(held, kind, message);
     }
 
     fn fail(&self, waiting: Vec<Entry<H::Pending>>, kind: FailureKind, message: &str) {
@@ -471,39 +511,49 @@ impl<H: ChannelHandler> Channel<H> {
     }
 
     /// Retires the current connection, if any, because of `reason`: it is closed once its in-flight requests complete.
-    /// Later submissions open a new connection.
+    /// Held requests are submitted first. Later submissions open a new connection.
     pub fn leave(&self, reason: &str) {
-        let open = match &self.state.lock().phase {
-            Phase::Open(connection) => Some(Arc::clone(connection)),
-            Phase::Idle | Phase::Connecting { .. } => None,
-        };
-        if let Some(connection) = open {
-            self.leave_connection(&connection, reason);
-            self.close_left();
-            self.shared.handler.batch_ended();
-        }
+        self.leave_locked(self.state.lock(), reason);
     }
 
-    /// Closes the connection and fails the requests in flight, for a peer that may never respond.
+    fn leave_locked(&self, mut state: MutexGuard<'_, State<H::Pending>>, reason: &str) {
+        if !state.held.is_empty() {
+            state.postponed_leave = Some(reason.to_owned());
+            return;
+        }
+        self.retire(state, reason);
+        self.close_left();
+        self.shared.handler.batch_ended();
+    }
+
+    /// Closes the connection and fails the requests that are in flight or held, for a peer that may never respond.
     pub fn disconnect(&self, reason: &str) {
-        let state = self.state.lock();
-        let Phase::Open(connection) = &state.phase else { return };
-        let connection = Arc::clone(connection);
+        let mut state = self.state.lock();
+        if let Phase::Open(connection) = &state.phase {
+            return connection.close(reason);
+        }
+        let held = state.take_held();
         drop(state);
-        connection.close(reason);
+        self.fail_held(held, FailureKind::ConnectFailed, &format!("not sent to {}: {reason}", self.address));
     }
 
     fn leave_connection(&self, connection: &Arc<Connection>, reason: &str) {
-        let mut state = self.state.lock();
-        if !matches!(&state.phase, Phase::Open(open) if open.id() == connection.id()) {
-            return;
+        let state = self.state.lock();
+        if matches!(&state.phase, Phase::Open(open) if open.id() == connection.id()) {
+            self.retire(state, reason);
         }
+    }
+
+    fn retire(&self, mut state: MutexGuard<'_, State<H::Pending>>, reason: &str) {
+        let Phase::Open(connection) = &state.phase else { return };
+        let (connection, generation) = (Arc::clone(connection), state.generation);
         state.phase = Phase::Idle;
-        let generation = state.generation;
         state.generation = generation.wrapping_add(1);
-        state.left.push((Arc::clone(connection), generation));
+        state.left.push((connection, generation));
+        let held = state.take_held();
         drop(state);
         self.shared.handler.closed(&self.address, reason);
+        self.fail_held(held, FailureKind::ConnectFailed, &format!("not sent to {}: {reason}", self.address));
     }
 
     /// Closes retired connections that have no requests in flight.
@@ -553,14 +603,15 @@ impl<H: ChannelHandler> Channel<H> {
         self.close_left();
         self.shared.pending_requests.fetch_sub(due.len(), Ordering::Relaxed);
         let any = !due.is_empty();
+        let awaited = if is_open { Awaited::Response } else { Awaited::Connection };
         for entry in due {
-            let timeout = Timeout { waited_ms: entry.deadline_ms - entry.started_ms, was_connected: is_open };
+            let timeout = Timeout { waited_ms: entry.timeout_ms, awaited };
             self.shared.handler.failed(entry.pending, Failure::timed_out(&self.address, timeout));
         }
         if any {
             self.shared.handler.batch_ended();
         }
-        next
+        next.into_iter().chain(self.expire_held(now_ms)).min()
     }
 }
 

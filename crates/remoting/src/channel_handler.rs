@@ -50,7 +50,7 @@ pub trait ChannelHandler: Send + Sync + 'static {
 /// Why a request ended without a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
-    /// No connection could be established; the request was not sent.
+    /// No connection could be established, or it ended while the request was held; the request was not sent.
     ConnectFailed,
     /// The connection ended before the response arrived; the request may have been executed.
     ConnectionLost,
@@ -82,8 +82,19 @@ pub struct Failure {
 pub struct Timeout {
     /// The time that it had.
     pub waited_ms: u64,
-    /// Whether it waited for the response, and not for a connection.
-    pub was_connected: bool,
+    /// What it was still waiting for.
+    pub awaited: Awaited,
+}
+
+/// The stages of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Awaited {
+    /// It was [held](Channel::hold), and is never sent.
+    Compression,
+    /// The channel was connecting.
+    Connection,
+    /// The connection had taken it.
+    Response,
 }
 
 impl Failure {
@@ -92,8 +103,15 @@ impl Failure {
     }
 
     pub(crate) fn timed_out(address: &str, timeout: Timeout) -> Self {
-        let what = if timeout.was_connected { "response from" } else { "connection to" };
-        let message = format!("no {what} {address} within {} ms", timeout.waited_ms);
+        let Timeout { waited_ms, awaited } = timeout;
+        let message = match awaited {
+            Awaited::Compression => format!(
+                "not sent to {address} within {waited_ms} ms, because compression did not keep up: \
+                 send fewer messages at once, set compressType to LZ4, or raise the timeout"
+            ),
+            Awaited::Connection => format!("no connection to {address} within {waited_ms} ms"),
+            Awaited::Response => format!("no response from {address} within {waited_ms} ms"),
+        };
         Self { timeout: Some(timeout), ..Self::new(FailureKind::TimedOut, address, message) }
     }
 }

@@ -2,15 +2,25 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
+use std::time::Duration;
 
 /// One request in flight.
 #[derive(Debug)]
 pub(crate) struct Entry<P> {
     pub(crate) pending: P,
+    /// When it was submitted. The timeout of a request that was held has begun earlier.
     pub(crate) started_ms: u64,
+    pub(crate) timeout_ms: u64,
     pub(crate) deadline_ms: u64,
     /// The generation of the connection that it was sent on.
     pub(crate) generation: u32,
+}
+
+impl<P> Entry<P> {
+    pub(crate) fn new(pending: P, started_ms: u64, timeout: Duration) -> Self {
+        let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX).max(1);
+        Self { pending, started_ms, timeout_ms, deadline_ms: started_ms.saturating_add(timeout_ms), generation: 0 }
+    }
 }
 
 /// Pending requests by opaque. A response completes its request once; a late one is ignored.
@@ -45,6 +55,23 @@ impl<P> PendingTable<P> {
     /// Registers a request under its reserved opaque.
     pub(crate) fn insert(&mut self, opaque: i32, entry: Entry<P>) {
         self.entries.insert(opaque, entry);
+    }
+
+    /// Registers a request under a new opaque.
+    pub(crate) fn add(&mut self, entry: Entry<P>) -> i32 {
+        let mut opaques = Vec::new();
+        self.reserve(1, &mut opaques);
+        self.insert(opaques[0], entry);
+        opaques[0]
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Whether it is registered and has time left.
+    pub(crate) fn is_live(&self, opaque: i32, now_ms: u64) -> bool {
+        self.entries.get(&opaque).is_some_and(|entry| entry.deadline_ms > now_ms)
     }
 
     pub(crate) fn get(&self, opaque: i32) -> Option<&P> {
@@ -109,20 +136,13 @@ mod tests {
     use super::*;
 
     fn entry(pending: u32, deadline_ms: u64) -> Entry<u32> {
-        Entry { pending, started_ms: 0, deadline_ms, generation: 0 }
-    }
-
-    fn insert(table: &mut PendingTable<u32>, entry: Entry<u32>) -> i32 {
-        let mut opaques = Vec::new();
-        table.reserve(1, &mut opaques);
-        table.insert(opaques[0], entry);
-        opaques[0]
+        Entry::new(pending, 0, Duration::from_millis(deadline_ms))
     }
 
     #[test]
     fn an_answer_finds_its_request_once() {
         let mut table = PendingTable::default();
-        let opaque = insert(&mut table, entry(7, 10));
+        let opaque = table.add(entry(7, 10));
         assert_eq!(table.take(opaque).map(|e| e.pending), Some(7));
         assert!(table.take(opaque).is_none());
     }
@@ -131,7 +151,7 @@ mod tests {
     fn what_is_due_expires_and_the_next_deadline_is_told() {
         let mut table = PendingTable::default();
         for deadline in [30, 10, 20] {
-            insert(&mut table, entry(deadline, u64::from(deadline)));
+            table.add(entry(deadline, u64::from(deadline)));
         }
         let (due, next) = table.expire(10);
         assert_eq!(due.iter().map(|e| e.pending).collect::<Vec<_>>(), [10]);
@@ -142,7 +162,7 @@ mod tests {
     #[test]
     fn opaques_wrap_at_31_bits_and_skip_those_still_in_use() {
         let mut table = PendingTable::default();
-        let first = insert(&mut table, entry(1, 1));
+        let first = table.add(entry(1, 1));
         table.next_opaque = i32::MAX;
         let mut opaques = Vec::new();
         table.reserve(2, &mut opaques);

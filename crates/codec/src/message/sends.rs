@@ -7,11 +7,13 @@
 //! ```
 //!
 //! The client writes its messages in this form (`ts/remoting/send-entries.ts`), also those that the addon then sends in a
-//! frame each.
+//! frame each. Only between those two, kind 4 marks a body that is still to be compressed as its sysFlag says.
 
 use std::borrow::Cow;
 
+use super::sys_flag::{COMPRESSED, COMPRESSION_TYPE_MASK};
 use crate::bytes::{Reader, text};
+use crate::compression::{CompressionError, from_sys_flag, with_compressed};
 use crate::header::{SendMessageRequestHeaderV2, SendMessagesRequestHeader};
 use crate::request_code::{SEND_BATCH_MESSAGE, SEND_MESSAGE_ONCE, SEND_MESSAGE_V2};
 
@@ -30,6 +32,7 @@ pub const ID_OFFSET_DIGITS: usize = 16;
 const FIXED_BYTES: usize = 34;
 const KIND_BATCH: u8 = 1;
 const KIND_ONCE: u8 = 2;
+const KIND_TO_COMPRESS: u8 = 4;
 
 /// A body that is not a sequence of entries.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -115,6 +118,18 @@ impl Entry<'_> {
             out.extend_from_slice(part);
         }
     }
+
+    /// Appends it with a compressed body and returns the size of that, unless it does not shrink.
+    fn append_compressed(&self, level: i32, out: &mut Vec<u8>) -> Result<Option<usize>, CompressionError> {
+        let Some(kind) = from_sys_flag(self.sys_flag)? else { return Ok(None) };
+        with_compressed(kind, level, self.body, |body| {
+            if body.len() >= self.body.len() {
+                return None;
+            }
+            Entry { body, ..self.clone() }.append(out);
+            Some(body.len())
+        })
+    }
 }
 
 /// The entries of a request body whose lengths have been checked.
@@ -122,6 +137,8 @@ impl Entry<'_> {
 pub struct Entries<'a> {
     reader: Reader<'a>,
     left: usize,
+    /// The union of their kinds.
+    kinds: u8,
 }
 
 impl<'a> Entries<'a> {
@@ -130,19 +147,55 @@ impl<'a> Entries<'a> {
     /// # Errors
     /// [`SendsError`]
     pub fn new(body: &'a [u8]) -> Result<Self, SendsError> {
+        Self::checked(body, KIND_BATCH | KIND_ONCE)
+    }
+
+    /// As [`new`](Self::new), for what the client gives to the addon.
+    pub fn submitted(body: &'a [u8]) -> Result<Self, SendsError> {
+        Self::checked(body, KIND_BATCH | KIND_ONCE | KIND_TO_COMPRESS)
+    }
+
+    /// Whether they have to pass [`compress_next`](Self::compress_next) before they are sent.
+    pub fn needs_compression(&self) -> bool {
+        self.kinds & KIND_TO_COMPRESS != 0
+    }
+
+    /// Appends the next entry as it is sent. Returns the size of its body if that was to be compressed, and otherwise 0.
+    ///
+    /// # Errors
+    /// The compressor's. The entry is then appended like one that does not shrink, so that the others keep their index.
+    pub fn compress_next(&mut self, level: i32, out: &mut Vec<u8>) -> Result<u32, CompressionError> {
+        let is_marked = Parts::read(&mut self.reader.clone()).is_some_and(|parts| parts.kind & KIND_TO_COMPRESS != 0);
+        let Some(mut entry) = self.next() else { return Ok(0) };
+        if !is_marked {
+            entry.append(out);
+            return Ok(0);
+        }
+        let outcome = entry.append_compressed(level, out);
+        if let Ok(Some(bytes)) = outcome {
+            return Ok(bytes as u32);
+        }
+        entry.sys_flag &= !(COMPRESSED | COMPRESSION_TYPE_MASK);
+        entry.append(out);
+        outcome.map(|_| entry.body.len() as u32)
+    }
+
+    fn checked(body: &'a [u8], known_kinds: u8) -> Result<Self, SendsError> {
+        let mut kinds = 0;
         let mut reader = Reader::new(body);
         let mut count = 0;
         while reader.remaining() > 0 {
             if count == MAX_ENTRIES {
                 return Err(SendsError::Count);
             }
-            Parts::read(&mut reader).ok_or(SendsError::Malformed(count))?;
+            let parts = Parts::read(&mut reader).filter(|parts| parts.kind & !known_kinds == 0);
+            kinds |= parts.ok_or(SendsError::Malformed(count))?.kind;
             count += 1;
         }
         if count == 0 {
             return Err(SendsError::Count);
         }
-        Ok(Self { reader: Reader::new(body), left: count })
+        Ok(Self { reader: Reader::new(body), left: count, kinds })
     }
 }
 
@@ -190,9 +243,6 @@ impl<'a> Parts<'a> {
         let numbers = Reader::new(entry.bytes(24)?);
         let body_bytes = usize::try_from(entry.i32()?).ok()?;
         let [kind, topic_bytes] = entry.array()?;
-        if kind & !(KIND_BATCH | KIND_ONCE) != 0 {
-            return None;
-        }
         let topic = entry.bytes(topic_bytes.into())?;
         let body = entry.bytes(body_bytes)?;
         Some(Self { numbers, kind, topic, body, properties: entry.bytes(entry.remaining())? })
