@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import { test } from 'node:test'
 import { AbortedError } from '../../../ts/errors.js'
 import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
+import { Compressor } from '../../../ts/message/compressor.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeServer, reply } from '../../support/fakes/fake-server.js'
@@ -202,7 +203,8 @@ test('a send is told of its storing in numbers and of everything else as a respo
     offsetMsgId: 'ID',
     traceOn: false,
     regionId: 'R',
-    recallHandle: undefined
+    recallHandle: undefined,
+    bodyBytes: 0
   }
   assert.deepEqual(
     [stored, late],
@@ -285,7 +287,12 @@ for (const serializeType of ['JSON', 'ROCKETMQ'] as const) {
       body: Buffer.from('x')
     })
     const waiter = { isEnded: true, onFailed: () => assert.fail('it was dropped') }
-    client.sendOneway(server.address, client.sendTemplate(HEADER), entriesOf({ topic: 'Logs' }), waiter)
+    client.sendOneway(
+      server.address,
+      client.sendTemplate(HEADER, new Compressor(5)),
+      entriesOf({ topic: 'Logs' }),
+      waiter
+    )
     await client.invoke(server.address, { code: 1 }, LONG)
     const [end, sent] = requests
     assert.deepEqual([end?.code, end?.flag, end?.remark, end?.extFields], [37, 2, 'no mönéy', { a: 'b' }])

@@ -7,6 +7,7 @@ import { describe, it, test } from 'node:test'
 import { createServer as createTlsServer } from 'node:tls'
 import { ConnectionError } from '../../../ts/errors.js'
 import { type NativeFrame, decodeFrame, encodeFrame } from '../../../ts/native.js'
+import { Compressor } from '../../../ts/message/compressor.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { SessionCredentials } from '../../../ts/remoting/session-credentials.js'
@@ -81,7 +82,10 @@ function signatureOf(frame: NativeFrame, secretKey: string): string {
 async function requestOfEveryKind(client: Client, server: EchoServer): Promise<NativeFrame[]> {
   const end = sendEntries(client, server.address, false, [{ topic: 'Tä', queueId: 1 }])
   const oneway = entriesOf({ topic: 'Tä', queueId: 1, batch: true })
-  client.sendOneway(server.address, client.sendTemplate(HEADER), oneway, { isEnded: true, onFailed() {} })
+  client.sendOneway(server.address, client.sendTemplate(HEADER, new Compressor(5)), oneway, {
+    isEnded: true,
+    onFailed() {}
+  })
   client.invokeOneway(server.address, {
     code: RequestCode.UPDATE_CONSUMER_OFFSET,
     extFields: { consumerGroup: 'g', topic: 't', queueId: 3 }

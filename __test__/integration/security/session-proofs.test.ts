@@ -8,6 +8,7 @@ import { encodeHeartbeat } from '../../../ts/client/heartbeat.js'
 import { Network } from '../../../ts/cluster/network.js'
 import { Admin, type Producer, ResponseCode, SessionCredentials, startServer } from '../../../ts/index.js'
 import { type NativeFrame, encodeFrame } from '../../../ts/native.js'
+import { Compressor } from '../../../ts/message/compressor.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { parseTls } from '../../../ts/remoting/tls-settings.js'
@@ -264,7 +265,7 @@ describe('a cluster with TLS', () => {
     const [refused] = await sendEntries(stale, former, true, [{ topic: 'Payments' }])
     assert.match(String(refused!['remark']), /master/)
     const waiter = { isEnded: false, onFailed: () => undefined }
-    stale.sendOneway(former, stale.sendTemplate(HEADER), entriesOf({ topic: 'Payments' }), waiter)
+    stale.sendOneway(former, stale.sendTemplate(HEADER, new Compressor(5)), entriesOf({ topic: 'Payments' }), waiter)
     await until('the master has it', async () => (await storedIn(admin, 'Payments')).length === 1)
     assert.doesNotMatch(log.join('\n'), /authentication failed/)
   })
