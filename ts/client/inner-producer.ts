@@ -8,7 +8,7 @@ import type { TopicRouteData } from '../route/topic-route-data.js'
 import type { ClientInstance, ProducerInner } from './client-instance.js'
 import { RETRY_RESPONSE_CODES } from './retry-rule.js'
 import { BackPressure } from './send/back-pressure.js'
-import { contentOfEntry } from './send/content.js'
+import { UNUSED_ID, contentOfEntry } from './send/content.js'
 import { PriorityTopics } from './send/priority-topics.js'
 import { PublishTable } from './send/publish-table.js'
 import { Sender } from './send/sender.js'
@@ -34,6 +34,7 @@ export const INNER_SEND_SETTINGS: Omit<SendSettings, 'producerGroup' | 'unitMode
   retriesFixedQueues: true,
   retryAnotherBrokerWhenNotStoreOK: false,
   retryResponseCodes: RETRY_RESPONSE_CODES,
+  compressMsgBodyOverHowmuch: COMPRESS_FROM_BYTES,
   compressType: 'ZLIB',
   compressLevel: 5
 }
@@ -112,13 +113,14 @@ export class InnerProducer implements ProducerInner {
     const content = contentOf(topic, message)
     const chooseFirst = (info: TopicPublishInfo) =>
       info.messageQueues.some(each => each.brokerName === brokerName) ? info.selectOn(brokerName!) : undefined
-    const extras = {
+    const plan = {
+      mq,
       unusualFields: { reconsumeTimes, maxReconsumeTimes, retryAgeMs, copyId },
       keepsPriority: checksPriority && content.priority !== undefined ? this.#hasPriorities(sender, topic) : undefined,
       chooseFirst
     }
     try {
-      return (await sender.send(content, { mq, extras }, 'promise'))!.offsetMsgId
+      return (await sender.send(content, plan, 'promise'))!.offsetMsgId
     } catch (error) {
       sender.table.forget(topic)
       throw error instanceof SendError ? error.cause : error
@@ -141,11 +143,11 @@ export class InnerProducer implements ProducerInner {
 }
 
 function contentOf(topic: string, message: InnerMessage): SendContent {
-  const given = contentOfEntry(message, topic, '')
+  const given = contentOfEntry({ ...message, topic, once: false, compress: false }, UNUSED_ID, false)
   // A failed message keeps the properties of its original, but they decide nothing about its queue.
   const unplaced = { timer: false, liteTopic: undefined, orderingKey: undefined, priority: undefined }
   const content = holdsFailedMessages(topic) ? { ...given, ...unplaced } : given
-  if (content.body.length < COMPRESS_FROM_BYTES || !isReadable(content)) return content
+  if (content.bodyBytes < COMPRESS_FROM_BYTES || !isReadable(content)) return content
   // A received body was decompressed, and may fit the broker's `maxMessageSize` only if it is compressed again.
   const type = COMPRESSION_TYPE_FLAGS[compressionTypeOf(content.sysFlag)]
   return {

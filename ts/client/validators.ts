@@ -1,5 +1,5 @@
 import { ConfigError, InvalidArgumentError, quoted, quotedName } from '../errors.js'
-import { type Message, specialOf } from '../message/message.js'
+import { type Message, bodyBytesOf, specialOf } from '../message/message.js'
 import { MessageConst } from '../message/properties.js'
 import { DEFAULT_TOPIC, SCHEDULE_TOPIC } from '../message/topics.js'
 
@@ -111,7 +111,7 @@ export function checkSendTopic(topic: string): void {
  */
 export function checkMessage(message: Message, maxMessageSize: number): void {
   checkSendTopic(message.topic)
-  checkMessageContent(message, maxMessageSize)
+  checkMessageContent(message, bodyBytesOf(message), maxMessageSize)
 }
 
 /**
@@ -119,11 +119,10 @@ export function checkMessage(message: Message, maxMessageSize: number): void {
  *
  * @throws InvalidArgumentError saying what is wrong
  */
-export function checkMessageContent(message: Message, maxMessageSize: number): void {
-  const length = message.body.length
-  if (length === 0) throw new InvalidArgumentError('the message body is empty')
-  if (length > maxMessageSize) {
-    throw new InvalidArgumentError(`the message body has ${length} bytes, but maxMessageSize is ${maxMessageSize}`)
+export function checkMessageContent(message: Message, bodyBytes: number, maxMessageSize: number): void {
+  if (bodyBytes === 0) throw new InvalidArgumentError('the message body is empty')
+  if (bodyBytes > maxMessageSize) {
+    throw new InvalidArgumentError(`the message body has ${bodyBytes} bytes, but maxMessageSize is ${maxMessageSize}`)
   }
   if (specialOf(message, MessageConst.INNER_MULTI_DISPATCH)?.includes('/') === true) {
     throw new InvalidArgumentError(`the property ${MessageConst.INNER_MULTI_DISPATCH} must not contain /`)

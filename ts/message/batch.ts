@@ -1,12 +1,13 @@
 import { InvalidArgumentError } from '../errors.js'
-import { type Message, specialOf } from './message.js'
+import { type Message, bodyBytesOf, rawBodyOf, specialOf } from './message.js'
 import { SOME_UNIQUE_ID, nextUniqueCount, uniqueId, uniqueIdHead } from './message-id.js'
 import { MessageConst, REPLY_MESSAGE_FLAG } from './properties.js'
-import { type PropertySource, SentProperties } from './sent-properties.js'
+import { SentProperties, writeBody } from './sent-properties.js'
 import { RETRY_PREFIX } from './topics.js'
 
 /** Length, magic, CRC, flag, body length, properties length. */
-const FIXED_BYTES = 4 + 4 + 4 + 4 + 4 + 2
+export const FIXED_BYTES = 4 + 4 + 4 + 4 + 4 + 2
+const BODY_OFFSET = FIXED_BYTES - 2
 
 /** The body of a SEND_BATCH_MESSAGE request and its message ids. */
 export interface EncodedBatch {
@@ -48,7 +49,7 @@ export function checkBatch(messages: readonly Message[]): Message {
 
 /** The size of a message in a batch. */
 export function batchedBytesOf(message: Message): number {
-  return FIXED_BYTES + message.body.length + Buffer.byteLength(message.encodeProperties(SOME_UNIQUE_ID))
+  return FIXED_BYTES + bodyBytesOf(message) + Buffer.byteLength(message.encodeProperties(SOME_UNIQUE_ID))
 }
 
 /**
@@ -59,14 +60,13 @@ export function batchedBytesOf(message: Message): number {
  */
 export function encodeBatch(messages: readonly Message[], nowMs: number, maxBytes: number): EncodedBatch {
   let bodyBytes = 0
-  for (const message of messages) bodyBytes += FIXED_BYTES + message.body.length
+  for (const message of messages) bodyBytes += FIXED_BYTES + bodyBytesOf(message)
   if (bodyBytes > maxBytes) throw tooLarge(messages.length, bodyBytes, maxBytes)
-  const encoder = (idleEncoder ??= new BatchEncoder(SLAB_BYTES))
+  const encoder = emptyEncoder()
   const idHead = uniqueIdHead(nowMs)
   const nextIdHead = `,${idHead}`
   // Concatenation builds a rope, which is flattened only if it is read.
   let uniqueIds = ''
-  encoder.reset()
   for (const message of messages) {
     const count = nextUniqueCount()
     uniqueIds += uniqueId(uniqueIds === '' ? idHead : nextIdHead, count)
@@ -82,43 +82,28 @@ function tooLarge(count: number, bytes: number, maxBytes: number): InvalidArgume
   )
 }
 
-/** The messages of an encoded batch, each as it would be encoded alone. */
-export function* messagesOf(batch: Buffer): Generator<Buffer> {
-  for (let at = 0; at < batch.length;) {
-    const end = at + batch.readInt32BE(at)
-    yield batch.subarray(at, end)
-    at = end
-  }
-}
-
 /** Consecutive batches share a slab of this size; allocating for each took a tenth of a send. */
 const SLAB_BYTES = 256 * 1024
 /** A buffer that a large batch grew beyond this is released. */
 const KEEP_BYTES = 1024 * 1024
 
-/** Shared by all batches, since each is encoded synchronously. */
-let idleEncoder: BatchEncoder | undefined
+let sharedEncoder: BatchEncoder | undefined
 
-/** An upper bound on a message's bytes in a batch. */
-export function batchBytesAtMost(message: Pick<Message, 'body'>, properties: PropertySource): number {
-  return FIXED_BYTES + message.body.length + properties.bytesAtMost
+/** The encoder that all batches share, since each is encoded synchronously. */
+export function emptyEncoder(): BatchEncoder {
+  sharedEncoder ??= new BatchEncoder()
+  sharedEncoder.reset()
+  return sharedEncoder
 }
 
 /** Appends the messages of a batch to a reused buffer. */
 export class BatchEncoder {
-  readonly #slabBytes: number
-  #buffer: Buffer
-  #view: DataView
+  #buffer = Buffer.allocUnsafeSlow(SLAB_BYTES)
+  #view = new DataView(this.#buffer.buffer)
   /** Where the batch begins. */
   #start = 0
   /** Where it ends. */
   #end = 0
-
-  constructor(slabBytes: number) {
-    this.#slabBytes = slabBytes
-    this.#buffer = Buffer.allocUnsafeSlow(slabBytes)
-    this.#view = new DataView(this.#buffer.buffer)
-  }
 
   /** Bytes written since the last `reset()` or `take()`. */
   get used(): number {
@@ -128,19 +113,12 @@ export class BatchEncoder {
   /** Discards what was written. */
   reset(): void {
     this.#end = this.#start
-    if (this.#buffer.length > Math.max(KEEP_BYTES, this.#slabBytes)) this.#replace(this.#slabBytes)
+    if (this.#buffer.length > KEEP_BYTES) this.#replace(SLAB_BYTES)
   }
 
   /** What was written, until the next `reset()`. */
   written(): Buffer {
     return this.#buffer.subarray(this.#start, this.#end)
-  }
-
-  /** A copy of what was written. */
-  copy(): Buffer {
-    const copy = Buffer.allocUnsafe(this.used)
-    copy.set(this.written())
-    return copy
   }
 
   /** Returns what was written without copying; the next batch starts after it. The result retains the whole buffer. */
@@ -150,32 +128,41 @@ export class BatchEncoder {
     return taken
   }
 
-  /** Writes a message: total length, magic, CRC, flag, body with its length, properties with theirs. */
-  append(message: Pick<Message, 'body' | 'flag'>, properties: PropertySource): void {
-    const { body } = message
-    this.#reserve(batchBytesAtMost(message, properties))
+  append(message: Message, properties: SentProperties): void {
+    const bodyBytes = bodyBytesOf(message)
+    this.#reserve(FIXED_BYTES + bodyBytes + properties.bytesAtMost)
+    const bodyEnd = writeBody(this.#buffer, this.#end + BODY_OFFSET, rawBodyOf(message), bodyBytes)
+    this.#finish(message.flag, bodyBytes, properties.writeTo(this.#buffer, bodyEnd + 2))
+  }
+
+  /** @param payload a body of `bodyBytes`, and then its encoded properties */
+  appendEncoded(flag: number, payload: Uint8Array, bodyBytes: number): void {
+    this.#reserve(FIXED_BYTES + payload.length)
+    const bodyStart = this.#end + BODY_OFFSET
+    const bodyEnd = bodyStart + bodyBytes
+    this.#buffer.set(payload, bodyStart)
+    this.#buffer.copyWithin(bodyEnd + 2, bodyEnd, bodyStart + payload.length)
+    this.#finish(flag, bodyBytes, payload.length - bodyBytes)
+  }
+
+  /** Writes the fixed fields around a body and its properties. */
+  #finish(flag: number, bodyBytes: number, propertiesBytes: number): void {
     const start = this.#end
-    const bodyStart = start + FIXED_BYTES - 2
     const view = this.#view
+    this.#end = start + FIXED_BYTES + bodyBytes + propertiesBytes
+    view.setInt32(start, this.#end - start)
     view.setInt32(start + 4, 0)
     view.setInt32(start + 8, 0)
-    view.setInt32(start + 12, message.flag)
-    view.setInt32(start + 16, body.length)
-    const buffer = this.#buffer
-    buffer.set(body, bodyStart)
-    const propertiesStart = bodyStart + body.length + 2
-    const propertiesBytes = properties.writeTo(buffer, propertiesStart)
-    view.setInt16(propertiesStart - 2, propertiesBytes)
-    const end = propertiesStart + propertiesBytes
-    this.#end = end
-    view.setInt32(start, end - start)
+    view.setInt32(start + 12, flag)
+    view.setInt32(start + 16, bodyBytes)
+    view.setInt16(start + BODY_OFFSET + bodyBytes, propertiesBytes)
   }
 
   #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#buffer.length) return
     const written = this.#buffer.subarray(this.#start, this.#end)
     const needed = written.length + bytes
-    this.#replace(needed <= this.#slabBytes ? this.#slabBytes : Math.max(needed, written.length * 2))
+    this.#replace(needed <= SLAB_BYTES ? SLAB_BYTES : Math.max(needed, written.length * 2))
     this.#buffer.set(written)
     this.#end = written.length
   }

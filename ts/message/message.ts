@@ -109,15 +109,6 @@ export function isMessageField(name: string): boolean {
   return FIELDS.has(name) || name === 'deduplicationId' || name === 'liteTopic' || name === 'priority'
 }
 
-/**
- * Whether a field of an init object is the application's own, and has no effect on the message.
- *
- * @throws InvalidArgumentError if it is a misspelling
- */
-export function isCallersField(init: object, name: string): boolean {
-  return !isMessageField(name) && !FIELDS.checkName(init, name) && adviceFor(name) === undefined
-}
-
 /** The properties that delay a message; brokers check them in this order (`store/hook/HookUtils.java`). */
 const DELAYS = [
   MessageConst.DELAY,
@@ -129,7 +120,7 @@ const DELAYS = [
 type DelayName = (typeof DELAYS)[number]
 
 /** The fields of an init object that delay it, with their properties. */
-export const DELAY_FIELDS: ReadonlyMap<string, DelayName> = new Map([
+const DELAY_FIELDS: ReadonlyMap<string, DelayName> = new Map([
   ['delayTimeLevel', MessageConst.DELAY],
   ['delayTimeSec', MessageConst.TIMER_DELAY_SEC],
   ['delayTimeMs', MessageConst.TIMER_DELAY_MS],
@@ -144,10 +135,14 @@ const FIELD_OF_DELAY = new Map([...DELAY_FIELDS].map(([field, name]) => [name, f
 type SpecialName = (typeof MessageConst)[keyof typeof MessageConst]
 const SPECIAL_NAMES: ReadonlySet<string> = new Set(Object.values(MessageConst))
 const NO_ENTRIES: string[] = []
-const NO_BODY = Buffer.alloc(0)
+/** Makes the constructor return an empty message, which is filled as a copy. */
+const BLANK: MessageInit = { topic: '', body: '' }
 
-/** These functions are assigned in the class, because they need its private fields. */
-let copyWith: (message: Message, properties: Readonly<Record<string, string | undefined>>) => Message
+// These functions are assigned in the class, because they need its private fields.
+/** As `clone()`, but a text body stays text. */
+export let copyOf: (message: Message) => Message
+/** The body to send: its text, unless somebody has asked for its bytes. */
+export let rawBodyOf: (message: Message) => Buffer | string
 /** A snapshot of a message's properties as alternating names and values, except tags, keys and `WAIT`. */
 export let entriesOf: (message: Message) => readonly string[]
 /** A property that {@link MessageConst} names, other than tags, keys and `WAIT`; faster than `getProperty`. */
@@ -156,7 +151,8 @@ export let specialOf: (message: Message, name: SpecialName) => string | undefine
 export let jobFieldsOf: (message: Message) => readonly string[] | undefined
 /** A copy without the priority of its init object. A priority that was assigned to the message is deliberate, and stays. */
 export let withoutPriorityField: (message: Message) => Message
-let putUnchecked: (message: Message, name: string, value: string) => void
+/** Sets any property, also a reserved one, to a value that is known to be valid. */
+export let putUnchecked: (message: Message, name: string, value: string) => void
 
 /** A message to be sent (`common/message/Message.java`). */
 export class Message {
@@ -168,7 +164,8 @@ export class Message {
   waitStoreMsgOK: boolean
   /** The id of its transaction, while the local transaction runs. */
   transactionId: string | undefined
-  #body: Buffer
+  /** Text is encoded on demand, because a send writes it straight into its batch. */
+  #body: Buffer | string
   #tags: string | undefined
   #keys: string | undefined
   /** All other properties, as alternating names and values. There are few, and a list is far cheaper to build than a Map. */
@@ -190,13 +187,17 @@ export class Message {
     this.flag = 0
     this.waitStoreMsgOK = true
     this.transactionId = undefined
-    this.#body = NO_BODY
+    this.#body = ''
     this.#tags = undefined
     this.#keys = undefined
     this.#entries = NO_ENTRIES
     this.#isShared = true
     this.#hasSpecial = false
     this.#jobFields = undefined
+    if (init !== BLANK) this.#read(init, body)
+  }
+
+  #read(init: MessageInit, body: MessageBody): void {
     let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic, priority
     let mayBeDelayed = false
     let unseen = -1
@@ -227,7 +228,7 @@ export class Message {
     }
     if (flag !== undefined) this.flag = checkFlag(flag)
     this.waitStoreMsgOK = waitStoreMsgOK ?? true
-    this.#body = bodyBytes(body)
+    this.#body = typeof body === 'string' ? body : bodyBytes(body)
     if (tags !== undefined) this.tags = tags
     if (keys !== undefined) this.setKeys(keys)
     if (orderingKey !== undefined) this.orderingKey = orderingKey
@@ -258,7 +259,7 @@ export class Message {
 
   /** The body. An assigned string is encoded as UTF-8. */
   get body(): Buffer {
-    return this.#body
+    return this.#bytes()
   }
   set body(body: MessageBody) {
     this.#body = bodyBytes(body)
@@ -416,7 +417,20 @@ export class Message {
 
   /** A copy; the body is shared. */
   clone(): Message {
-    const copy = new Message({ topic: this.topic, body: this.#body })
+    const copy = this.#copy()
+    copy.#body = this.#bytes()
+    return copy
+  }
+
+  #bytes(): Buffer {
+    if (typeof this.#body === 'string') this.#body = Buffer.from(this.#body)
+    return this.#body
+  }
+
+  #copy(): Message {
+    const copy = new Message(BLANK)
+    copy.topic = this.topic
+    copy.#body = this.#body
     copy.flag = this.flag
     copy.waitStoreMsgOK = this.waitStoreMsgOK
     copy.#tags = this.#tags
@@ -528,14 +542,9 @@ export class Message {
       else if (name === MessageConst.KEYS) message.#keys = value
       else message.#put(name, value)
     }
-    copyWith = (message, properties) => {
-      const copy = Message.prototype.clone.call(message)
-      for (const name in properties) {
-        const value = properties[name]
-        if (value !== undefined) copy.#put(name, checkPropertyText(name, value))
-      }
-      return copy
-    }
+    copyOf = message => message.#copy()
+    // A subclass may have a `body` of its own.
+    rawBodyOf = message => (message.constructor === Message ? message.#body : message.body)
     entriesOf = message => {
       message.#isShared = true
       return message.#entries
@@ -544,7 +553,7 @@ export class Message {
     jobFieldsOf = message => message.#jobFields
     withoutPriorityField = message => {
       if (message.#jobFields?.includes('priority') !== true) return message
-      const copy = Message.prototype.clone.call(message)
+      const copy = message.#copy()
       copy.#delete(MessageConst.PRIORITY)
       copy.#jobFields = undefined
       return copy
@@ -555,11 +564,6 @@ export class Message {
 /** Names that have passed {@link checkUserName}, and mean nothing to RocketMQ. */
 const ordinaryNames = new Set<string>()
 const MAX_ORDINARY_NAMES = 1_024
-
-/** Whether a user property of this name is known to be valid, and to mean nothing to RocketMQ. */
-export function isOrdinaryName(name: string): boolean {
-  return ordinaryNames.has(name)
-}
 
 /** Returns whether the name may mean something to RocketMQ, although users may set it. */
 function checkUserName(name: string, value: string): boolean {
@@ -632,10 +636,21 @@ function checkNumber(what: string, value: number): void {
 
 /**
  * A copy with additional properties, including reserved ones (`common/message/MessageAccessor.java#putProperty`). The
- * given message is not modified; the two share the body.
+ * given message is not modified.
  */
 export function withProperties(message: Message, properties: Readonly<Record<string, string | undefined>>): Message {
-  return copyWith(message, properties)
+  const copy = copyOf(message)
+  for (const name in properties) {
+    const value = properties[name]
+    if (value !== undefined) putUnchecked(copy, name, checkPropertyText(name, value))
+  }
+  return copy
+}
+
+/** The size of a message's body in bytes. */
+export function bodyBytesOf(message: Message): number {
+  const body = rawBodyOf(message)
+  return typeof body === 'string' ? Buffer.byteLength(body) : body.length
 }
 
 /**

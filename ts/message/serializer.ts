@@ -6,7 +6,7 @@ export type MessageBody = string | ArrayBufferView | ArrayBuffer
 
 /** Encodes values as message bodies; see the producer's `serializer` option. */
 export interface Serializer<T> {
-  /** Encodes a value. If it throws, the send fails. */
+  /** Encodes a value. If it throws, the send fails. It may reuse the returned buffer in its next call. */
   serialize(value: T, topic: string): MessageBody
 }
 

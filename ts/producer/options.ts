@@ -5,7 +5,7 @@ import { wrapNamespace } from '../client/namespace.js'
 import type { MessageBody, Serializer } from '../message/serializer.js'
 import { TRACE_OPTIONS } from '../trace/options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
-import { ACCUMULATOR_OPTIONS } from './batch/options.js'
+import { AUTO_BATCH_OPTIONS } from './batch/options.js'
 import { BACK_PRESSURE_OPTIONS } from './back-pressure-options.js'
 import { bool, custom, int, timeMs, oneOf, str } from '../options.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
@@ -114,12 +114,12 @@ const OWN_OPTIONS = {
 export const PRODUCER_OPTIONS: typeof CLIENT_OPTIONS &
   typeof TRACE_OPTIONS &
   typeof OWN_OPTIONS &
-  typeof ACCUMULATOR_OPTIONS &
+  typeof AUTO_BATCH_OPTIONS &
   typeof BACK_PRESSURE_OPTIONS = {
   ...CLIENT_OPTIONS,
   ...TRACE_OPTIONS,
   ...OWN_OPTIONS,
-  ...ACCUMULATOR_OPTIONS,
+  ...AUTO_BATCH_OPTIONS,
   ...BACK_PRESSURE_OPTIONS
 }
 

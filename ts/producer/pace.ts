@@ -2,8 +2,6 @@ import { timers } from '../timers.js'
 
 /** What may be in flight before anything is known about the link. It takes a second at 1 Mbit/s. */
 const FIRST_BYTES = 128 * 1024
-/** What a message adds to its body on the wire, roughly. */
-export const MESSAGE_OVERHEAD_BYTES = 128
 
 /**
  * How many bytes a link can carry in time: about as many as it has delivered in the last third of a timeout. A send

@@ -439,7 +439,15 @@ export class Producer<Body = MessageBody> {
     const table = new PublishTable(instance, this.#config, this.#life.status)
     await this.#life.enter(instance, { producerGroup }, instance.registerProducer(producerGroup, table), signal)
     const config = this.#config
-    const sender = new Sender(instance, config, table, this.#backPressure, startFaultStrategy(config, instance, table))
+    const faults = startFaultStrategy(config, instance, table)
+    const sender = new Sender(
+      instance,
+      config,
+      table,
+      this.#backPressure,
+      faults,
+      config.autoBatch ? config : undefined
+    )
     const context = {
       instance,
       config,
@@ -520,7 +528,7 @@ export class Producer<Body = MessageBody> {
     this.#requests.failAll()
     const { context } = this.#sending!
     // Aborted or not, the rest of the shutdown is the same.
-    await abortable('waiting for sends', this.#sending!.drained(), signal).catch(() => undefined)
+    await abortable('waiting for sends', context.sender.drained(), signal).catch(() => undefined)
     context.sender.faults?.shutdown()
     await this.onEnd(context, signal)
     // A broker reads a connection in order, so its response shows that it has the one-way sends.

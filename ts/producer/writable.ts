@@ -1,15 +1,16 @@
 import { Writable } from 'node:stream'
+import { MESSAGE_OVERHEAD_BYTES } from '../client/send/back-pressure.js'
 import { warnOfMistake } from '../diagnostics.js'
 import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, isOverRate, quoted } from '../errors.js'
-import { Message, isMessageField } from '../message/message.js'
+import { Message, bodyBytesOf, isMessageField } from '../message/message.js'
 import type { MessageInit } from '../message/message.js'
 import type { MessageBody, Serializer } from '../message/serializer.js'
 import { custom, int, optionalStr, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
 import type { ProducerConfig } from './options.js'
-import { MESSAGE_OVERHEAD_BYTES, Pace } from './pace.js'
+import { Pace } from './pace.js'
 import { OF_STREAM, type StreamArguments } from './send/arguments.js'
-import { toMessage } from './send/content.js'
+import { readMessage, withOwnBody } from './send/content.js'
 import { StreamPacer, orderOf } from './stream-pacer.js'
 import type { SendOptions } from './types.js'
 import type { SendResult } from '../client/send/result.js'
@@ -126,8 +127,9 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     }
     const position = this.#written++
     this.#unacknowledged.add(position)
-    this.#bytes += message.body.length
-    const write = { chunk, message, position, bytes: message.body.length, wireBytes: message.body.length }
+    const bytes = bodyBytesOf(message)
+    this.#bytes += bytes
+    const write = { chunk, message, position, bytes, wireBytes: bytes }
     if (this.#pacer.admit(write)) this.#start(write)
     if (this.#hasRoom) callback()
     else this.#resume = callback
@@ -153,9 +155,8 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     const { message } = write
     const given: StreamArguments = {}
     if (orderOf(message) !== undefined) given.series = this.#pacer.series
-    if (write.bytes >= this.#compressesFromBytes) given.onCompressed = bytes => (write.wireBytes = bytes)
-    const options =
-      (given.series ?? given.onCompressed) === undefined ? undefined : ({ [OF_STREAM]: given } as SendOptions)
+    if (write.bytes >= this.#compressesFromBytes) given.onStored = bytes => (write.wireBytes = bytes)
+    const options = (given.series ?? given.onStored) === undefined ? undefined : ({ [OF_STREAM]: given } as SendOptions)
     this.#send(message, options).then(
       () => this.#onAcknowledged(write),
       (error: unknown) => {
@@ -200,8 +201,11 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     if (topic === undefined)
       throw new InvalidArgumentError('the message has no topic: set one on the message or in asWritable({ topic })')
     if (isMessage && chunks === undefined && init.topic === undefined) this.#warnOfDroppedFields(init, topic)
-    const message = toMessage(init.topic === topic ? (init as MessageInit<Body>) : { ...init, topic }, this.#serializer)
-    return typeof init.body === 'string' && this.#serializer === undefined ? message : withOwnBody(message)
+    const message = readMessage(
+      init.topic === topic ? (init as MessageInit<Body>) : { ...init, topic },
+      this.#serializer
+    )
+    return withOwnBody(message)
   }
 
   /** With a serializer, an object with a field `body` may be meant as a value. */
@@ -215,11 +219,6 @@ export class MessageWritable<Body = MessageBody> extends Writable {
       `${dropped.join(', ')}; give asWritable() the option chunks: 'values' to send whole chunks, or 'messages'`
     warnOfMistake(this.#logger, { topic }, warning)
   }
-}
-
-function withOwnBody(message: Message): Message {
-  message.body = Buffer.from(message.body)
-  return message
 }
 
 function hasBody<Body>(

@@ -4,12 +4,15 @@
  *
  * @packageDocumentation
  */
-import { writeText } from '../message/sent-properties.js'
+import type { BatchEncoder } from '../message/batch.js'
+import { writeBody, writeText } from '../message/sent-properties.js'
 import type { SendFields } from './types.js'
 
 const FIXED_BYTES = 34
 const KIND_BATCH = 1
 const KIND_ONCE = 2
+/** Only the addon sees this one. */
+const KIND_COMPRESS = 4
 const TWO_TO_32 = 2 ** 32
 
 /** Memory that entries are written to. */
@@ -25,7 +28,7 @@ export class EntryBuffer {
   /** Writes an entry, for which {@link entryBytesAtMost} must be free. Returns where it ends. */
   write(start: number, topic: string, queueId: number, fields: SendFields, series: number): number {
     const { bytes } = this
-    const { body, properties, bornTimestampMs } = fields
+    const { bodyBytes, properties, bornTimestampMs } = fields
     const view = this.#view
     view.setInt32(start + 4, queueId)
     view.setInt32(start + 8, fields.sysFlag)
@@ -33,22 +36,46 @@ export class EntryBuffer {
     view.setInt32(start + 16, series)
     view.setInt32(start + 20, Math.floor(bornTimestampMs / TWO_TO_32))
     view.setUint32(start + 24, bornTimestampMs)
-    view.setUint32(start + 28, body.length)
-    bytes[start + 32] = (fields.batch ? KIND_BATCH : 0) | (fields.deduplicationIds === undefined ? 0 : KIND_ONCE)
+    view.setUint32(start + 28, bodyBytes)
+    bytes[start + 32] =
+      (fields.batch ? KIND_BATCH : 0) |
+      (fields.deduplicationIds === undefined ? 0 : KIND_ONCE) |
+      (fields.compress ? KIND_COMPRESS : 0)
     const bodyStart = writeText(bytes, start + FIXED_BYTES, topic)
     bytes[start + 33] = bodyStart - start - FIXED_BYTES
-    bytes.set(body, bodyStart)
-    let end = bodyStart + body.length
+    let end = writeBody(bytes, bodyStart, fields.body, bodyBytes)
     end += typeof properties === 'string' ? bytes.write(properties, end, 'utf8') : properties.writeTo(bytes, end)
     view.setUint32(start, end - start)
     return end
   }
+
+  /** The size of the entry that begins at `start`. */
+  entryBytes(start: number): number {
+    return this.#view.getUint32(start)
+  }
+
+  /** The bytes of its body and its properties. */
+  payloadBytes(start: number): number {
+    return this.entryBytes(start) - FIXED_BYTES - this.bytes[start + 33]!
+  }
+
+  /** Appends the message of an entry to a list in Apache's form. */
+  appendTo(list: BatchEncoder, start: number): void {
+    const view = this.#view
+    const payload = new Uint8Array(view.buffer, start + FIXED_BYTES + this.bytes[start + 33]!, this.payloadBytes(start))
+    list.appendEncoded(view.getInt32(start + 12), payload, view.getUint32(start + 28))
+  }
+
+  /** Copies an entry, and returns where the copy ends. */
+  copyTo(target: Buffer, at: number, start: number): number {
+    return at + this.bytes.copy(target, at, start, start + this.entryBytes(start))
+  }
 }
 
 /** UTF-8 needs at most three bytes for a UTF-16 unit, and a topic is ASCII. */
-export function entryBytesAtMost(topic: string, { body, properties }: SendFields): number {
+export function entryBytesAtMost(topic: string, { bodyBytes, properties }: SendFields): number {
   const propertiesBytes = typeof properties === 'string' ? 3 * properties.length : properties.bytesAtMost
-  return FIXED_BYTES + topic.length + body.length + propertiesBytes
+  return FIXED_BYTES + topic.length + bodyBytes + propertiesBytes
 }
 
 /** An entry as it was written. */
@@ -61,16 +88,10 @@ export interface Entry {
   readonly bornTimestampMs: number
   readonly batch: boolean
   readonly once: boolean
+  readonly compress: boolean
   /** A copy. */
   readonly body: Buffer
   readonly properties: string
-}
-
-/** Where each entry begins. */
-export function entryStarts(entries: Buffer): number[] {
-  const starts = []
-  for (let at = 0; at < entries.length; at += entries.readUInt32BE(at)) starts.push(at)
-  return starts
 }
 
 /** Reads the entry that begins at `start`. */
@@ -86,6 +107,7 @@ export function readEntry(entries: Buffer, start: number): Entry {
     bornTimestampMs: entries.readInt32BE(start + 20) * TWO_TO_32 + entries.readUInt32BE(start + 24),
     batch: (entries[start + 32]! & KIND_BATCH) !== 0,
     once: (entries[start + 32]! & KIND_ONCE) !== 0,
+    compress: (entries[start + 32]! & KIND_COMPRESS) !== 0,
     body: Buffer.from(entries.subarray(bodyStart, bodyEnd)),
     properties: entries.toString('utf8', bodyEnd, start + entries.readUInt32BE(start))
   }

@@ -1,4 +1,5 @@
 import type { MessageQueue } from '../message/message-queue.js'
+import { bodyBytes } from '../message/serializer.js'
 import { sendCodeOf } from './request-code.js'
 import type { RemotingRequest, SendFields, SendTemplateFields } from './types.js'
 
@@ -47,5 +48,5 @@ export function sendRequest(
     series: more.series,
     ...((more.timeoutMs ?? Infinity) < AMPLE_TIMEOUT_MS && { timeout: more.timeoutMs })
   }
-  return { code: sendCodeOf(fields), extFields, body: fields.body }
+  return { code: sendCodeOf(fields), extFields, body: bodyBytes(fields.body) }
 }

@@ -1,6 +1,6 @@
 import type Long from 'long'
 import type { RocketMQError } from '../errors.js'
-import type { PropertySource } from '../message/sent-properties.js'
+import type { SentProperties } from '../message/sent-properties.js'
 import type { SendKind } from './request-code.js'
 import type { RPCHook } from './rpc-hook.js'
 import type { SessionCredentials } from './session-credentials.js'
@@ -91,8 +91,12 @@ export interface SendFields extends SendKind {
   readonly flag: number
   readonly bornTimestampMs: number
   /** Encoded properties: `name 0x01 value 0x02` repeated. */
-  readonly properties: string | PropertySource
-  readonly body: Uint8Array
+  readonly properties: string | SentProperties
+  /** Text is sent as UTF-8. */
+  readonly body: Buffer | string
+  readonly bodyBytes: number
+  /** Whether the body still has to be compressed; `sysFlag` already marks it as compressed. */
+  readonly compress: boolean
 }
 
 /** The short form of the response to a send that was stored. It is reused for the next one. */

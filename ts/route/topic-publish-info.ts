@@ -35,6 +35,8 @@ export class TopicPublishInfo {
   readonly #queuesByBroker = new Map<string, readonly MessageQueue[]>()
   /** The last index used. It starts at random, so that producers do not all begin with the same queue. */
   #index = Math.floor(Math.random() * 0x1_0000_0000) | 0
+  /** The same for the queues of each broker. */
+  readonly #turns = new Map<string, number>()
 
   /** The replica groups that keep their keys, ids and lite topics however long they are away. */
   readonly homes: ReadonlySet<string>
@@ -144,10 +146,12 @@ export class TopicPublishInfo {
     }
   }
 
-  /** A random queue of one broker. If that has no master now, its first. */
+  /** The next queue of one broker in turn. If that has no master now, its first. */
   selectOn(brokerName: string): MessageQueue {
     const own = this.#queuesOn(brokerName)
-    return own[Math.floor(Math.random() * own.length)] ?? new MessageQueue(this.topic, brokerName, 0)
+    const turn = ((this.#turns.get(brokerName) ?? this.#index) + 1) & 0xfffffff
+    this.#turns.set(brokerName, turn)
+    return own[turn % own.length] ?? new MessageQueue(this.topic, brokerName, 0)
   }
 
   /** The queue of a priority, on the broker of `queue`. That broker may have no master now, and then no queues in the route. */

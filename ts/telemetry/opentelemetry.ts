@@ -1,6 +1,7 @@
 import type { Counter, Histogram, Meter, MeterProvider, Tracer, TracerProvider } from '@opentelemetry/api'
 import { SpanKind, SpanStatusCode, context, createNoopMeter, metrics, propagation, trace } from '@opentelemetry/api'
 import type { SendEvent } from '../producer/send/event.js'
+import { type InstrumentedSend, instrumentedSends } from '../producer/send/instrumented.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
 import { DURATION_BUCKETS, SEND, endAttributes, metricAttributes, startAttributes } from './attributes.js'
 import { ConsumerMetrics } from './consumer-metrics.js'
@@ -80,12 +81,16 @@ export function instrument(options: InstrumentOptions = {}): Instrumentation {
   const tracer = (tracerProvider ?? trace.getTracerProvider()).getTracer(NAME)
   const meter = (meterProvider ?? metrics.getMeterProvider()).getMeter(NAME)
   const consumerMetrics = new ConsumerMetrics(meter)
-  const ends = [
-    followChannel('rocketmq-native:send', new SendTelemetry(tracer, meter)),
-    followChannel('rocketmq-native:process', new ProcessTelemetry(tracer, meter, processSpanAsChild))
-  ]
+  const sends = new SendTelemetry(tracer, meter)
+  const onSend = (send: unknown): void => guarded(() => sends.start(send as InstrumentedSend))
+  instrumentedSends.subscribe(onSend)
+  const stopProcessSpans = followChannel(
+    'rocketmq-native:process',
+    new ProcessTelemetry(tracer, meter, processSpanAsChild)
+  )
   const disable = (): void => {
-    for (const end of ends) end()
+    instrumentedSends.unsubscribe(onSend)
+    stopProcessSpans()
     consumerMetrics.close()
   }
   return { disable, [Symbol.dispose]: disable }
@@ -112,9 +117,9 @@ class SendTelemetry {
     })
   }
 
-  start(event: SendEvent): Begun | undefined {
+  start({ event, onEnd }: InstrumentedSend): void {
     // The sends of message trace are not instrumented.
-    if (event.producerGroup.startsWith(TRACE_GROUP_PREFIX)) return undefined
+    if (event.producerGroup.startsWith(TRACE_GROUP_PREFIX)) return
     const parent = context.active()
     const span = this.#tracer.startSpan(
       `${SEND} ${event.topic}`,
@@ -123,10 +128,12 @@ class SendTelemetry {
     )
     // The span must end even if the propagator throws.
     guarded(() => propagation.inject(trace.setSpan(parent, span), event.properties))
-    return { span, startMs: this.#hasMetrics ? performance.now() : 0 }
+    if (!this.#hasMetrics && !span.isRecording()) return span.end()
+    const begun = { span, startMs: performance.now() }
+    onEnd.push(() => guarded(() => this.#end(event, begun)))
   }
 
-  end(event: SendEvent, { span, startMs }: Begun): void {
+  #end(event: SendEvent, { span, startMs }: Begun): void {
     const { error } = event
     try {
       if (span.isRecording()) {
@@ -141,8 +148,7 @@ class SendTelemetry {
     }
     if (!this.#hasMetrics) return
     const attributes = metricAttributes(event)
-    // Auto-batched messages have a result, but no attempts of their own.
-    if (event.attempts > 0 || event.result !== undefined) this.#sentMessages.add(event.messages.length, attributes)
+    if (event.attempts > 0) this.#sentMessages.add(event.messages.length, attributes)
     this.#duration.record((performance.now() - startMs) / 1000, attributes)
   }
 }

@@ -1,4 +1,5 @@
 /** Batches of sends for a `RemotingClient`, without a producer. */
+import { Compressor } from '../../../ts/message/compressor.js'
 import type { RemotingClient } from '../../../ts/remoting/remoting-client.js'
 import { EntryBuffer } from '../../../ts/remoting/send-entries.js'
 import { ALL_ENTRIES, type SendFields } from '../../../ts/remoting/types.js'
@@ -17,6 +18,8 @@ export const FIELDS: SendFields = {
   bornTimestampMs: 1_700_000_000_000,
   properties: 'KEYS\u0001grüße\u0002',
   body: Buffer.from('body'),
+  bodyBytes: 4,
+  compress: false,
   batch: false,
   reply: false,
   deduplicationIds: undefined
@@ -28,7 +31,13 @@ export function entriesOf(...entries: TestEntry[]): Buffer {
   const buffer = new EntryBuffer(1 << 20)
   let end = 0
   for (const { topic = 'T', queueId = 0, series = 0, ...fields } of entries) {
-    end = buffer.write(end, topic, queueId, { ...FIELDS, ...fields }, series)
+    end = buffer.write(
+      end,
+      topic,
+      queueId,
+      { ...FIELDS, ...fields, bodyBytes: Buffer.byteLength(fields.body ?? FIELDS.body) },
+      series
+    )
   }
   return buffer.bytes.subarray(0, end)
 }
@@ -54,6 +63,13 @@ export function sendEntries(
       onResponse: note,
       onFailed: (entry: number, error: Error) => note(entry, { error })
     }
-    client.send(address, client.sendTemplate(HEADER), entriesOf(...entries), timeoutMs, mayShare, waiter)
+    client.send(
+      address,
+      client.sendTemplate(HEADER, new Compressor(5)),
+      entriesOf(...entries),
+      timeoutMs,
+      mayShare,
+      waiter
+    )
   })
 }

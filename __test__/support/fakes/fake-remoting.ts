@@ -17,7 +17,10 @@ import type {
   SendTemplateFields
 } from '../../../ts/remoting/types.js'
 import { ALL_ENTRIES } from '../../../ts/remoting/types.js'
-import { entryStarts, readEntry } from '../../../ts/remoting/send-entries.js'
+import type { Compressor } from '../../../ts/message/compressor.js'
+import { compressBody } from '../../../ts/message/compression.js'
+import { COMPRESSION_FLAGS, compressionTypeOf } from '../../../ts/message/sys-flag.js'
+import { type Entry, readEntry } from '../../../ts/remoting/send-entries.js'
 import { CLIENT_INNER_PRODUCER_GROUP } from '../../../ts/client/inner-producer.js'
 import type { RocketMQError } from '../../../ts/errors.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
@@ -113,6 +116,7 @@ export class FakeRemoting implements Remoting {
   /** Addresses whose connections were given up. */
   readonly left: string[] = []
   readonly #templates: SendTemplateFields[] = []
+  readonly #levels: number[] = []
   readonly #sends: FakeSend[] = []
   readonly #onewaySends: Omit<FakeSend, 'timeoutMs' | 'pending'>[] = []
   readonly #collecting = new Set<Flushable>()
@@ -128,7 +132,8 @@ export class FakeRemoting implements Remoting {
     return this.#onewaySends
   }
 
-  sendTemplate(fields: SendTemplateFields): SendTemplate {
+  sendTemplate(fields: SendTemplateFields, compressor: Compressor): SendTemplate {
+    this.#levels.push(compressor.level)
     return (this.#templates.push(fields) - 1) as SendTemplate
   }
 
@@ -151,7 +156,8 @@ export class FakeRemoting implements Remoting {
   ): void {
     const sends = this.#read(address, template, entries)
     this.batches.push({ count: sends.length, mayShare, waiter })
-    for (const [entry, send] of sends.entries()) this.#record({ ...send, timeoutMs, pending: outcomeOf(waiter, entry) })
+    for (const [entry, send] of sends.entries())
+      this.#record({ ...send, timeoutMs, pending: outcomeOf(waiter, entry, send.fields.body.length) })
   }
 
   sendOneway(address: string, template: SendTemplate, entries: Buffer, waiter: RequestWaiter): void {
@@ -186,8 +192,13 @@ export class FakeRemoting implements Remoting {
   }
 
   #read(address: string, template: SendTemplate, entries: Buffer): Omit<FakeSend, 'timeoutMs' | 'pending'>[] {
-    return entryStarts(entries).map(start => {
-      const { topic, queueId, batch, once, series, ...fields } = readEntry(entries, start)
+    const starts = []
+    for (let at = 0; at < entries.length; at += entries.readUInt32BE(at)) starts.push(at)
+    return starts.map(start => {
+      const { topic, queueId, batch, once, series, ...fields } = onTheWire(
+        readEntry(entries, start),
+        this.#levels[template]!
+      )
       const header = { ...this.#templates[template]!, topic, queueId, batch, reply: false, once }
       return { address, template: header, fields: { ...fields, ...(series && { series }) } }
     })
@@ -274,6 +285,15 @@ export class FakeRemoting implements Remoting {
   }
 }
 
+/** Compresses an entry that asks for it, as the addon does. */
+function onTheWire({ compress, ...entry }: Entry, level: number): Omit<Entry, 'compress'> {
+  if (!compress) return entry
+  const body = compressBody(compressionTypeOf(entry.sysFlag), entry.body, level)
+  return body.length < entry.body.length
+    ? { ...entry, body }
+    : { ...entry, sysFlag: entry.sysFlag & ~COMPRESSION_FLAGS }
+}
+
 const EMPTY_BATCH = emptyBatch(0, undefined)
 
 function toRequest(
@@ -312,7 +332,7 @@ export async function settle(): Promise<void> {
   for (let turn = 0; turn < 5; turn++) await new Promise<void>(resolve => setImmediate(resolve))
 }
 
-function outcomeOf(waiter: RequestWaiter, entry: number): FakeOutcome {
+function outcomeOf(waiter: RequestWaiter, entry: number, bodyBytes = 0): FakeOutcome {
   let isEnded = false
   /** As a real client does, it ignores a second outcome. */
   const once = (end: () => void): void => {
@@ -323,7 +343,17 @@ function outcomeOf(waiter: RequestWaiter, entry: number): FakeOutcome {
   const onResponse = (response: RemotingCommand): void => once(() => waiter.onResponse!(entry, response))
   return {
     onSent(code, queueId, queueOffsetLow, queueOffsetHigh, offsetMsgId, traceOn, regionId, recallHandle) {
-      const sent = { code, queueId, queueOffsetLow, queueOffsetHigh, offsetMsgId, traceOn, regionId, recallHandle }
+      const sent = {
+        code,
+        queueId,
+        queueOffsetLow,
+        queueOffsetHigh,
+        offsetMsgId,
+        traceOn,
+        regionId,
+        recallHandle,
+        bodyBytes
+      }
       if (waiter.onSent !== undefined) return once(() => waiter.onSent!(entry, sent))
       const extFields = { msgId: offsetMsgId, queueId: `${queueId}`, queueOffset: `${queueOffsetLow}` }
       onResponse({ code, version: 0, remark: undefined, extFields, body: Buffer.alloc(0) })

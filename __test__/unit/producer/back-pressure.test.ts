@@ -170,10 +170,13 @@ describe('back-pressure', () => {
     const { remoting, producer, sends } = await busy(0, { autoBatch: true, batchMaxMessages: 2 })
     for (let index = 0; index < 24; index++) sends.push(producer.send({ topic: 'T', body: 'b' }))
     assert.equal(remoting.sends.length, 10)
-    remoting.onSend = ({ pending }) => pending.onSent(0, 0, 1, 0, 'A,B', true, undefined)
+    assert.equal(producer.writableNeedDrain, true)
+    remoting.onSend = ({ pending, fields: { body } }) => {
+      const hasOneMessage = body.readInt32BE(0) === body.length
+      pending.onSent(0, 0, 1, 0, hasOneMessage ? 'A' : 'A,B', true, undefined)
+    }
     remoting.sends.forEach(remoting.onSend)
     await Promise.all(sends)
-    assert.equal(remoting.sends.length, 14)
     await producer.shutdown()
   })
 

@@ -72,10 +72,10 @@ describe('a large message', () => {
     await producer.shutdown()
   })
 
-  it('needs no other thread if it is small and alone, but the rest of a burst does', async t => {
+  it('needs no other thread if it is one-way, small and alone, but the rest of a burst does', async t => {
     const { producer } = await setUp()
     const { mock } = t.mock.method(binding, 'compressAsync')
-    const send = () => producer.send({ topic: 'T', body: LARGE.subarray(0, 16 * 1024) })
+    const send = () => producer.sendOneway({ topic: 'T', body: LARGE.subarray(0, 16 * 1024) })
     for (let alone = 0; alone < 5; alone++) await send().then(() => nextTurn())
     assert.equal(mock.callCount(), 0)
     await Promise.all(Array.from({ length: 10 }, send))

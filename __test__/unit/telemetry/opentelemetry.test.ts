@@ -251,11 +251,10 @@ describe('instrument()', () => {
     const sending = at.producer.send(MESSAGE)
     await settle()
     instrumentation.disable()
-    assert.equal(channel('tracing:rocketmq-native:send:start').hasSubscribers, false)
+    assert.equal(channel('rocketmq-native:instrumented-send').hasSubscribers, false)
     stored(at.remoting.sends[0]!)
     await sending
     assert.equal(spans.getFinishedSpans().length, 1)
-    assert.equal(channel('tracing:rocketmq-native:send:asyncEnd').hasSubscribers, false)
     at.remoting.onSend = stored
     await at.producer.send(MESSAGE)
     assert.equal(spans.getFinishedSpans().length, 1)

@@ -1,4 +1,4 @@
-import { checkMessageContent, checkSendTopic } from '../../client/validators.js'
+import { checkMessage } from '../../client/validators.js'
 import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import type { MessageInit } from '../../message/message.js'
 import { Message } from '../../message/message.js'
@@ -107,8 +107,7 @@ export function encodeSettings(settings: ScheduleSettings): object {
   const { priority, ...init } = settings.message
   const message = new Message(init)
   if (priority !== undefined) message.priority = priority
-  checkSendTopic(message.topic)
-  checkMessageContent(message, Infinity)
+  checkMessage(message, Infinity)
   const properties = Object.fromEntries([...message.properties].filter(([name]) => name !== MessageConst.WAIT))
   return {
     timing: timingOf(settings),

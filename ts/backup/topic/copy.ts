@@ -1,4 +1,5 @@
 /** Turns a stored message into the send that brings it back. */
+import { UNUSED_ID } from '../../client/send/content.js'
 import type { SendContent } from '../../client/send/types.js'
 import { parsePriority } from '../../message/job-fields.js'
 import type { MessageExt } from '../../message/message-ext.js'
@@ -52,8 +53,10 @@ export function copyOf(message: MessageExt, topic: string): SendContent {
     bornTimestampMs: message.bornTimestamp,
     properties,
     body: message.body,
-    msgId,
-    uniqueId: msgId,
+    bodyBytes: message.body.length,
+    ...UNUSED_ID,
+    msgIds: msgId,
+    labels: undefined,
     batch: false,
     timer: false,
     reply: false,

@@ -160,9 +160,9 @@ export class TopicWriter implements AsyncDisposable {
   async #sendFirst(mq: MessageQueue, waiting: readonly Outgoing[], series: number): Promise<number> {
     const sends = []
     for (const { content, reconsumeTimes } of waiting) {
-      const extras = reconsumeTimes > 0 ? { unusualFields: { reconsumeTimes } } : undefined
-      sends.push(this.#sender.send(content, { mq, series, extras }, 'promise'))
-      if (sends.length === this.#depth || content.body.length > LARGE_BYTES) break
+      const unusualFields = reconsumeTimes > 0 ? { reconsumeTimes } : undefined
+      sends.push(this.#sender.send(content, { mq, series, unusualFields }, 'promise'))
+      if (sends.length === this.#depth || content.bodyBytes > LARGE_BYTES) break
     }
     const outcomes = await Promise.allSettled(sends)
     for (const outcome of outcomes) if (outcome.status === 'fulfilled') this.#count(outcome.value!)

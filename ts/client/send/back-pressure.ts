@@ -8,7 +8,15 @@ export interface BackPressureSettings {
   readonly backPressureForAsyncSendNum: number
   readonly backPressureForAsyncSendSize: number
   readonly onBackPressure: 'wait' | 'fail'
+  readonly batchMaxMessages: number
+  readonly totalBatchMaxBytes: number
 }
+
+/** How a send is counted. Those that `autoBatch` may combine in one tick count as one, which is the first of them. */
+export type Charge = 'single' | 'firstOfBatch' | 'restOfBatch'
+
+/** What a message adds to its body on the wire, roughly. */
+export const MESSAGE_OVERHEAD_BYTES = 128
 
 interface WaitingSend {
   readonly mode: SendMode
@@ -24,11 +32,15 @@ interface WaitingSend {
 export class BackPressure {
   readonly #maxSends: number
   readonly #maxBytes: number
+  readonly #maxInBatch: number
+  readonly #maxBatchedBytes: number
   readonly #waits: boolean
   /** In the order of the calls. */
   readonly #waiting = new Set<WaitingSend>()
   #sends = 0
   #bytes = 0
+  #batchedBytes = 0
+  #batchedInTick = 0
   #unwrittenSends = 0
   #unwrittenBytes = 0
   #waitingOneways = 0
@@ -39,12 +51,19 @@ export class BackPressure {
     const isBounded = settings?.enableBackpressureForAsyncMode === true
     this.#maxSends = isBounded ? settings.backPressureForAsyncSendNum : Infinity
     this.#maxBytes = isBounded ? settings.backPressureForAsyncSendSize : Infinity
+    this.#maxInBatch = settings?.batchMaxMessages ?? 1
+    this.#maxBatchedBytes = settings?.totalBatchMaxBytes ?? 0
     this.#waits = settings?.onBackPressure === 'wait'
   }
 
   /** Whether the next send of some kind would have to wait. */
   get full(): boolean {
     return this.isFullFor('oneway')
+  }
+
+  /** Whether `totalBatchMaxBytes` lets further sends be combined. */
+  get hasRoomInBatches(): boolean {
+    return this.#batchedBytes < this.#maxBatchedBytes
   }
 
   isFullFor(mode: SendMode): boolean {
@@ -60,9 +79,10 @@ export class BackPressure {
   }
 
   /** Counts a send, whatever the limits are. */
-  admit(bytes: number): void {
-    this.#sends++
-    this.#bytes += bytes
+  admit(bytes: number, mayCombine: boolean): Charge {
+    const charge = mayCombine && this.hasRoomInBatches ? this.#joinBatch() : 'single'
+    this.#count(1, bytes, charge)
+    return charge
   }
 
   /** Queues a send until there is room. Returns false if sends fail at the limits instead. */
@@ -78,11 +98,23 @@ export class BackPressure {
     if (this.#waiting.delete(send) && send.mode === 'oneway') this.#waitingOneways--
   }
 
-  release(bytes: number): void {
-    this.#sends--
-    this.#bytes -= bytes
+  release(bytes: number, charge: Charge): void {
+    this.#count(-1, bytes, charge)
     this.#admitSoon()
   }
+
+  #count(sign: 1 | -1, bytes: number, charge: Charge): void {
+    this.#bytes += sign * bytes
+    if (charge !== 'restOfBatch') this.#sends += sign
+    if (charge !== 'single') this.#batchedBytes += sign * (bytes + MESSAGE_OVERHEAD_BYTES)
+  }
+
+  #joinBatch(): Charge {
+    if (this.#batchedInTick === 0) void SOON.then(this.#endTick)
+    return this.#batchedInTick++ % this.#maxInBatch === 0 ? 'firstOfBatch' : 'restOfBatch'
+  }
+
+  readonly #endTick = (): void => void (this.#batchedInTick = 0)
 
   #admitSoon(): void {
     if (this.#waiting.size === 0 || this.#isAdmitting) return

@@ -1,124 +1,192 @@
+import { type AbortListener, listenToAbort, stopListening } from '../../abort-listeners.js'
 import { ConnectionError, type RocketMQError } from '../../errors.js'
+import { uniqueId } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import { entryStarts, readEntry } from '../../remoting/send-entries.js'
+import { readEntry } from '../../remoting/send-entries.js'
 import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
+import { AutoLists } from './auto-lists.js'
 import { contentOfEntry } from './content.js'
+import { ListRequests } from './list-requests.js'
 import type { Outlet } from './outlet.js'
-import { resultOf } from './response.js'
+import { noteChecked, resultOf } from './response.js'
+import { type SendResult, SendStatus } from './result.js'
 import { Send } from './send.js'
 import type { Sender } from './sender.js'
 import type { Slab } from './slab.js'
+import { Slot } from './slot.js'
+import { Spares } from './spares.js'
 import type { SendContent } from './types.js'
 import { type Waiter, fulfil } from './waiter.js'
 
-/** Who gets the outcome of an attempt: a send with state of its own, or else the caller. */
-export type Recipient = Send | Waiter
+const spareSlots = new Spares<Slot[]>()
 
 /**
  * The attempts that leave for one broker together, to any topics and queues. It has their bytes, their start and their
- * deadline, so that an ordinary send is only a few slots in its arrays. One whose attempt fails becomes a {@link Send}.
+ * deadline, so that a send is only one of its slots. One whose attempt fails becomes a {@link Send}.
  */
-export class Batch implements RequestWaiter {
-  /** Where its entries begin in the slab. */
-  readonly start: number
+export class Batch implements RequestWaiter, AbortListener {
   count = 0
+  /** With `autoBatch`, if the broker would otherwise get a request for each send. */
+  readonly lists: AutoLists | undefined
   readonly #sender: Sender
   readonly #outlet: Outlet
-  /** By entry. A recipient is removed when it gets its outcome. One-way sends have none of these. */
-  readonly #recipients: (Recipient | undefined)[] = []
-  readonly #queues: MessageQueue[] = []
-  readonly #msgIds: string[] = []
-  readonly #serials: number[] = []
-  readonly #bodyBytes: number[] = []
+  /** By entry; those from `count` on are unused. One-way sends have none. */
+  #slots = spareSlots.take() ?? []
+  /** Undefined once it is released. */
+  #slab: Slab | undefined
+  /** Where its entries begin in the slab. */
+  readonly #start: number
+  /** The entries that were still needed when it left its slab. */
+  #movedEntries: Buffer | undefined
+  #keptBytes = 0
+  #signals: AbortSignal[] | undefined
   #ended = 0
   #onewayBytes = 0
-  #hasOrdinarySends = false
-  /** Its entries, while ordinary sends need them. */
-  #entries: Buffer | undefined
-  #starts: number[] | undefined
-  #submittedMs = 0
+  #startMs: number | undefined
   #isShared = false
 
-  /** `timeoutMs` and `requestMs` are those of {@link Outlet.write}. The batch holds the slab. */
+  /** `timeoutMs` and `requestMs` are those of {@link Outlet.write}, and 0 for one-way sends. */
   constructor(
     sender: Sender,
     outlet: Outlet,
     readonly address: string,
     readonly timeoutMs: number,
     readonly requestMs: number,
-    readonly slab: Slab
+    firstBytes: number
   ) {
     this.#sender = sender
     this.#outlet = outlet
-    this.start = slab.used
+    this.#slab = outlet.slabs.hold(this, firstBytes)
+    this.#start = this.#slab.used
+    const { autoBatch, table } = sender
+    const combines = autoBatch !== undefined && requestMs > 0 && !this.#mayShare
+    this.lists = combines ? new AutoLists(autoBatch, table) : undefined
   }
 
   get isEnded(): boolean {
     return this.#ended === this.count
   }
 
-  /** Registers the entry that was just written. A one-way send has no recipient. */
-  add(recipient: Recipient | undefined, mq: MessageQueue, content: SendContent, serial: number): void {
-    this.count++
-    const bytes = content.body.length
-    if (recipient === undefined) {
-      this.#onewayBytes += bytes
-      return this.#sender.backPressure.countUnwritten(1, bytes)
-    }
-    if (!(recipient instanceof Send)) {
-      this.#hasOrdinarySends = true
-      this.#sender.backPressure.admit(bytes)
-    }
-    this.#bodyBytes.push(bytes)
-    this.#recipients.push(recipient)
-    this.#queues.push(mq)
-    this.#msgIds.push(content.msgId)
-    this.#serials.push(serial)
+  /** Its size, while it is open. */
+  get bytes(): number {
+    return this.#slab!.used - this.#start
   }
 
-  submit(): void {
-    const { instance } = this.#sender
-    const { slab, start } = this
-    const to = instance.sendAddress(this.address)
-    const entries = slab.bytes.subarray(start, slab.used)
-    const isOneway = this.requestMs === 0
-    const { template } = this.#outlet
-    this.#submittedMs = timers.now()
-    if (isOneway) {
-      instance.remoting.sendOneway(to, template, entries, this)
-    } else {
-      this.#isShared = instance.features.of(this.address)?.takesSharedFrames === true
-      instance.remoting.send(to, template, entries, this.requestMs, this.#isShared, this)
+  hasRoom(bytes: number): boolean {
+    return this.#slab!.hasRoom(bytes)
+  }
+
+  /** @param topic its name on the wire */
+  write(topic: string, mq: MessageQueue, mayMove: boolean, content: SendContent, series: number): Slot {
+    const slab = this.#slab!
+    const start = slab.used
+    slab.used = slab.write(start, topic, mq.queueId, content, series)
+    const entry = this.count++
+    const slot = (this.#slots[entry] ??= new Slot(mq))
+    slot.fill(
+      this.lists?.add(entry, mq, mayMove, content, series, slab.payloadBytes(start)) ?? mq,
+      content,
+      series,
+      start
+    )
+    return slot
+  }
+
+  /** The slot that was written last has got its recipient. */
+  commit(slot: Slot): void {
+    const { signal } = slot
+    if (signal !== undefined && signal !== this.#signals?.at(-1)) {
+      this.#signals ??= []
+      this.#signals.push(signal)
+      listenToAbort(signal, this)
     }
-    if (this.#hasOrdinarySends) {
-      this.#entries = entries
-      return
+    if (slot.content !== undefined || isSend(slot.recipient)) return
+    const slab = this.#slab!
+    slot.keptBytes = slab.used - slot.start
+    slab.keptBytes += slot.keptBytes
+    this.#keptBytes += slot.keptBytes
+  }
+
+  writeOneway(topic: string, mq: MessageQueue, content: SendContent): void {
+    const slab = this.#slab!
+    slab.used = slab.write(slab.used, topic, mq.queueId, content, 0)
+    this.count++
+    this.#onewayBytes += content.bodyBytes
+    this.#sender.backPressure.countUnwritten(1, content.bodyBytes)
+  }
+
+  /** @param heldMs how much of its time has passed */
+  submit(heldMs: number): void {
+    const slab = this.#slab!
+    const end = slab.used
+    this.#startMs = timers.now() - heldMs
+    // The send that opened it may have failed while it was written, as with a body that was transferred meanwhile.
+    if (this.count === 0) return this.#finish()
+    this.#transmit(slab, this.requestMs - heldMs)
+    if (this.#keptBytes > 0 || this.#slab === undefined) return
+    // Unless an RPC hook has sent meanwhile, the next batch can use its memory.
+    if (slab.used === end) slab.used = this.#start
+    this.#releaseSlab()
+  }
+
+  moveOut(): void {
+    const entries = Buffer.allocUnsafeSlow(this.#keptBytes)
+    const open: Slot[] = []
+    let at = 0
+    for (const entry of this.#openEntries()) {
+      const slot = (open[entry] = this.#slots[entry]!)
+      if (slot.keptBytes === 0) continue
+      this.#slab!.copyTo(entries, at, slot.start)
+      slot.start = at
+      at += slot.keptBytes
     }
-    slab.used = start
-    this.#outlet.release(slab)
+    this.#slots = open
+    this.#movedEntries = entries
+    this.#releaseSlab()
+  }
+
+  slotOf(entry: number): Readonly<Slot> {
+    return this.#slots[entry]!
+  }
+
+  /** One of its signals has fired. The request may still be stored, so those sends stay in their slots. */
+  handleAbort(): void {
+    for (let entry = 0; entry < this.count; entry++) {
+      const slot = this.#slots[entry]
+      if (slot?.signal?.aborted === true && !isSend(slot.recipient)) this.#sendOf(slot).handleAbort()
+    }
   }
 
   onSent(entry: number, sent: Sent): void {
-    const recipient = this.#recipients[entry]!
-    if (recipient instanceof Send) return this.#takeOut(entry).onSent(sent)
+    const { mq, idHead, idCount, msgIds, bodyBytes } = this.#slots[entry]!
+    const id = uniqueId(idHead, idCount)
+    this.onStored(entry, resultOf(sent, mq, msgIds ?? id, id), sent.bodyBytes || bodyBytes)
+  }
+
+  /** @param wireBytes the size of its body after any compression */
+  onStored(entry: number, result: SendResult, wireBytes: number): void {
     const sender = this.#sender
-    if (sent.code !== ResponseCode.SUCCESS && sender.settings.retryAnotherBrokerWhenNotStoreOK) {
-      return this.#takeOut(entry).onSent(sent)
-    }
-    const mq = this.#queues[entry]!
-    const msgId = this.#msgIds[entry]!
-    const serial = this.#serials[entry]!
+    const slot = this.#slots[entry]!
+    const { recipient, mq, serial, bodyBytes, charge, observer } = slot
+    const mayRetry = result.sendStatus !== SendStatus.SEND_OK && sender.settings.retryAnotherBrokerWhenNotStoreOK
+    if (isSend(recipient) || mayRetry) return this.takeOut(entry).onStored(result, wireBytes)
+    const { trace, onStored } = slot
+    if (slot.hasDeduplicationId) noteChecked(result)
+    // Before any code of the application runs, which could abort it.
+    this.#end(slot)
+    sender.faults?.updateFaultItem(this.#outlet.header.brokerName, this.#spentMs, false, true)
+    trace?.stored(result, wireBytes)
+    onStored?.(wireBytes)
+    observer?.ended(undefined, result)
     if (serial !== 0) sender.lines.of(mq).attemptEnded(serial, true)
-    sender.faults?.updateFaultItem(this.#outlet.header.brokerName, timers.now() - this.#submittedMs, false, true)
-    this.#end(entry)
-    sender.ended(this.#bodyBytes[entry])
-    fulfil(recipient, resultOf(sent, mq, msgId, msgId))
+    sender.ended(bodyBytes, charge)
+    fulfil(recipient!, result)
   }
 
   onResponse(entry: number, response: RemotingCommand): void {
-    if (entry !== ALL_ENTRIES) return this.#takeOut(entry).onResponse(response)
+    if (entry !== ALL_ENTRIES) return this.takeOut(entry).onResponse(response)
     const { address } = this
     if (this.#isShared && response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
       // The connection that promised it had ended before this batch left. Nothing was stored.
@@ -126,7 +194,7 @@ export class Batch implements RequestWaiter {
       const text = `the broker at ${address} was replaced by one that takes no shared frames`
       return this.onFailed(entry, new ConnectionError(text, address, { outage: true }))
     }
-    for (const open of this.#openEntries()) this.#takeOut(open).onResponse(response)
+    for (const open of this.#openEntries()) this.takeOut(open).onResponse(response)
   }
 
   onFailed(entry: number, error: RocketMQError): void {
@@ -134,42 +202,90 @@ export class Batch implements RequestWaiter {
       this.#sender.onewaysDropped(this.count, this.#outlet.header.brokerName, error)
       return this.onWritten()
     }
-    for (const open of entry === ALL_ENTRIES ? this.#openEntries() : [entry]) this.#takeOut(open).onFailed(error)
+    for (const open of entry === ALL_ENTRIES ? this.#openEntries() : [entry]) this.takeOut(open).onFailed(error)
   }
 
   /** One-way sends count for back-pressure until here. */
   onWritten(): void {
     this.#ended = this.count
-    this.#outlet.batchEnded()
+    this.#finish()
     this.#sender.backPressure.countUnwritten(-this.count, -this.#onewayBytes)
   }
 
-  #openEntries(): number[] {
-    return [...this.#recipients.keys()].filter(entry => this.#recipients[entry] !== undefined)
-  }
-
-  /** Removes an entry, and gives its send state of its own if it has none yet. */
-  #takeOut(entry: number): Send {
-    const recipient = this.#recipients[entry]!
-    const send = recipient instanceof Send ? recipient : this.#sendOf(entry, recipient)
-    this.#end(entry)
+  /** Removes an entry. The caller gives the returned send its outcome. */
+  takeOut(entry: number): Send {
+    const slot = this.#slots[entry]!
+    const send = this.#sendOf(slot)
+    this.#end(slot)
     return send
   }
 
-  #sendOf(entry: number, waiter: Waiter): Send {
-    const mq = this.#queues[entry]!
-    const serial = this.#serials[entry]!
-    this.#starts ??= entryStarts(this.#entries!)
-    const written = readEntry(this.#entries!, this.#starts[entry]!)
-    const content = contentOfEntry(written, mq.topic, this.#msgIds[entry]!)
-    const plan = { mq: serial === 0 ? undefined : mq, timeoutMs: this.timeoutMs, series: written.series }
-    return Send.inFlight(this.#sender, content, plan, waiter, { mq, serial, spentMs: timers.now() - this.#submittedMs })
+  get #mayShare(): boolean {
+    const { features, remoting } = this.#sender.instance
+    return features.of(this.address)?.takesSharedFrames === true && !remoting.hasHooks
   }
 
-  #end(entry: number): void {
-    this.#recipients[entry] = undefined
-    if (++this.#ended < this.count) return
-    this.#outlet.batchEnded()
-    if (this.#entries !== undefined) this.#outlet.release(this.slab)
+  get #spentMs(): number {
+    return this.#startMs === undefined ? 0 : timers.now() - this.#startMs
   }
+
+  #transmit(slab: Slab, leftMs: number): void {
+    const { instance, onewayAddresses } = this.#sender
+    if (this.lists?.hasAny === true) {
+      return new ListRequests(this.#sender, this.#outlet, this, this.lists.parts).submit(slab, leftMs)
+    }
+    const to = instance.sendAddress(this.address)
+    const entries = slab.bytes.subarray(this.#start, slab.used)
+    const { template } = this.#outlet
+    if (this.requestMs === 0) {
+      onewayAddresses.add(to)
+      return instance.remoting.sendOneway(to, template, entries, this)
+    }
+    this.#isShared = this.#mayShare
+    instance.remoting.send(to, template, entries, leftMs, this.#isShared, this)
+  }
+
+  #openEntries(): number[] {
+    const open = []
+    for (let entry = 0; entry < this.count; entry++) if (this.#slots[entry]?.recipient !== undefined) open.push(entry)
+    return open
+  }
+
+  /** Gives the send of a slot state of its own, if it has none yet. */
+  #sendOf(slot: Slot): Send {
+    const { recipient, series, signal, observer, trace, onStored } = slot
+    if (isSend(recipient)) return recipient
+    const plan = { timeoutMs: this.timeoutMs, series: series || undefined, signal, observer, trace, onStored }
+    const content = slot.content ?? this.#readBack(slot)
+    return (slot.recipient = Send.inFlight(this.#sender, content, plan, slot, recipient!, this.#spentMs))
+  }
+
+  #readBack(slot: Slot): SendContent {
+    const written = readEntry(this.#movedEntries ?? this.#slab!.bytes, slot.start)
+    return contentOfEntry({ ...written, topic: slot.mq.topic }, slot, slot.charge !== 'single')
+  }
+
+  #end(slot: Slot): void {
+    this.#keptBytes -= slot.keptBytes
+    if (this.#slab !== undefined) this.#slab.keptBytes -= slot.keptBytes
+    slot.clear()
+    if (++this.#ended === this.count) this.#finish()
+  }
+
+  #finish(): void {
+    this.#releaseSlab()
+    for (const signal of this.#signals ?? []) stopListening(signal, this)
+    if (this.#movedEntries === undefined) spareSlots.add(this.#slots)
+    this.#slots = []
+    this.#outlet.batchEnded()
+  }
+
+  #releaseSlab(): void {
+    if (this.#slab !== undefined) this.#outlet.slabs.release(this, this.#slab)
+    this.#slab = undefined
+  }
+}
+
+function isSend(recipient: Send | Waiter | undefined): recipient is Send {
+  return typeof recipient !== 'function' && recipient instanceof Send
 }

@@ -1,25 +1,101 @@
 import { parsePriority } from '../../message/job-fields.js'
-import { MessageConst, decodeProperties } from '../../message/properties.js'
-import { COMPRESSION_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
+import {
+  type Message,
+  bodyBytesOf,
+  idToCheck,
+  liteTopicOf,
+  priorityOf,
+  rawBodyOf,
+  specialOf
+} from '../../message/message.js'
+import { nextUniqueCount, uniqueId, uniqueIdHead } from '../../message/message-id.js'
+import { MessageConst, REPLY_MESSAGE_FLAG, decodeProperties } from '../../message/properties.js'
+import { SentProperties } from '../../message/sent-properties.js'
+import { COMPRESSION_FLAGS, COMPRESSION_TYPE_FLAGS, MessageSysFlag } from '../../message/sys-flag.js'
 import type { Entry } from '../../remoting/send-entries.js'
+import type { Features } from '../broker-features.js'
 import { ANY_KEY } from './flight.js'
-import type { SendContent } from './types.js'
+import type { SendContent, SendPlan, SendSettings } from './types.js'
+
+/** For a message that has its id in its properties already. */
+export const UNUSED_ID = { idHead: '', idCount: 0 }
 
 const TIMERS = [MessageConst.TIMER_DELAY_SEC, MessageConst.TIMER_DELAY_MS, MessageConst.TIMER_DELIVER_MS]
 
-/** The content of one message whose properties are encoded already, and which has no deduplication id to check. */
-export function contentOfEntry(
-  {
-    sysFlag,
-    flag,
-    bornTimestampMs,
-    properties,
-    body
-  }: Pick<Entry, 'sysFlag' | 'flag' | 'bornTimestampMs' | 'properties' | 'body'>,
+/**
+ * The content of a message, with a new unique id, and marked for compression if it is large
+ * (`impl/producer/DefaultMQProducerImpl.java#tryToCompressMessage`). Later changes to the message do not affect it.
+ *
+ * @param topic without its namespace
+ * @throws InvalidArgumentError if its properties are too large
+ */
+export function contentOfMessage(
+  message: Message,
   topic: string,
-  msgId: string
+  settings: SendSettings,
+  mayCombine: boolean
 ): SendContent {
+  const nowMs = Date.now()
+  const idHead = uniqueIdHead(nowMs)
+  const idCount = nextUniqueCount()
+  const bodyBytes = bodyBytesOf(message)
+  const compress = bodyBytes >= settings.compressMsgBodyOverHowmuch
+  let sysFlag = compress ? MessageSysFlag.COMPRESSED | COMPRESSION_TYPE_FLAGS[settings.compressType] : 0
+  if (specialOf(message, MessageConst.TRANSACTION_PREPARED) === 'true') sysFlag |= MessageSysFlag.TRANSACTION_PREPARED
+  const properties = new SentProperties(message, idHead, idCount, settings.namespace)
+  const id = idToCheck(message)
+  return {
+    topic,
+    sysFlag,
+    flag: message.flag,
+    bornTimestampMs: nowMs,
+    properties,
+    body: rawBodyOf(message),
+    bodyBytes,
+    idHead,
+    idCount,
+    msgIds: undefined,
+    labels: mayCombine ? properties : undefined,
+    batch: false,
+    timer: message.delayed && message.delayTimeLevel === 0,
+    reply: specialOf(message, MessageConst.MESSAGE_TYPE) === REPLY_MESSAGE_FLAG,
+    compress,
+    deduplicationIds: id === undefined ? undefined : [id],
+    liteTopic: liteTopicOf(message),
+    orderingKey: message.orderingKey,
+    priority: priorityOf(message)
+  }
+}
+
+/**
+ * The content of a list; never compressed, as in Java.
+ *
+ * @param outer the list as one message: its body is the encoded messages. It has their priority and the ordering key of the
+ *   first one, because Apache's proxy checks the type of a topic against the header alone
+ */
+export function contentOfList(
+  outer: Message,
+  settings: SendSettings,
+  msgIds: string,
+  deduplicationIds: readonly string[] | undefined
+): SendContent {
+  const content = contentOfMessage(outer, outer.topic, settings, false)
+  return { ...content, sysFlag: 0, msgIds, batch: true, compress: false, deduplicationIds }
+}
+
+/** The content of one message whose properties are encoded already. */
+export function contentOfEntry(
+  entry: Omit<Entry, 'queueId' | 'series' | 'batch'>,
+  { idHead, idCount }: Pick<SendContent, 'idHead' | 'idCount'>,
+  mayCombine: boolean
+): SendContent {
+  const { topic, sysFlag, flag, bornTimestampMs, properties, body, compress, once } = entry
   const decoded = decodeProperties(properties)
+  const labels = {
+    tags: decoded.get(MessageConst.TAGS),
+    keys: decoded.get(MessageConst.KEYS),
+    waitStoreMsgOK: decoded.get(MessageConst.WAIT) !== 'false'
+  }
   return {
     topic,
     sysFlag,
@@ -27,17 +103,31 @@ export function contentOfEntry(
     bornTimestampMs,
     properties,
     body,
-    msgId,
-    uniqueId: msgId,
+    bodyBytes: body.length,
+    idHead,
+    idCount,
+    msgIds: undefined,
+    labels: mayCombine ? labels : undefined,
     batch: false,
     timer: TIMERS.some(name => decoded.has(name)),
     reply: false,
-    compress: false,
-    deduplicationIds: undefined,
+    compress,
+    deduplicationIds: once ? [decoded.get(MessageConst.DEDUPLICATION_ID)!] : undefined,
     liteTopic: decoded.get(MessageConst.LITE_TOPIC),
     orderingKey: decoded.get(MessageConst.SHARDING_KEY),
     priority: parsePriority(decoded.get(MessageConst.PRIORITY))
   }
+}
+
+/** The value of `SendResult.msgId`. */
+export function msgIdOf({ msgIds, idHead, idCount }: SendContent): string {
+  return msgIds ?? uniqueId(idHead, idCount)
+}
+
+/** The content for a send that needs its body after its call has returned. */
+export function toKeep(content: SendContent, { isBodyBorrowed }: SendPlan): SendContent {
+  const { body } = content
+  return isBodyBorrowed === true && typeof body !== 'string' ? { ...content, body: Buffer.from(body) } : content
 }
 
 /** What a send keeps its order by. A lite topic takes the place of the message's own key. */
@@ -56,7 +146,8 @@ export function isLiteHalf({ liteTopic, sysFlag }: SendContent): boolean {
  * broker's limit (`DefaultMQProducerImpl.java#tryToCompressMessage`).
  */
 export function withCompressed(content: SendContent, compressed: Buffer): SendContent {
-  if (compressed.length < content.body.length) return { ...content, body: compressed, compress: false }
+  if (compressed.length < content.bodyBytes)
+    return { ...content, body: compressed, bodyBytes: compressed.length, compress: false }
   return { ...content, sysFlag: content.sysFlag & ~COMPRESSION_FLAGS, compress: false }
 }
 
@@ -68,11 +159,11 @@ const PER_MESSAGE_PROPERTIES = [
 ]
 
 /**
- * A batch for a 4.x broker. That appends the header's properties to those of each message, where they would replace
+ * A list as its broker needs it. A 4.x broker appends the header's properties to those of each message, where they would replace
  * the message's own id and keys (`store/CommitLog.java#encode` of 4.9).
  */
-export function batchFor4x(content: SendContent): SendContent {
-  return withoutProperties(content, PER_MESSAGE_PROPERTIES)
+export function listFor(broker: Features | undefined, content: SendContent): SendContent {
+  return broker?.isBefore5 === true ? withoutProperties(content, PER_MESSAGE_PROPERTIES) : content
 }
 
 /** The content without the properties of these names. */

@@ -29,12 +29,6 @@ export interface LineSend {
   giveUp(cause: RocketMQError): void
 }
 
-/** An automatic batch that still takes messages. */
-export interface OpenBatch {
-  /** Makes it a send, which enters the line; never throws. */
-  launch(): void
-}
-
 /**
  * - `flowing`: sends leave as soon as they and all earlier ones are ready.
  * - `paused`: the broker is unavailable, and nothing leaves until the next beat of the pulse.
@@ -51,8 +45,6 @@ type State = 'flowing' | 'paused' | 'probing' | 'resuming'
  * Sends that have no queue yet wait in a line of their topic, by the same rules.
  */
 export class Line {
-  /** The end of the line, which whatever comes next closes. */
-  openBatch: OpenBatch | undefined = undefined
   /** Why the line does not flow. */
   cause: RocketMQError | undefined = undefined
   readonly #pulse: Pulse
@@ -73,18 +65,16 @@ export class Line {
     return this.#flight.isEmpty && this.#first() === undefined
   }
 
-  /**
-   * Whether a new send may leave without entering the line.
-   *
-   * @param serial 0 unless it keeps its place, and is then in flight from now on
-   */
-  lets(address: string, serial: number, key: string | undefined): boolean {
-    if (this.#state !== 'flowing') return serial === 0
+  /** Whether a new send may leave without entering the line. */
+  lets(address: string, keepsPlace: boolean): boolean {
+    if (this.#state !== 'flowing') return !keepsPlace
     if (this.#waiting.first !== undefined || this.#turns !== undefined) return false
-    if (serial === 0) return true
-    if (!this.#mayUse(address)) return false
+    return !keepsPlace || this.#mayUse(address)
+  }
+
+  /** A send that keeps its place has left without entering the line. It is in flight until {@link attemptEnded}. */
+  attemptBegan(serial: number, key: string | undefined, address: string): void {
     this.#flight.add(serial, key, address)
-    return true
   }
 
   /** Adds a send at its position, and lets it go if nothing holds it. */

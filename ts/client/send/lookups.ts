@@ -21,10 +21,11 @@ export function findMissing(
   if (mq === undefined) return table.get(content.topic) === undefined ? () => table.find(content.topic) : undefined
   const address = instance.routes.masterAddress(table.brokerNameOf(mq))
   if (address === undefined) return () => table.useMaster(mq)
-  if (!content.batch && !content.timer && content.liteTopic === undefined) return undefined
+  const mayBeList = content.batch || content.labels !== undefined
+  if (!mayBeList && !content.timer && content.liteTopic === undefined) return undefined
   const { features } = instance
   const known = features.of(address)
-  const needsVersion = known === undefined && (content.batch || content.timer)
+  const needsVersion = known === undefined && (mayBeList || content.timer)
   const needsKind = known?.isOwn === undefined && content.liteTopic !== undefined
   if (needsVersion || (needsKind && isLiteHalf(content))) {
     return () => features.learnMore(address, settings.producerGroup, timeoutMs())

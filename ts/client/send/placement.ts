@@ -5,28 +5,42 @@ import type { SendMode } from './retries.js'
 import type { Sender } from './sender.js'
 import type { SendContent, SendPlan } from './types.js'
 
-/** The queue of a send with state of its own, and where it may go after a failure. */
+/**
+ * What a send cannot leave: its `queue` if the caller or a key chose that, or its `broker` if only that one would recognize
+ * a duplicate.
+ */
+export type Binding = 'queue' | 'broker' | 'none'
+
+/** The queue of a send, and where it may go after a failure. */
 export class Placement {
   /** The queue of its current attempt; undefined until the first is chosen. */
   mq: MessageQueue | undefined = undefined
+  binding: Binding = 'queue'
   readonly #sender: Sender
-  /** The queues to choose from again; undefined when the caller or a key chose the queue. */
+  /** The queues to choose from again, if the topic's route is gone by then. */
   #info: TopicPublishInfo | undefined
-  /** Whether it stays with its broker, because only that one would recognize a duplicate. */
-  #stays = false
 
   constructor(sender: Sender) {
     this.#sender = sender
   }
 
+  /** That of a send which has left already. */
+  static at(sender: Sender, mq: MessageQueue, binding: Binding): Placement {
+    const place = new Placement(sender)
+    place.mq = mq
+    place.binding = binding
+    place.#info = sender.table.last(mq.topic)
+    return place
+  }
+
   /** Whether the caller or a key chose its queue. */
   get hasQueue(): boolean {
-    return this.#info === undefined
+    return this.binding === 'queue'
   }
 
   /** Whether a retry may go to another queue. */
   get mayMove(): boolean {
-    return !this.hasQueue && !this.#stays
+    return this.binding === 'none'
   }
 
   /** The broker that has the queue. */
@@ -34,14 +48,9 @@ export class Placement {
     return this.#sender.table.brokerNameOf(this.mq!)
   }
 
-  /** Its first queue was simply the next in turn, so a retry may take another. */
-  noteRoundRobin(topic: string): void {
-    this.#info = this.#sender.table.last(topic)
-  }
-
   /** An attempt may be stored. A broker that is not replaced when it fails would use up the timeout, so then it may still move. */
   noteArrival(): void {
-    this.#stays ||= this.#sender.instance.masters.failsOver(this.brokerName)
+    if (this.mayMove && this.#sender.instance.masters.failsOver(this.brokerName)) this.binding = 'broker'
   }
 
   /** @throws InvalidArgumentError from a selector, or if its deduplication ids belong to several brokers */
@@ -51,8 +60,8 @@ export class Placement {
     const { deduplicationIds, priority } = content
     const home = deduplicationIds === undefined ? undefined : brokerOfIds(info, deduplicationIds)
     this.#info = info
-    this.#stays = home !== undefined
-    const preferred = plan.extras?.chooseFirst?.(info)
+    this.binding = home === undefined ? 'none' : 'broker'
+    const preferred = plan.chooseFirst?.(info)
     if (preferred !== undefined && (home === undefined || preferred.brokerName === home)) return preferred
     return byPriority(info, home === undefined ? nextQueue(this.#sender.faults, info) : info.selectOn(home), priority)
   }
@@ -61,8 +70,8 @@ export class Placement {
   next({ topic, priority }: SendContent, mode: SendMode): MessageQueue {
     if (!this.mayMove) return this.mq!
     const { table, faults } = this.#sender
-    const info = table.get(topic) ?? this.#info!
-    if (!info.ok) return this.mq!
+    const info = table.get(topic) ?? this.#info
+    if (info?.ok !== true) return this.mq!
     return byPriority(info, nextQueue(faults, info, this.brokerName, mode !== 'callback'), priority)
   }
 }

@@ -13,6 +13,12 @@ import type { SendSettings } from './types.js'
 import { timers } from '../../timers.js'
 
 const REFRESH_INTERVAL_MS = 1_000
+const MAX_NAMES = 65_536
+
+interface TopicNames {
+  readonly wire: string
+  readonly user: string
+}
 
 /** The brokers on which sends have yet to create a new topic, by the template's route. */
 interface Creation {
@@ -32,6 +38,8 @@ export class PublishTable implements ProducerInner {
   /** The last lookup, cached because most sends go to one topic. */
   #lastTopic: string | undefined
   #lastInfo: TopicPublishInfo | undefined
+  /** With a namespace, the names that were last looked up, by the name that was given. */
+  readonly #names = new Map<string, TopicNames>()
   #refreshedMs = 0
   readonly #creations = new Map<string, Creation>()
 
@@ -79,14 +87,12 @@ export class PublishTable implements ProducerInner {
 
   /** The name of a topic on the wire. */
   wireTopic(topic: string): string {
-    const { namespace } = this.#config
-    return namespace === undefined ? topic : wrapNamespace(namespace, topic)
+    return this.#config.namespace === undefined ? topic : this.#namesOf(topic).wire
   }
 
   /** The name of a topic as the user sees it. */
   userTopic(topic: string): string {
-    const { namespace } = this.#config
-    return namespace === undefined ? topic : withoutNamespace(namespace, topic)
+    return this.#config.namespace === undefined ? topic : this.#namesOf(topic).user
   }
 
   /** The queue with the name of its topic on the wire. */
@@ -207,6 +213,16 @@ export class PublishTable implements ProducerInner {
       queueDatas: [...route.queueDatas, ...queueDatas].sort(byBrokerName),
       brokerDatas: [...route.brokerDatas, ...brokerDatas].sort(byBrokerName)
     }
+  }
+
+  #namesOf(topic: string): TopicNames {
+    const known = this.#names.get(topic)
+    if (known !== undefined) return known
+    const { namespace } = this.#config
+    const names = { wire: wrapNamespace(namespace, topic), user: withoutNamespace(namespace, topic) }
+    if (this.#names.size === MAX_NAMES) this.#names.clear()
+    this.#names.set(topic, names)
+    return names
   }
 
   #adopt(topic: string, route: TopicRouteData): void {

@@ -27,6 +27,11 @@ export function resultOf(sent: Sent, mq: MessageQueue, msgId: string, uniqueId: 
   }
 }
 
+/** The result of a send with a deduplication id always says whether it was a duplicate. */
+export function noteChecked(result: { duplicate?: boolean }): void {
+  result.duplicate ??= false
+}
+
 /** The error for a response that refuses a send, and whether no other attempt could succeed. */
 export function readRefusal(
   { code, remark, extFields }: RemotingCommand,
@@ -77,14 +82,10 @@ export function readSendResult(
 }
 
 /** Where one message of a send is stored. `firstId` is the `msgId` of its first copy, if an earlier send has stored that. */
-export type Position = readonly [queueId: number, queueOffset: string, firstId?: string]
-
-const positionsByResult = new WeakMap<SendResult, readonly Position[]>()
+type Position = readonly [queueId: number, queueOffset: string, firstId?: string]
 
 /** The positions of a result's messages, if they are not consecutive because one was a duplicate. */
-export function positionsOf(result: SendResult): readonly Position[] | undefined {
-  return result.duplicate === undefined ? undefined : positionsByResult.get(result)
-}
+const positionsByResult = new WeakMap<SendResult, readonly Position[]>()
 
 function withPositions(result: SendResult, text: string): SendResult | ProtocolError {
   const positions = parsePositions(text)
@@ -114,4 +115,41 @@ function isWhole(text: string | undefined): text is string {
 
 function isPosition(each: unknown): boolean {
   return Array.isArray(each) && Number.isInteger(each[0]) && typeof each[1] === 'string' && isWhole(each[1])
+}
+
+/** One message's part of a batch's result. Batches have no recall handle. */
+export function partOf(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
+  const part = consecutivePart(result, index, msgId, offsetMsgId)
+  if (result.duplicate === undefined) return part
+  const position = positionsByResult.get(result)?.[index]
+  if (position === undefined) return Object.assign(part, { duplicate: false })
+  const [queueId, queueOffset, firstId] = position
+  const { topic, brokerName } = result.messageQueue
+  return {
+    ...part,
+    msgId: firstId || msgId,
+    messageQueue: new MessageQueue(topic, brokerName, queueId),
+    queueOffset: Long.fromString(queueOffset),
+    duplicate: firstId !== undefined
+  }
+}
+
+function consecutivePart(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
+  return {
+    sendStatus: result.sendStatus,
+    msgId,
+    offsetMsgId,
+    messageQueue: result.messageQueue,
+    queueOffset: plus(result.queueOffset, index),
+    transactionId: result.transactionId,
+    recallHandle: undefined,
+    regionId: result.regionId,
+    traceOn: result.traceOn
+  }
+}
+
+/** `offset + index`, computed per message: only the carry into the high half, without the overhead of `Long#add`. */
+function plus(offset: Long, index: number): Long {
+  const low = (offset.low >>> 0) + index
+  return new Long(low | 0, low > 0xffffffff ? offset.high + 1 : offset.high)
 }

@@ -8,18 +8,18 @@ import {
   asRocketMQError,
   isOverRate
 } from '../../errors.js'
-import { compressBody } from '../../message/compression.js'
-import { compressBodyAsync, mayCompressAtOnce } from '../../message/compression-queue.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MessageConst } from '../../message/properties.js'
+import { bodyBytes } from '../../message/serializer.js'
 import { compressionTypeOf } from '../../message/sys-flag.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import type { RemotingCommand, Sent } from '../../remoting/types.js'
+import type { RemotingCommand } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { timers } from '../../timers.js'
 import { mayHaveArrived } from '../retry-rule.js'
 import { transmit } from './attempt.js'
-import { isLiteHalf, keyOf, withCompressed, withoutProperties } from './content.js'
+import type { Charge } from './back-pressure.js'
+import { isLiteHalf, keyOf, msgIdOf, withCompressed, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
 import { awaitFailover, isUnconfirmed, precedesLaterSends, suggestsFailover, waitsForBroker } from './failover.js'
 import { addAttempt, noLiteTransactionsError, noTimersError, refusedConnection } from './failure.js'
@@ -28,19 +28,19 @@ import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
 import { findMissing } from './lookups.js'
 import { Placement } from './placement.js'
-import { readRefusal, readSendResult, resultOf } from './response.js'
+import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { RetryState, SendMode } from './retries.js'
 import { attemptTimeoutMs, followsFailover, mayRetry } from './retries.js'
 import type { Sender } from './sender.js'
-import type { SendContent, SendExtras, SendPlan } from './types.js'
+import type { Slot } from './slot.js'
+import type { SendContent, SendPlan } from './types.js'
 import { type Waiter, fulfil, reject, rejectSoon } from './waiter.js'
 
 /** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
 const MAX_TRANSIT_MS = 10_000
 /** After a long outage the first send of a line is always about to time out. Its request must still find the broker. */
 const MIN_PROBE_MS = 1_000
-const NO_EXTRAS: SendExtras = {}
 
 /**
  * - `room`, `type`: it waits for back-pressure, or for its topic's type, outside any line.
@@ -50,7 +50,7 @@ const NO_EXTRAS: SendExtras = {}
 type Stage = 'room' | 'type' | 'route' | 'anyBroker' | 'queued' | 'inFlight' | 'ended'
 
 /**
- * A send with state of its own: one that has to wait, has failed once, or is observed.
+ * A send with state of its own: one that has to wait, has failed once, or is a request of its own.
  *
  * After an attempt that reached no broker, another broker is tried immediately. One that was already tried is retried
  * when it may be back, until the timeout.
@@ -63,15 +63,16 @@ export class Send implements LineSend, RetryState, AbortListener {
   serial = 0
   isOvertaken = false
   attempts: SendAttempt[] | undefined = undefined
-  /** The bytes that back-pressure counts for it, once it is admitted. */
-  admittedBytes: number | undefined = undefined
   readonly #sender: Sender
   readonly #plan: SendPlan
-  readonly #extras: SendExtras
   readonly #waiter: Waiter
   readonly #deadline: Deadline
   readonly #place: Placement
   #content: SendContent
+  /** What back-pressure counts for it, once it is admitted. */
+  #charge: Charge | undefined
+  readonly #chargedBytes: number
+  #isCompressing = false
   #stage: Stage = 'room'
   /** The line that it waits in, or has left by. */
   #line: Line | undefined
@@ -95,34 +96,37 @@ export class Send implements LineSend, RetryState, AbortListener {
     plan: SendPlan,
     readonly mode: SendMode,
     waiter: Waiter,
-    spentMs = plan.extras?.openForMs ?? 0
+    place: Placement,
+    spentMs = 0
   ) {
     this.#sender = sender
     this.#content = content
     this.#plan = plan
-    this.#extras = plan.extras ?? NO_EXTRAS
     this.#waiter = waiter
-    this.#place = new Placement(sender)
+    this.#place = place
+    this.#chargedBytes = content.bodyBytes
     this.#deadline = new Deadline(sender.pulse, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
   }
 
-  /** An ordinary send whose first attempt is in flight. Its `serial` is 0 unless its line counts it. */
+  /** Takes over from a slot, whose first attempt is in flight. */
   static inFlight(
     sender: Sender,
     content: SendContent,
     plan: SendPlan,
+    slot: Slot,
     waiter: Waiter,
-    { mq, serial, spentMs }: { mq: MessageQueue; serial: number; spentMs: number }
+    spentMs: number
   ): Send {
-    const send = new Send(sender, content, plan, typeof waiter === 'function' ? 'promise' : 'callback', waiter, spentMs)
+    const { mq, binding, serial } = slot
+    const mode = typeof waiter === 'function' ? 'promise' : 'callback'
+    const send = new Send(sender, content, plan, mode, waiter, Placement.at(sender, mq, binding), spentMs)
     send.serial = serial || sender.nextSerial()
-    send.admittedBytes = content.body.length
+    send.#charge = slot.charge
     send.#stage = 'inFlight'
-    send.#place.mq = mq
     send.#attemptStartMs -= spentMs
     send.#deadline.beginAttempt()
-    if (serial === 0) send.#place.noteRoundRobin(content.topic)
-    else send.#countedBy = sender.lines.of(mq)
+    if (serial !== 0) send.#countedBy = sender.lines.of(mq)
+    if (plan.signal !== undefined) listenToAbort(plan.signal, send)
     return send
   }
 
@@ -158,29 +162,24 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.hasQueue && this.#content.deduplicationIds === undefined
   }
 
-  /** @param chosen its queue, if that has been chosen already, which implies that back-pressure has room */
-  begin(chosen: MessageQueue | undefined): void {
+  begin(): void {
     const { backPressure } = this.#sender
-    const { signal, openForMs } = this.#extras
+    const { signal } = this.#plan
     this.#isBeginning = true
     if (signal !== undefined) listenToAbort(signal, this)
-    if (this.#content.compress) this.#compress()
-    if (chosen !== undefined || openForMs !== undefined || !backPressure.isFullFor(this.mode)) this.start(chosen)
+    if (this.#sender.compressesFirst(this.#content, this.#plan, this.mode)) this.#compress()
+    if (signal?.aborted === true) this.handleAbort()
+    else if (!backPressure.isFullFor(this.mode)) this.start()
     else if (backPressure.wait(this)) this.#watch()
     else this.#fail(backPressure.busy('was rejected'))
     this.#isBeginning = false
   }
 
   /** Back-pressure has admitted it. */
-  start(chosen?: MessageQueue): void {
+  start(): void {
     if (this.isEnded) return
-    const { keepsPriority } = this.#extras
-    this.admittedBytes = this.#content.body.length
-    this.#sender.backPressure.admit(this.admittedBytes)
-    if (chosen !== undefined && this.#plan.mq === undefined) {
-      this.#place.noteRoundRobin(this.#content.topic)
-      return this.#enterFirst(chosen)
-    }
+    const { keepsPriority } = this.#plan
+    this.#charge = this.#sender.backPressure.admit(this.#chargedBytes, this.#content.labels !== undefined)
     if (keepsPriority === undefined) return this.#findQueue()
     this.#stage = 'type'
     this.#watch()
@@ -189,7 +188,7 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   prepare(): boolean {
     if (this.#stage === 'anyBroker') return true
-    if (this.#stage === 'queued' && this.#content.compress) return false
+    if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
     const missing = findMissing(this.#sender, this.#content, this.#place.mq, () => this.#lookupMs)
     if (missing === undefined) this.#lookup = undefined
@@ -229,22 +228,52 @@ export class Send implements LineSend, RetryState, AbortListener {
   /** The signal fired. */
   handleAbort(): void {
     this.#noteLatency()
-    this.#fail(new AbortedError(`the send to topic ${this.#content.topic}`, this.#extras.signal!))
+    this.#fail(new AbortedError(`the send to topic ${this.#content.topic}`, this.#plan.signal!))
   }
 
-  onSent(sent: Sent): void {
-    this.#stored(resultOf(sent, this.#place.mq!, this.#content.msgId, this.#content.uniqueId))
+  /** The broker has refused the list that `autoBatch` had put it in, possibly for another of its messages. */
+  repeatAlone(error: RocketMQError): void {
+    if (this.isEnded) return this.#uncount(false)
+    this.#content = { ...this.#content, labels: undefined }
+    this.#attemptAgain(this.#place.mq!, error)
+  }
+
+  /** Its attempt has failed, and no other could succeed. */
+  endAttemptWith(error: RocketMQError): void {
+    this.#fail(error)
+    this.#uncount(false)
+  }
+
+  /** @param wireBytes the size of its body after any compression */
+  onStored(result: SendResult, wireBytes: number): void {
+    if (this.isEnded) return this.#uncount(true)
+    const { settings } = this.#sender
+    this.#noteLatency()
+    this.#plan.trace?.stored(result, wireBytes)
+    this.#plan.onStored?.(wireBytes)
+    if (this.#content.deduplicationIds !== undefined) noteChecked(result)
+    const mayStoreElsewhere = settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.hasQueue
+    if (result.sendStatus === SendStatus.SEND_OK || !mayStoreElsewhere) {
+      this.#end(undefined, result)
+      return this.#uncount(true)
+    }
+    this.#noteArrival()
+    this.#notStoreOk = result
+    this.#plan.observer?.attemptEnded(undefined, result)
+    this.#attemptFailed(
+      new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`)
+    )
   }
 
   onResponse(response: RemotingCommand): void {
     const sendStatus = sendStatusOf(response.code)
     if (sendStatus !== undefined) {
-      const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, this.#content.msgId)
-      return result instanceof ProtocolError ? this.onFailed(result) : this.#stored(result)
+      const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, msgIdOf(this.#content))
+      return result instanceof ProtocolError ? this.onFailed(result) : this.onStored(result, this.#content.bodyBytes)
     }
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
     const { error, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
-    if (isFinal) this.#endAttemptWith(error)
+    if (isFinal) this.endAttemptWith(error)
     else this.onFailed(error)
   }
 
@@ -267,26 +296,27 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   #compress(): void {
-    const { body, sysFlag } = this.#content
-    const type = compressionTypeOf(sysFlag)
-    const level = this.#sender.settings.compressLevel
-    const fail = (error: unknown): void => this.#fail(asRocketMQError(error))
-    if (mayCompressAtOnce(type, level, body.length)) {
-      try {
-        this.#compressed(compressBody(type, body, level))
-      } catch (error) {
-        fail(error)
-      }
-      return
+    const { body, sysFlag, compress } = this.#content
+    if (!compress || this.#isCompressing) return
+    let compressed: Buffer | Promise<Buffer>
+    try {
+      compressed = this.#sender.compressor.compress(compressionTypeOf(sysFlag), bodyBytes(body), () => this.isEnded)
+    } catch (error) {
+      compressed = Promise.reject(error)
     }
-    compressBodyAsync(type, body, level, () => this.isEnded)
-      .then(compressed => this.#compressed(compressed))
-      .then(() => this.#continue(), fail)
+    if (Buffer.isBuffer(compressed)) return this.#compressed(compressed)
+    this.#isCompressing = true
+    compressed
+      .then(result => this.#compressed(result))
+      .then(
+        () => this.#continue(),
+        (error: unknown) => this.#fail(asRocketMQError(error))
+      )
   }
 
   #compressed(body: Buffer): void {
     this.#content = withCompressed(this.#content, body)
-    this.#extras.onCompressed?.(this.#content.body.length)
+    this.#isCompressing = false
   }
 
   #lookedUp(error: RocketMQError | undefined): void {
@@ -311,7 +341,8 @@ export class Send implements LineSend, RetryState, AbortListener {
   #findQueue(): void {
     const sender = this.#sender
     const { topic } = this.#content
-    if (this.#plan.mq !== undefined) return this.#enterFirst(this.#plan.mq)
+    const mq = this.#place.mq ?? this.#plan.mq
+    if (mq !== undefined) return this.#enterFirst(mq)
     const info = sender.routeOf(topic)
     if (info !== undefined) return this.#chooseAmong(info)
     this.serial = sender.nextSerial()
@@ -341,8 +372,6 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   #enterFirst(mq: MessageQueue): void {
-    // The messages of an open batch were sent earlier.
-    this.#sender.lines.of(mq).openBatch?.launch()
     this.serial = this.#sender.nextSerial()
     this.#enter(mq)
   }
@@ -371,23 +400,22 @@ export class Send implements LineSend, RetryState, AbortListener {
       return this.#fail(noLiteTransactionsError(this.#place.brokerName, topic))
     }
     // As in Java, the trace times each attempt of a send with a promise.
-    if (!this.#deadline.isUntouched && this.mode === 'promise') this.#extras.trace?.restart()
+    if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
     const leftMs = this.#deadline.beginAttempt()
     if (leftMs <= 0) return this.#onTimeout()
     try {
       this.#transmit(mq, address, leftMs)
     } catch (error) {
-      this.#endAttemptWith(asRocketMQError(error))
+      this.endAttemptWith(asRocketMQError(error))
     }
   }
 
   #transmit(mq: MessageQueue, address: string, leftMs: number): void {
     const sender = this.#sender
-    const { observer, unusualFields } = this.#extras
-    const properties = observer?.attempt(mq, sender.instance.sendAddress(address), this.#content.body.length)
+    const { observer, unusualFields } = this.#plan
+    const observed = observer?.attempt(mq, sender.instance.sendAddress(address), this.#content) ?? this.#content
     // A hook may have aborted it.
     if (this.isEnded) return
-    const observed = properties === undefined ? this.#content : { ...this.#content, properties }
     const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
     const outlivesSend = this.#isProbe && leftMs < MIN_PROBE_MS
     const requestMs = attemptTimeoutMs(sender.settings, this, outlivesSend ? MIN_PROBE_MS : leftMs)
@@ -399,13 +427,14 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#isProbe = false
     this.#stage = 'inFlight'
     this.#attemptStartMs = timers.now()
-    transmit(sender, isOneway ? undefined : this, {
+    this.#place.mq = transmit(sender, isOneway ? undefined : this, {
       mq,
       address,
       content,
       series: this.#plan.series,
       unusual,
-      requestMs
+      requestMs,
+      mayMove: this.#place.mayMove
     })
     if (isOneway) this.#end(undefined, undefined)
   }
@@ -444,7 +473,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     const sender = this.#sender
     // It is no longer in flight, so its line stops counting it if it ends here.
     this.#stage = 'queued'
-    this.#extras.observer?.attemptEnded(error, undefined)
+    this.#plan.observer?.attemptEnded(error, undefined)
     if (this.isEnded) return
     this.#addAttempt(error)
     const { leftMs } = this.#deadline
@@ -455,6 +484,8 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (refusedConnection(this.attempts!, brokerName)) return this.#giveUp()
     if (mustWait && (sender.isClosing || this.#notStoreOk !== undefined)) return this.#giveUp()
     this.#gotGoAway = false
+    // The retry is a request of its own, which no batch compresses.
+    if (this.#mayHaveArrived) this.#compress()
     if (this.keepsPlace || !mustWait) return this.#attemptAgain(mq, error)
     this.#stage = 'anyBroker'
     this.#returnTo(sender.lines.forAnyBroker(this.#content.topic), error)
@@ -489,25 +520,6 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#sender.faults?.updateFaultItem(this.#place.brokerName, timers.now() - this.#attemptStartMs, false, true)
   }
 
-  #stored(result: SendResult): void {
-    if (this.isEnded) return this.#uncount(true)
-    const { settings } = this.#sender
-    this.#noteLatency()
-    this.#extras.trace?.stored(result, this.#content.body.length)
-    if (this.#content.deduplicationIds !== undefined) (result as { duplicate?: boolean }).duplicate ??= false
-    const mayStoreElsewhere = settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.hasQueue
-    if (result.sendStatus === SendStatus.SEND_OK || !mayStoreElsewhere) {
-      this.#end(undefined, result)
-      return this.#uncount(true)
-    }
-    this.#noteArrival()
-    this.#notStoreOk = result
-    this.#extras.observer?.attemptEnded(undefined, result)
-    this.#attemptFailed(
-      new ProtocolError(`broker ${result.messageQueue.brokerName} stored it with ${result.sendStatus}`)
-    )
-  }
-
   #watch(): void {
     const couldHaveLeft = (): boolean => this.#line?.cause === undefined
     this.#deadline.watch(() => this.#onTimeout(), couldHaveLeft, this.#sender.settings.maxWaitMs)
@@ -535,11 +547,6 @@ export class Send implements LineSend, RetryState, AbortListener {
     return sendError(this.#content.topic, this.attempts!, this.#deadline.spentMs)
   }
 
-  #endAttemptWith(error: RocketMQError): void {
-    this.#fail(error)
-    this.#uncount(false)
-  }
-
   #fail(error: RocketMQError): void {
     if (this.#notStoreOk === undefined || error instanceof AbortedError) this.#end(error, undefined)
     else this.#end(undefined, this.#notStoreOk)
@@ -547,7 +554,7 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   #end(error: RocketMQError | undefined, result: SendResult | undefined): void {
     if (this.isEnded) return
-    const { observer, signal } = this.#extras
+    const { observer, signal } = this.#plan
     // Its request may still be stored, so the line goes on counting that until it has ended too.
     const isInFlight = this.#stage === 'inFlight'
     if (this.#stage === 'room') this.#sender.backPressure.forget(this)
@@ -555,7 +562,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#deadline.unwatch()
     observer?.ended(error, result)
     if (signal !== undefined) stopListening(signal, this)
-    this.#sender.ended(this.admittedBytes)
+    this.#sender.ended(this.#chargedBytes, this.#charge)
     this.#notify(error, result)
     this.#line?.ended(this)
     if (!isInFlight) this.#uncount(false)

@@ -1,32 +1,33 @@
-import { ConnectionError, type RocketMQError } from '../../errors.js'
-import type { MessageQueue } from '../../message/message-queue.js'
+import { AbortedError, ConnectionError, type RocketMQError, asRocketMQError } from '../../errors.js'
+import { Compressor } from '../../message/compressor.js'
 import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ClientInstance } from '../client-instance.js'
-import type { BackPressure } from './back-pressure.js'
-import { byPriority, fixedQueue, nextQueue } from './choose-queue.js'
-import { keyOf } from './content.js'
-import { Draft } from './draft.js'
+import { needsOwnRequest } from './attempt.js'
+import type { BackPressure, Charge } from './back-pressure.js'
+import { keyOf, toKeep } from './content.js'
 import { Lines } from './lines.js'
 import { Outlet } from './outlet.js'
+import { Placement } from './placement.js'
 import type { PublishTable } from './publish-table.js'
 import { Pulse } from './pulse.js'
 import type { SendResult } from './result.js'
 import { type SendMode, attemptTimeoutMs } from './retries.js'
 import { Send } from './send.js'
-import type { ResultListener, SendContent, SendPlan, SendSettings } from './types.js'
-import { newPromise, takeResolve } from './waiter.js'
+import type { AutoBatchSettings, ResultListener, SendContent, SendPlan, SendSettings } from './types.js'
+import { type Waiter, fulfil, newPromise, takeResolve } from './waiter.js'
 
 /** A larger body is not kept twice while it is in flight, by its caller and by its batch. */
-const MAX_ORDINARY_BODY_BYTES = 64 * 1024
+const MAX_SMALL_BODY_BYTES = 64 * 1024
 
 /**
  * The path of every send: of producers, of `Admin`, and of the consumers' retries and traces. internals/client.md has
- * its diagram. An ordinary send goes straight into the batch for its broker. Any other becomes a {@link Send} first.
+ * its diagram. A send goes straight into the batch for its broker. One that has to wait becomes a {@link Send} first.
  */
 export class Sender {
   readonly pulse = new Pulse()
   readonly lines = new Lines(this.pulse)
+  readonly compressor: Compressor
   /** The brokers that have got one-way sends. */
   readonly onewayAddresses = new Set<string>()
   /** From now on no send waits for an unavailable broker. */
@@ -36,19 +37,22 @@ export class Sender {
   #unfinished = 0
   #onIdle: (() => void) | undefined
 
-  /** @param faults only when `sendLatencyFaultEnable` is on */
+  /** `faults` is set only with `sendLatencyFaultEnable`, and `autoBatch` only with that option. */
   constructor(
     readonly instance: ClientInstance,
     readonly settings: SendSettings,
     readonly table: PublishTable,
     readonly backPressure: BackPressure,
-    readonly faults?: MQFaultStrategy
-  ) {}
+    readonly faults?: MQFaultStrategy,
+    readonly autoBatch?: AutoBatchSettings
+  ) {
+    this.compressor = new Compressor(settings.compressLevel)
+  }
 
   /**
    * Returns a promise if there is no callback. That of a one-way send resolves to undefined.
    *
-   * @throws InvalidArgumentError from a selector
+   * @throws InvalidArgumentError from a selector or a hook, AbortedError, ClientStateError
    */
   send(
     content: SendContent,
@@ -56,32 +60,33 @@ export class Sender {
     mode: SendMode,
     callback?: ResultListener<SendResult>
   ): Promise<SendResult | undefined> | undefined {
-    const info = plan.extras === undefined && this.#isOrdinary(content, mode) ? this.routeOf(content.topic) : undefined
-    if (info === undefined) return this.#sendWithState(content, plan, mode, callback, undefined)
-    const fixed = fixedQueue(info, plan, content)
-    const mq = fixed ?? byPriority(info, nextQueue(this.faults, info), content.priority)
-    const brokerName = this.table.brokerNameOf(mq)
-    const address = this.instance.routes.masterAddress(brokerName)
-    const keepsPlace = fixed !== undefined && mode !== 'oneway'
-    const line = this.lines.of(mq)
-    line.openBatch?.launch()
-    const serial = keepsPlace ? this.nextSerial() : 0
-    const mayLeave = address !== undefined && this.#takesAsItIs(address, content)
-    if (!mayLeave || !line.lets(address, serial, keyOf(content))) {
-      return this.#sendWithState(content, fixed === undefined ? plan : { ...plan, mq }, mode, callback, mq)
-    }
-    const outlet = this.outletOf(brokerName)
-    if (mode === 'oneway') {
-      this.onewayAddresses.add(this.instance.sendAddress(address))
-      outlet.write(address, 0, 0, mq, content, undefined, undefined, 0)
-      return Promise.resolve(undefined)
-    }
-    const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
-    const requestMs = attemptTimeoutMs(this.settings, { mode, isPinned: keepsPlace, attempts: undefined }, timeoutMs)
+    checkNotAborted(content, plan)
+    const place = new Placement(this)
+    const address = this.#findFreeWay(content, plan, mode, place)
     const promise = callback === undefined ? newPromise() : undefined
+    const waiter = callback ?? takeResolve()
     this.#unfinished++
-    outlet.write(address, timeoutMs, requestMs, mq, content, plan.series, callback ?? takeResolve(), serial)
+    if (address === undefined) {
+      new Send(this, toKeep(content, plan), plan, mode, waiter, place).begin()
+      return promise
+    }
+    try {
+      this.#write(this.#observed(content, plan, place, address), plan, mode, waiter, place, address)
+    } catch (thrown) {
+      const error = asRocketMQError(thrown)
+      plan.observer?.ended(error, undefined)
+      this.#leave()
+      throw error
+    }
     return promise
+  }
+
+  /** Whether a send waits for its compressed body. Otherwise the addon compresses that with the rest of its batch. */
+  compressesFirst(content: SendContent, { observer, unusualFields }: SendPlan, mode: SendMode): boolean {
+    if (!content.compress) return false
+    const isSeen = observer?.hasHooks === true || needsOwnRequest(this, content, unusualFields)
+    // A one-way send ends when the connection has it, and its caller may then exit.
+    return isSeen || mode === 'oneway' || content.bodyBytes > MAX_SMALL_BODY_BYTES
   }
 
   /** The route by which a new send may choose its queue now. */
@@ -100,9 +105,9 @@ export class Sender {
     return ++this.#serial
   }
 
-  /** A send has succeeded or failed for good. @param admittedBytes undefined if back-pressure has not admitted it */
-  ended(admittedBytes: number | undefined): void {
-    if (admittedBytes !== undefined) this.backPressure.release(admittedBytes)
+  /** A send has succeeded or failed for good. @param charge undefined if back-pressure has not admitted it */
+  ended(bodyBytes: number, charge: Charge | undefined): void {
+    if (charge !== undefined) this.backPressure.release(bodyBytes, charge)
     this.#leave()
   }
 
@@ -125,6 +130,7 @@ export class Sender {
   /** Stops waiting for unavailable brokers, and resolves once every send has ended. */
   async drained(): Promise<void> {
     this.isClosing = true
+    for (const outlet of this.#outlets.values()) outlet.submit()
     this.lines.stopWaiting()
     if (this.#unfinished > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
@@ -133,31 +139,65 @@ export class Sender {
     if (--this.#unfinished === 0) this.#onIdle?.()
   }
 
-  #isOrdinary({ batch, reply, compress, deduplicationIds, body }: SendContent, mode: SendMode): boolean {
-    if (batch || reply || compress || deduplicationIds !== undefined) return false
-    return (
-      body.length <= MAX_ORDINARY_BODY_BYTES && !this.backPressure.isFullFor(mode) && !this.instance.remoting.hasHooks
-    )
+  /** The master that a new send can go to now; undefined if it has to wait. Either way, `place` may have got its queue. */
+  #findFreeWay(content: SendContent, plan: SendPlan, mode: SendMode, place: Placement): string | undefined {
+    if (plan.keepsPriority !== undefined || this.backPressure.isFullFor(mode)) return undefined
+    if (needsOwnRequest(this, content, plan.unusualFields) || this.compressesFirst(content, plan, mode))
+      return undefined
+    const info = this.routeOf(content.topic)
+    if (info === undefined) return undefined
+    place.mq = place.first(info, plan, content)
+    const address = this.instance.routes.masterAddress(place.brokerName)
+    if (address === undefined || !this.#takesAsItIs(address, content)) return undefined
+    return this.lines.of(place.mq).lets(address, mode !== 'oneway' && !place.mayMove) ? address : undefined
   }
 
-  /** Whether the broker is known to have timers, or to keep the order of a lite topic, if the message needs that. */
-  #takesAsItIs(address: string, { timer, liteTopic }: SendContent): boolean {
-    if (!timer && liteTopic === undefined) return true
-    const features = this.instance.features.of(address)
-    return liteTopic === undefined ? features?.isBefore5 === false : features?.isOwn === true
+  /** Whether enough is known of the broker: that it keeps the order of a lite topic, has timers, or how it takes lists. */
+  #takesAsItIs(address: string, { timer, liteTopic, batch, labels }: SendContent): boolean {
+    const { features } = this.instance
+    if (liteTopic !== undefined) return features.of(address)?.isOwn === true
+    if (timer || batch) return features.of(address)?.isBefore5 === false
+    return labels === undefined || features.of(address) !== undefined
   }
 
-  #sendWithState(
+  #observed(content: SendContent, plan: SendPlan, { mq }: Placement, address: string): SendContent {
+    if (plan.observer === undefined && plan.choose === undefined) return content
+    const observed = plan.observer?.attempt(mq!, this.instance.sendAddress(address), content) ?? content
+    // A hook or the selector may have aborted it.
+    checkNotAborted(content, plan)
+    return observed
+  }
+
+  #write(
     content: SendContent,
     plan: SendPlan,
     mode: SendMode,
-    callback: ResultListener<SendResult> | undefined,
-    chosen: MessageQueue | undefined
-  ): Promise<SendResult | undefined> | undefined {
-    const promise = callback === undefined ? newPromise() : undefined
-    this.#unfinished++
-    const kept = content instanceof Draft ? content.copy() : content
-    new Send(this, kept, plan, mode, callback ?? takeResolve()).begin(chosen)
-    return promise
+    waiter: Waiter,
+    place: Placement,
+    address: string
+  ): void {
+    const mq = place.mq!
+    const outlet = this.outletOf(place.brokerName)
+    if (mode === 'oneway') {
+      outlet.writeOneway(address, mq, content)
+      plan.observer?.ended(undefined, undefined)
+      this.#leave()
+      return fulfil(waiter, undefined)
+    }
+    const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
+    const isPinned = place.hasQueue && content.deduplicationIds === undefined
+    const requestMs = attemptTimeoutMs(this.settings, { mode, isPinned, attempts: undefined }, timeoutMs)
+    const slot = outlet.write(address, timeoutMs, requestMs, mq, place.mayMove, content, plan.series)
+    slot.follow(waiter, plan)
+    slot.binding = place.binding
+    slot.charge = this.backPressure.admit(content.bodyBytes, content.labels !== undefined)
+    slot.serial = place.mayMove ? 0 : this.nextSerial()
+    if (content.batch || content.bodyBytes > MAX_SMALL_BODY_BYTES) slot.content = toKeep(content, plan)
+    if (slot.serial !== 0) this.lines.of(mq).attemptBegan(slot.serial, keyOf(content), address)
+    outlet.commit(slot)
   }
+}
+
+function checkNotAborted({ topic }: SendContent, { signal }: SendPlan): void {
+  if (signal?.aborted === true) throw new AbortedError(`the send to topic ${topic}`, signal)
 }

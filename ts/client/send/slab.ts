@@ -2,36 +2,64 @@ import { EntryBuffer } from '../../remoting/send-entries.js'
 import { Spares } from './spares.js'
 
 const SLAB_BYTES = 512 * 1024
+/** A slab of which less than this part is still needed is not worth its memory. */
+const SPARSE_BELOW = 1 / 4
 
 /** Shared by all producers of this thread. */
 const spares = new Spares<Slab>()
 
-/** Reused memory for consecutive batches. An ordinary send is kept only here until it has ended, in case of a retry. */
+interface SlabHolder {
+  /** Copies what it still needs, and releases the slab. */
+  moveOut(): void
+}
+
+/** Reused memory for consecutive batches. A small message is kept only here until its send has ended, in case of a retry. */
 export class Slab extends EntryBuffer {
   /** Where the next entry begins. */
   used = 0
-  #holders = 0
-
-  /** A slab with this much room, which the caller holds. */
-  static take(bytes: number): Slab {
-    const slab = bytes > SLAB_BYTES ? new Slab(bytes) : (spares.take() ?? new Slab(SLAB_BYTES))
-    slab.hold()
-    return slab
-  }
-
-  hold(): void {
-    this.#holders++
-  }
-
-  /** Returns whether it was the last holder. The slab may then go to anybody. */
-  release(): boolean {
-    if (--this.#holders > 0) return false
-    this.used = 0
-    if (this.bytes.length === SLAB_BYTES) spares.add(this)
-    return true
-  }
+  /** Of the entries that may still be retried. */
+  keptBytes = 0
+  wasSparse = false
+  readonly holders = new Set<SlabHolder>()
 
   hasRoom(bytes: number): boolean {
     return this.used + bytes <= this.bytes.length
+  }
+}
+
+/** The slabs of one outlet. */
+export class Slabs {
+  readonly #held = new Set<Slab>()
+  #current: Slab | undefined
+
+  /** A slab with this much room for a new batch. All earlier batches must have been submitted. */
+  hold(holder: SlabHolder, bytes: number): Slab {
+    if (this.#current?.hasRoom(bytes) !== true) {
+      this.#vacateSparse()
+      this.#current = bytes > SLAB_BYTES ? new Slab(bytes) : (spares.take() ?? new Slab(SLAB_BYTES))
+      this.#held.add(this.#current)
+    }
+    this.#current.holders.add(holder)
+    return this.#current
+  }
+
+  /** After its last holder, the slab may go to anybody. */
+  release(holder: SlabHolder, slab: Slab): void {
+    slab.holders.delete(holder)
+    if (slab.holders.size > 0) return
+    this.#held.delete(slab)
+    if (slab === this.#current) this.#current = undefined
+    slab.used = 0
+    slab.keptBytes = 0
+    slab.wasSparse = false
+    if (slab.bytes.length === SLAB_BYTES) spares.add(slab)
+  }
+
+  /** Every slab is sparse just before its last responses. One that is still sparse a slab later has delayed sends. */
+  #vacateSparse(): void {
+    for (const slab of this.#held) {
+      if (slab.wasSparse) for (const holder of slab.holders) holder.moveOut()
+      else slab.wasSparse = slab.keptBytes < slab.bytes.length * SPARSE_BELOW
+    }
   }
 }

@@ -18,6 +18,7 @@ export interface SendSettings {
   readonly retryTimesWhenSendAsyncFailed: number
   readonly retryAnotherBrokerWhenNotStoreOK: boolean
   readonly retryResponseCodes: ReadonlySet<number>
+  readonly compressMsgBodyOverHowmuch: number
   readonly compressType: 'ZLIB' | 'LZ4' | 'ZSTD'
   readonly compressLevel: number
   /** The most milliseconds after its start that a send waits for a broker or a route. @default its timeout */
@@ -26,18 +27,33 @@ export interface SendSettings {
   readonly retriesFixedQueues?: boolean
 }
 
+/** The options of a producer with `autoBatch`. `ProducerOptions` describes them. */
+export interface AutoBatchSettings {
+  readonly maxMessageSize: number
+  readonly batchMaxBytes: number
+  readonly batchMaxMessages: number
+  readonly batchMaxDelayMs: number
+}
+
+/** What the header of a list repeats of its messages. */
+export interface Labels {
+  readonly tags: string | undefined
+  readonly keys: string | undefined
+  readonly waitStoreMsgOK: boolean
+}
+
 /** The payload of a send, and its ids. */
 export interface SendContent extends SendFields {
   readonly topic: string
-  readonly body: Buffer
-  /** The value of `SendResult.msgId`. */
-  readonly msgId: string
-  /** The unique id of the request: for one message its `msgId`, for a batch a separate id. */
-  readonly uniqueId: string
+  /** The parts of the request's unique id (`uniqueId()`). A list has one beside those of its messages. */
+  readonly idHead: string
+  readonly idCount: number
+  /** The value of `SendResult.msgId`, if that is not this id. A list has those of its messages, separated by commas. */
+  readonly msgIds: string | undefined
+  /** Set if `autoBatch` may combine it with others. */
+  readonly labels: Labels | undefined
   /** Whether it is delayed by a duration or until a time, not by a delay level. */
   readonly timer: boolean
-  /** Whether the body still has to be compressed; `sysFlag` already marks it as compressed. */
-  readonly compress: boolean
   readonly liteTopic: string | undefined
   /** Of a batch, the first that it has. */
   readonly orderingKey: string | undefined
@@ -50,12 +66,13 @@ export type ChooseQueue = (info: TopicPublishInfo) => MessageQueue
 
 /** Hooks and tracing subscribers, as a send sees them. */
 export interface AttemptObserver {
+  /** Hooks are told the size of the compressed body before it is sent. */
+  readonly hasHooks: boolean
   /**
-   * @param bodyBytes the size as sent, after any compression
-   * @returns the properties to send: hooks may have added some
+   * @returns the content to send: hooks may have added properties
    * @throws RocketMQError when a hook vetoes the attempt, or adds an invalid property
    */
-  attempt(mq: MessageQueue, brokerAddr: string, bodyBytes: number): SendContent['properties']
+  attempt(mq: MessageQueue, brokerAddr: string, content: SendContent): SendContent
   /** An attempt has ended; others may follow. */
   attemptEnded(error: RocketMQError | undefined, result: SendResult | undefined): void
   ended(error: RocketMQError | undefined, result: SendResult | undefined): void
@@ -68,8 +85,17 @@ export interface SendTrace {
   stored(result: SendResult, bodyBytes: number): void
 }
 
+/** What follows a send until it ends. */
+export interface Followers {
+  readonly signal?: AbortSignal | undefined
+  readonly observer?: AttemptObserver | undefined
+  readonly trace?: SendTrace | undefined
+  /** Gets the size of its body on the wire, once it is stored. */
+  readonly onStored?: ((bodyBytes: number) => void) | undefined
+}
+
 /** What a caller decides about one send. */
-export interface SendPlan {
+export interface SendPlan extends Followers {
   /** Its queue. */
   readonly mq?: MessageQueue | undefined
   /** Chooses its queue, in place of a key or round-robin. */
@@ -77,23 +103,12 @@ export interface SendPlan {
   readonly timeoutMs?: number | undefined
   /** Once a quota has refused a send with this number, the broker refuses the others too, so that they cannot overtake it. */
   readonly series?: number | undefined
-  /** A send with any of these needs state of its own. */
-  readonly extras?: SendExtras | undefined
-}
-
-/** What few sends have. */
-export interface SendExtras {
-  readonly signal?: AbortSignal | undefined
-  readonly observer?: AttemptObserver | undefined
-  readonly trace?: SendTrace | undefined
+  /** Whether the body's memory may be reused as soon as the call returns. */
+  readonly isBodyBorrowed?: boolean | undefined
   /** Resolves to whether it keeps its priority, once its topic's type is known. It waits for that. */
   readonly keepsPriority?: Promise<boolean> | undefined
   /** Chooses the queue of its first attempt, if no key does. Retries may go elsewhere. */
   readonly chooseFirst?: ((info: TopicPublishInfo) => MessageQueue | undefined) | undefined
-  /** Set for an automatic batch, whose messages have passed back-pressure: how long it has been open, in milliseconds. */
-  readonly openForMs?: number | undefined
-  /** Gets the size of its body on the wire, if that was compressed. */
-  readonly onCompressed?: ((bytes: number) => void) | undefined
   readonly unusualFields?: UnusualFields | undefined
 }
 

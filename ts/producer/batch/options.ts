@@ -1,10 +1,10 @@
 import { bool, int } from '../../options.js'
 
 /** Options of automatic batching (`client/producer/ProduceAccumulator.java`, names of `DefaultMQProducer.java`). */
-export const ACCUMULATOR_OPTIONS = {
+export const AUTO_BATCH_OPTIONS = {
   /**
-   * Combines concurrent sends into one request. Each send still gets its own result. Has no effect on a producer with
-   * hooks.
+   * Combines concurrent sends into one request on Apache's broker, as this package's broker allows anyway. Each send still
+   * gets its own result. Has no effect on a producer with hooks.
    * @default false
    */
   autoBatch: bool(false),
@@ -13,8 +13,8 @@ export const ACCUMULATOR_OPTIONS = {
   /** Maximum number of messages in a batch. @default 1024 */
   batchMaxMessages: int(1_024, 1),
   /**
-   * Maximum time that a message waits for a batch, in milliseconds. It waits only while four batches with the same
-   * topic and queue are in flight.
+   * Maximum time that a message waits for a batch, in milliseconds. It waits only while four batches to its
+   * broker are in flight.
    * @default 10
    */
   batchMaxDelayMs: int(10, 1, 30_000),

@@ -1,10 +1,9 @@
-import Long from 'long'
 import { RocketMQError, SendError, isOverRate } from '../../errors.js'
 import type { Message } from '../../message/message.js'
-import { MessageQueue } from '../../message/message-queue.js'
+import type { MessageQueue } from '../../message/message-queue.js'
 import { batchedBytesOf } from '../../message/batch.js'
 import type { Pace } from '../pace.js'
-import { positionsOf } from '../../client/send/response.js'
+import { partOf } from '../../client/send/response.js'
 import type { SendOptions } from '../types.js'
 import type { SendResult } from '../../client/send/result.js'
 
@@ -95,41 +94,4 @@ export function splitSendResult(result: SendResult, count: number): SendResult[]
   const offsetMsgIds = result.offsetMsgId.split(',')
   if (msgIds.length !== count || offsetMsgIds.length !== count) return Array.from({ length: count }, () => result)
   return msgIds.map((msgId, index) => partOf(result, index, msgId, offsetMsgIds[index]!))
-}
-
-/** One message's part of a batch's result. Batches have no recall handle. */
-export function partOf(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
-  const part = consecutivePart(result, index, msgId, offsetMsgId)
-  if (result.duplicate === undefined) return part
-  const position = positionsOf(result)?.[index]
-  if (position === undefined) return Object.assign(part, { duplicate: false })
-  const [queueId, queueOffset, firstId] = position
-  const { topic, brokerName } = result.messageQueue
-  return {
-    ...part,
-    msgId: firstId || msgId,
-    messageQueue: new MessageQueue(topic, brokerName, queueId),
-    queueOffset: Long.fromString(queueOffset),
-    duplicate: firstId !== undefined
-  }
-}
-
-function consecutivePart(result: SendResult, index: number, msgId: string, offsetMsgId: string): SendResult {
-  return {
-    sendStatus: result.sendStatus,
-    msgId,
-    offsetMsgId,
-    messageQueue: result.messageQueue,
-    queueOffset: plus(result.queueOffset, index),
-    transactionId: result.transactionId,
-    recallHandle: undefined,
-    regionId: result.regionId,
-    traceOn: result.traceOn
-  }
-}
-
-/** `offset + index`, computed per message: only the carry into the high half, without the overhead of `Long#add`. */
-function plus(offset: Long, index: number): Long {
-  const low = (offset.low >>> 0) + index
-  return new Long(low | 0, low > 0xffffffff ? offset.high + 1 : offset.high)
 }

@@ -26,7 +26,11 @@ export async function sendList<Body>(
       maxBytes,
       pace,
       async (each, firstQueue) =>
-        (await sending.send(each, { ...args, ...(mq && { mq }), ...(firstQueue && { firstQueue }) }))!
+        (await sending.send(each, {
+          ...args,
+          ...(mq && { mq }),
+          ...(firstQueue && { chooseFirst: () => firstQueue })
+        }))!
     )
   if (args.mq !== undefined || !list.some(hasDestination)) return send(list, undefined)
   const { table } = sending.context

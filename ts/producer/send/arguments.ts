@@ -11,7 +11,7 @@ import type { SendResult } from '../../client/send/result.js'
 export const OF_STREAM = Symbol('stream')
 
 /** What only a stream says about a send. */
-export type StreamArguments = Pick<SendArguments, 'series' | 'onCompressed'>
+export type StreamArguments = Pick<SendArguments, 'series' | 'onStored'>
 
 /** The parsed arguments after the message. */
 export interface SendArguments {
@@ -26,10 +26,10 @@ export interface SendArguments {
   callback?: ResultListener<SendResult>
   /** Once a quota has refused a send with this number, the broker refuses the others too, so that they cannot overtake it. */
   series?: number
-  /** Gets the size of its body on the wire, if that was compressed. */
-  onCompressed?: (bytes: number) => void
+  /** Gets the size of its body on the wire, once it is stored. */
+  onStored?: (bytes: number) => void
   /** The queue of the first attempt, unless something else decides that. */
-  firstQueue?: MessageQueue
+  chooseFirst?: () => MessageQueue
 }
 
 /**

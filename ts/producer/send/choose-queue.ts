@@ -3,6 +3,7 @@ import type { Message, MessageInit } from '../../message/message.js'
 import { liteTopicOf } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ChooseQueue } from '../../client/send/types.js'
+import type { MessageQueueSelector } from '../types.js'
 import type { SendArguments } from './arguments.js'
 
 /** The error for a message and a queue of another topic. */
@@ -26,7 +27,10 @@ export function chooser(
       `the lite topic ${name} of topic ${topic} decides the queue of its messages; send them without a queue or selector`
     )
   }
-  if (selector === undefined) return undefined
+  return selector && checked(selector, arg, message, topic)
+}
+
+function checked(selector: MessageQueueSelector<unknown>, arg: unknown, message: Message, topic: string): ChooseQueue {
   return ({ messageQueues: queues }) => {
     let mq: MessageQueue | undefined
     try {

@@ -1,7 +1,7 @@
 import { Tracing } from '../../diagnostics.js'
 import type { RocketMQError } from '../../errors.js'
 import { asRocketMQError } from '../../errors.js'
-import type { Message } from '../../message/message.js'
+import { type Message, bodyBytesOf, copyOf } from '../../message/message.js'
 import { checkPropertiesOf } from '../../message/sent-properties.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ResultListener } from '../../client/send/types.js'
@@ -10,6 +10,7 @@ import type { SendArguments } from './arguments.js'
 import type { ProducerContext } from './context.js'
 import type { Sendable } from './content.js'
 import { isList, toMessage } from './content.js'
+import { type InstrumentedSend, instrumentedSends } from './instrumented.js'
 import type { SendResult } from '../../client/send/result.js'
 
 /**
@@ -35,9 +36,9 @@ export interface SendEvent {
   readonly properties: Record<string, string>
   /** The queue of the last attempt. */
   messageQueue: MessageQueue | undefined
-  /** `host:port` of the broker of the last attempt. Undefined for a message in an automatic batch. */
+  /** `host:port` of the broker of the last attempt. */
   brokerAddr: string | undefined
-  /** The number of attempts so far. It stays 0 for a message in an automatic batch. */
+  /** The number of attempts so far. */
   attempts: number
   /** Set on completion. Undefined after an error or a one-way send. */
   result?: SendResult | undefined
@@ -46,7 +47,12 @@ export interface SendEvent {
 }
 
 /** `tracing:rocketmq-native:send:start`, `:end`, `:asyncStart`, `:asyncEnd` and `:error`. */
-export const sendTracing = new Tracing<SendEvent>('rocketmq-native:send')
+const sendTracing = new Tracing<SendEvent>('rocketmq-native:send')
+
+/** Whether anybody wants the events of sends. */
+export function isTraced(): boolean {
+  return instrumentedSends.hasSubscribers || sendTracing.active
+}
 
 /**
  * The event for the start of a send.
@@ -59,9 +65,9 @@ export function newSendEvent<Body>(
   communicationMode: CommunicationMode
 ): SendEvent {
   const batch = isList(given)
-  const messages = (batch ? given : [given]).map(each => toMessage(each, config.serializer))
+  const messages = batch ? given.map(each => toMessage(each, config.serializer)) : [toMessage(given, config.serializer)]
   let bodyBytes = 0
-  for (const message of messages) bodyBytes += message.body.length
+  for (const message of messages) bodyBytes += bodyBytesOf(message)
   return {
     clientId: instance.clientId,
     producerGroup: config.producerGroup,
@@ -79,83 +85,99 @@ export function newSendEvent<Body>(
   }
 }
 
-/** Runs a send, and publishes it on the tracing channel. */
+/** A promise unless the send has a callback. That of a one-way send resolves to undefined. */
+export type SendOutcome = Promise<SendResult | undefined> | undefined
+
+/** Starts a send, and records its attempts in the event if it gets one. */
+type Start = (given: Message | readonly Message[], args: SendArguments, event: SendEvent | undefined) => SendOutcome
+
+/** Runs a send, and publishes it. */
 export function traceSend(
   event: SendEvent,
   args: SendArguments,
-  send: (given: Message | readonly Message[], args: SendArguments) => Promise<SendResult> | undefined
-): Promise<SendResult> | undefined {
+  namespace: string | undefined,
+  start: Start
+): SendOutcome {
+  const instrumented: InstrumentedSend = { event, onEnd: [] }
+  instrumentedSends.publish(instrumented)
+  if (instrumented.onEnd.length > 0 || sendTracing.active) return follow(instrumented, args, namespace, start)
+  return start(toBeSent(event, namespace), args, undefined)
+}
+
+function follow(send: InstrumentedSend, args: SendArguments, namespace: string | undefined, start: Start): SendOutcome {
+  const { event } = send
   const { callback } = args
-  const traced = callback === undefined ? args : { ...args, callback: tracedCallback(event, callback) }
-  let promise: Promise<SendResult> | undefined
+  const traced = callback === undefined ? args : { ...args, callback: tracedCallback(send, callback) }
+  let promise: SendOutcome
   try {
-    promise = sendTracing.run(event, () => send(toBeSent(event), traced))
+    promise = sendTracing.run(event, () => start(toBeSent(event, namespace), traced, event))
   } catch (error) {
-    throw failed(event, error)
+    throw failed(send, error)
   }
+  // A promise gives the subscribers the caller's async context, and its end always follows the channel `end`.
   return promise?.then(
     result => {
-      event.result = result
-      // An auto-batched send learns its queue only from the result.
-      event.messageQueue ??= result.messageQueue
-      sendTracing.ended(event)
+      ended(send, undefined, result)
       return result
     },
     (error: unknown) => {
-      throw failed(event, error)
+      throw failed(send, error)
     }
   )
 }
 
-/** Runs a one-way send, and publishes it on the tracing channel. */
-export async function traceOneway(event: SendEvent, send: (given: Message) => Promise<unknown>): Promise<void> {
-  try {
-    await sendTracing.run(event, () => send(withEventProperties(event)[0]!))
-  } catch (error) {
-    throw failed(event, error)
-  }
-  sendTracing.ended(event)
-}
-
-function tracedCallback(event: SendEvent, callback: ResultListener<SendResult>): ResultListener<SendResult> {
+function tracedCallback(send: InstrumentedSend, callback: ResultListener<SendResult>): ResultListener<SendResult> {
   return {
     notify(error, result) {
-      event.error = error
-      event.result = result
-      sendTracing.ended(event)
+      ended(send, error, result)
       callback.notify(error, result)
     }
   }
 }
 
-function failed(event: SendEvent, thrown: unknown): RocketMQError {
-  event.error = asRocketMQError(thrown)
+function failed(send: InstrumentedSend, thrown: unknown): RocketMQError {
+  const error = asRocketMQError(thrown)
+  ended(send, error, undefined)
+  return error
+}
+
+function ended(
+  { event, onEnd }: InstrumentedSend,
+  error: RocketMQError | undefined,
+  result: SendResult | undefined
+): void {
+  event.error = error
+  event.result = result
+  // `autoBatch` may have put it into a list for another queue of its broker.
+  if (result !== undefined) event.messageQueue = result.messageQueue
+  for (const listener of onEnd) listener()
   sendTracing.ended(event)
-  return event.error
 }
 
-function toBeSent(event: SendEvent): Message | readonly Message[] {
-  const messages = withEventProperties(event)
-  return event.batch ? messages : messages[0]!
+function toBeSent(
+  { messages, properties, batch }: SendEvent,
+  namespace: string | undefined
+): Message | readonly Message[] {
+  if (!batch) return withAdded(messages[0]!, properties, namespace)
+  return messages.map(message => withAdded(message, properties, namespace))
 }
 
-/**
- * Copies of the messages with the properties that subscribers added. Invalid ones are dropped: a subscriber must not
- * fail a send.
- */
-function withEventProperties({ messages, properties }: SendEvent): readonly Message[] {
+/** A copy with the properties that subscribers added. Invalid ones are dropped: a subscriber must not fail a send. */
+function withAdded(
+  message: Message,
+  properties: Readonly<Record<string, string>>,
+  namespace: string | undefined
+): Message {
   const names = Object.keys(properties)
-  if (names.length === 0) return messages
-  return messages.map(message => {
-    try {
-      const copy = message.clone()
-      for (const name of names) {
-        if (message.getProperty(name) === undefined) copy.putUserProperty(name, properties[name]!)
-      }
-      checkPropertiesOf(copy)
-      return copy
-    } catch {
-      return message
+  if (names.length === 0) return message
+  try {
+    const copy = copyOf(message)
+    for (const name of names) {
+      if (message.getProperty(name) === undefined) copy.putUserProperty(name, properties[name]!)
     }
-  })
+    checkPropertiesOf(copy, namespace)
+    return copy
+  } catch {
+    return message
+  }
 }

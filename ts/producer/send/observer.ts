@@ -2,9 +2,11 @@ import { AsyncResource } from 'node:async_hooks'
 import { InvalidArgumentError, type RocketMQError } from '../../errors.js'
 import { messageTypeOf } from '../../message/message-type.js'
 import type { Message } from '../../message/message.js'
-import { withProperties } from '../../message/message.js'
+import { copyOf, entriesOf, putUnchecked } from '../../message/message.js'
+import { uniqueId } from '../../message/message-id.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { MessageConst, checkPropertiesLength, decodeProperties, encodeProperty } from '../../message/properties.js'
+import { MessageConst } from '../../message/properties.js'
+import { SentProperties } from '../../message/sent-properties.js'
 import type { CommunicationMode, HookOwner, ProducerHooks, SendMessageContext } from '../hooks.js'
 import type { AttemptObserver, SendContent } from '../../client/send/types.js'
 import type { SendEvent } from './event.js'
@@ -27,9 +29,14 @@ export class SendObserver implements AttemptObserver {
   readonly #caller: AsyncResource | undefined
   /** The context of the attempt in flight. */
   #open: SendMessageContext | undefined
-  /** The encoded properties before any hook ran; empty if the send started without hooks (later ones do not apply). */
-  readonly #encoded: string
-  #properties: SendContent['properties']
+  /** What the message had before any hook ran. */
+  readonly #tags: string | undefined
+  readonly #keys: string | undefined
+  readonly #waitStoreMsgOK: boolean
+  readonly #entries: readonly string[]
+  readonly #deduplicationId: string | undefined
+  /** Set once a hook has changed them. */
+  #properties: SentProperties | undefined
 
   /** @param message the message, or a batch as one message */
   constructor(
@@ -45,20 +52,28 @@ export class SendObserver implements AttemptObserver {
     this.#mode = mode
     // The caller may reuse the message before the last attempt.
     this.#message = hooks.any ? asSent(message, content, owner) : message
+    this.#tags = this.#message.tags
+    this.#keys = this.#message.keys
+    this.#waitStoreMsgOK = this.#message.waitStoreMsgOK
+    this.#entries = entriesOf(this.#message)
+    this.#deduplicationId = this.#message.deduplicationId
     this.#event = event
     this.#caller = hooks.any ? new AsyncResource('ROCKETMQ_SEND_HOOK') : undefined
-    this.#encoded = hooks.any ? this.#encode() : ''
-    this.#properties = content.properties
   }
 
-  attempt(mq: MessageQueue, brokerAddr: string, bodyBytes: number): SendContent['properties'] {
+  /** Those that are registered after the send has started do not count. */
+  get hasHooks(): boolean {
+    return this.#caller !== undefined
+  }
+
+  attempt(mq: MessageQueue, brokerAddr: string, content: SendContent): SendContent {
     if (this.#event !== undefined) {
       this.#event.messageQueue = mq
       this.#event.brokerAddr = brokerAddr
       this.#event.attempts++
     }
-    if (this.#open === undefined) this.#caller?.runInAsyncScope(this.#callHooks, this, mq, brokerAddr, bodyBytes)
-    return this.#properties
+    if (this.#open === undefined) this.#caller?.runInAsyncScope(this.#callHooks, this, mq, brokerAddr, content)
+    return this.#properties === undefined ? content : { ...content, properties: this.#properties }
   }
 
   /** An attempt has ended; others may follow. */
@@ -76,7 +91,7 @@ export class SendObserver implements AttemptObserver {
     this.#caller!.runInAsyncScope(this.#hooks.after, this.#hooks, context, this.#owner.report)
   }
 
-  #callHooks(mq: MessageQueue, brokerAddr: string, bodyBytes: number): void {
+  #callHooks(mq: MessageQueue, brokerAddr: string, content: SendContent): void {
     const { producerGroup, nameSrvAddr, bornHost, unitMode, namespace, report } = this.#owner
     const message = this.#message
     const communicationMode = this.#mode
@@ -98,30 +113,24 @@ export class SendObserver implements AttemptObserver {
       communicationMode,
       msgType: messageTypeOf(message),
       namespace,
-      bodyBytes,
+      bodyBytes: content.bodyBytes,
       sendResult: undefined,
       exception: undefined,
       mqTraceContext: undefined,
       props: undefined
     }
     this.#hooks.before(this.#open, report)
-    this.#readProperties()
-  }
-
-  /** Applies the hooks' changes to the properties. */
-  #readProperties(): void {
-    const encoded = this.#encode()
-    if (encoded === this.#encoded) return
+    if (!this.#isChanged) return
     // It has chosen the broker and the request.
-    if (this.#message.deduplicationId !== decodeProperties(this.#encoded).get(MessageConst.DEDUPLICATION_ID))
+    if (message.deduplicationId !== this.#deduplicationId)
       throw new InvalidArgumentError('a hook cannot change the deduplicationId; set it on the message')
-    this.#properties = checkPropertiesLength(encoded)
+    this.#properties = new SentProperties(message, content.idHead, content.idCount, namespace, ownEntries(message))
   }
 
-  #encode(): string {
-    let encoded = ''
-    for (const [name, value] of this.#message.properties) encoded += encodeProperty(name, value)
-    return encoded
+  get #isChanged(): boolean {
+    const { tags, keys, waitStoreMsgOK } = this.#message
+    const hasSameFields = tags === this.#tags && keys === this.#keys && waitStoreMsgOK === this.#waitStoreMsgOK
+    return !hasSameFields || entriesOf(this.#message) !== this.#entries
   }
 }
 
@@ -129,9 +138,19 @@ export class SendObserver implements AttemptObserver {
  * A copy with the properties that the send adds, as Java's hooks see it
  * (`impl/producer/DefaultMQProducerImpl.java#sendKernelImpl`).
  */
-function asSent(message: Message, { uniqueId }: SendContent, { namespace }: HookOwner): Message {
-  return withProperties(message, {
-    [MessageConst.UNIQ_KEY]: uniqueId,
-    [MessageConst.INSTANCE_ID]: namespace
-  })
+function asSent(message: Message, { idHead, idCount }: SendContent, { namespace }: HookOwner): Message {
+  const copy = copyOf(message)
+  putUnchecked(copy, MessageConst.UNIQ_KEY, uniqueId(idHead, idCount))
+  if (namespace !== undefined) putUnchecked(copy, MessageConst.INSTANCE_ID, namespace)
+  return copy
+}
+
+/** Its entries without those that {@link asSent} has added. */
+function ownEntries(message: Message): string[] {
+  const all = entriesOf(message)
+  const own: string[] = []
+  for (let at = 0; at < all.length; at += 2) {
+    if (all[at] !== MessageConst.UNIQ_KEY && all[at] !== MessageConst.INSTANCE_ID) own.push(all[at]!, all[at + 1]!)
+  }
+  return own
 }

@@ -14,8 +14,6 @@ export class TracedSend implements SendTrace {
   readonly tags: string | undefined
   readonly keys: string | undefined
   readonly msgType: MessageType
-  /** Before any compression. */
-  readonly bodyBytes: number
 
   constructor(
     tracer: SendTracer,
@@ -27,7 +25,6 @@ export class TracedSend implements SendTrace {
     this.tags = message.tags
     this.keys = message.keys
     this.msgType = messageTypeOf(message)
-    this.bodyBytes = message.body.length
   }
 
   restart(): void {

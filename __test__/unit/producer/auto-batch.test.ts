@@ -13,9 +13,10 @@ import { mockTimers } from '../helpers/mock-timers.js'
 
 const OPTIONS: ProducerOptions = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', autoBatch: true }
 
-/** Bodies and properties of the messages in a batch. */
-function elementsOf({ fields: { body } }: FakeSend): { body: string; properties: Map<string, string> }[] {
-  const batch = Buffer.from(body)
+/** Bodies and properties of the messages in a request. */
+function elementsOf({ fields, template }: FakeSend): { body: string; properties: Map<string, string> }[] {
+  if (!template.batch) return [{ body: `${fields.body}`, properties: decodeProperties(fields.properties) }]
+  const batch = Buffer.from(fields.body)
   const elements = []
   for (let at = 0; at < batch.length; at += batch.readInt32BE(at)) {
     const propertiesAt = at + 20 + batch.readInt32BE(at + 16)
@@ -31,7 +32,7 @@ const byIndex = (queues: readonly MessageQueue[], _message: Message, index: numb
 
 /** Answers a batch, or a single message, as a broker that stored it. */
 function stored(send: FakeSend, queueOffset = 100): void {
-  const count = send.template.batch ? elementsOf(send).length : 1
+  const count = elementsOf(send).length
   const ids = Array.from({ length: count }, (_, index) => `ID${queueOffset + index}`)
   send.pending.onSent(0, send.template.queueId, queueOffset, 0, ids.join(','), true, undefined)
 }
@@ -39,20 +40,22 @@ function stored(send: FakeSend, queueOffset = 100): void {
 /** A started producer that knows the route of T. */
 async function started(
   options: Partial<ProducerOptions> = {},
-  brokers: Record<string, number> = { a: 2 }
+  brokers: Record<string, number> = { a: 2 },
+  firstTimeoutMs?: number
 ): Promise<{ remoting: FakeRemoting; producer: Producer }> {
   const remoting = new FakeRemoting()
   remoting.route({ T: brokers })
   remoting.onSend = send => stored(send)
   const producer = new Producer({ ...OPTIONS, ...options }, registryOf(remoting))
   await producer.start()
-  await producer.send({ topic: 'T', body: 'first' })
+  await producer.send({ topic: 'T', body: 'first' }, firstTimeoutMs)
+  await settle()
   remoting.sends.length = 0
   return { remoting, producer }
 }
 
-/** One that has not seen yet how every broker of T stores a batch. */
-const startedUnsure = (options: Partial<ProducerOptions> = {}) => started(options, { a: 2, b: 8, c: 8 })
+/** One that has not seen yet how the broker of T stores a batch: a send with its own timeout is never in one. */
+const startedUnsure = (options: Partial<ProducerOptions> = {}) => started(options, { a: 2 }, 3_000)
 
 /** Answers as a broker does for queues of type BatchCQ. */
 function storedWhole({ pending }: FakeSend): void {
@@ -86,6 +89,26 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
+  it('lets requests of equal length take turns over the queues', async () => {
+    const { remoting, producer } = await started({ batchMaxMessages: 4 }, { a: 4 })
+    await Promise.all(Array.from({ length: 16 }, () => producer.send({ topic: 'T', body: 'b' })))
+    assert.deepEqual(remoting.sends.map(({ template }) => template.queueId).sort(), [0, 1, 2, 3])
+    await producer.shutdown()
+  })
+
+  it('combines the retries of what a busy broker has refused', async t => {
+    mockTimers(t)
+    const { remoting, producer } = await started()
+    remoting.onSend = ({ pending }) => {
+      remoting.onSend = send => stored(send)
+      pending.onResponse({ code: 2, version: 0, remark: 'busy', extFields: {}, body: Buffer.alloc(0) })
+    }
+    await Promise.all(['ä', 'b'].map(body => producer.send({ topic: 'T', body, tags: body })))
+    assert.equal(remoting.sends.length, 2)
+    assert.deepEqual(elementsOf(remoting.sends[1]!), elementsOf(remoting.sends[0]!))
+    await producer.shutdown()
+  })
+
   it('is off by default', async () => {
     const { remoting, producer } = await started({ autoBatch: false })
     await Promise.all(['a', 'b'].map(body => producer.send({ topic: 'T', body })))
@@ -107,7 +130,8 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('keeps apart what differs in topic, queue, waitStoreMsgOK, or way of answering, but not in tags', async () => {
+  it('keeps apart what differs in topic, queue or waitStoreMsgOK, but not in tags or way of answering', async t => {
+    mockTimers(t)
     const { remoting, producer } = await started()
     remoting.route({ T: { a: 2 }, U: { a: 2 } })
     const mq = new MessageQueue('T', 'a', 1)
@@ -128,7 +152,7 @@ describe('automatic batching', () => {
       )
     }
     await Promise.all(kinds)
-    assert.deepEqual(remoting.sends.map(send => elementsOf(send).length).sort(), [1, 2, 2, 2, 4])
+    assert.deepEqual(remoting.sends.map(send => elementsOf(send).length).sort(), [2, 2, 2, 5])
     await producer.shutdown()
   })
 
@@ -192,15 +216,11 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('sends a batch at once that has enough messages', async () => {
+  it('puts no more than batchMaxMessages into a request', async () => {
     const { remoting, producer } = await started({ batchMaxMessages: 2 })
     const sends = Array.from({ length: 5 }, (_, index) => producer.send({ topic: 'T', body: `${index}` }))
-    assert.deepEqual(remoting.sends.map(bodiesOf), [
-      ['0', '1'],
-      ['2', '3']
-    ])
     await Promise.all(sends)
-    assert.deepEqual(bodiesOf(remoting.sends[2]!), ['4'])
+    assert.deepEqual(remoting.sends.map(bodiesOf), [['0', '1'], ['2', '3'], ['4']])
     await producer.shutdown()
   })
 
@@ -216,7 +236,7 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('makes messages wait while four batches of their kind are under way, and lets them go with the next answer', async t => {
+  it('makes messages wait while four batches to their broker are in flight, and lets them go with the next answer', async t => {
     mockTimers(t)
     const { remoting, producer } = await started()
     hold(remoting)
@@ -279,18 +299,14 @@ describe('automatic batching', () => {
   })
 
   it('tells every sender of a batch that failed, after the attempts of any send', async () => {
-    const { remoting, producer } = await started({}, { a: 1, b: 1 })
+    const { remoting, producer } = await started({}, { a: 1 })
     remoting.onSend = ({ pending }) => pending.onFailed(new ConnectionError('gone', 'a:10911'))
     const outcomes = await Promise.allSettled(['1', '2'].map(body => producer.send({ topic: 'T', body })))
     for (const outcome of outcomes) {
       assert.ok(outcome.status === 'rejected' && outcome.reason instanceof SendError)
       assert.equal(outcome.reason.attempts.length, 3)
     }
-    assert.deepEqual(remoting.sends.map(bodiesOf), [
-      ['1', '2'],
-      ['1', '2'],
-      ['1', '2']
-    ])
+    assert.deepEqual(remoting.sends.map(bodiesOf), [['1', '2'], ['1'], ['2'], ['1'], ['2']])
     await producer.shutdown()
   })
 
@@ -435,7 +451,7 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
-  it('forgets lanes that nobody sends in any more, and loses nothing by that', async () => {
+  it('takes more messages in a tick than one batch has room for', async () => {
     const { remoting, producer } = await started()
     const tags = Array.from({ length: 1_500 }, (_, index) => `tag${index}`)
     await Promise.all(tags.map(tag => producer.send({ topic: 'T', body: 'b', tags: tag })))

@@ -1,0 +1,164 @@
+/** Sends with the usual options stay slots of their batch, and lose nothing when a failure gives them state. */
+import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
+import { describe, it } from 'node:test'
+import { Send } from '../../../ts/client/send/send.js'
+import { Slabs } from '../../../ts/client/send/slab.js'
+import { AbortedError } from '../../../ts/errors.js'
+import { Message } from '../../../ts/message/message.js'
+import { decodeProperties } from '../../../ts/message/properties.js'
+import type { SendMessageContext } from '../../../ts/producer/hooks.js'
+import type { ProducerOptions } from '../../../ts/producer/options.js'
+import { Producer } from '../../../ts/producer/producer.js'
+import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { FakeRemoting, type FakeSend, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+
+const MESSAGE = { topic: 'T', body: 'body' }
+
+function store({ pending, template }: FakeSend): void {
+  pending.onSent(0, template.queueId, 0, 0, 'ID', true, undefined)
+}
+
+function refuse({ pending }: FakeSend): void {
+  pending.onResponse({ code: 2, version: 0, remark: 'busy', extFields: {}, body: Buffer.alloc(0) })
+}
+
+async function setUp(options: Partial<ProducerOptions> = {}) {
+  const remoting = new FakeRemoting()
+  remoting.route({ T: { a: 4 }, 'shop%T': { a: 4 }, Cold: { a: 4 } })
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: { sharedSends: 'true' } }))
+  remoting.onSend = store
+  const all = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', topics: ['T'], sendMsgTimeout: 60_000, ...options }
+  const producer = new Producer(all, registryOf(remoting))
+  await producer.start()
+  await settle()
+  return { remoting, producer, [Symbol.asyncDispose]: () => producer.shutdown() }
+}
+
+function hookOf(sendMessageBefore: (context: SendMessageContext) => void, ends: unknown[] = []) {
+  const sendMessageAfter = ({ exception, sendResult }: SendMessageContext) =>
+    ends.push(exception?.name ?? sendResult?.sendStatus)
+  return { hookName: 'test', sendMessageBefore, sendMessageAfter }
+}
+
+describe('a send that need not wait', () => {
+  it('gets no state of its own, whatever its options', async t => {
+    await using at = await setUp({ namespace: 'shop', autoBatch: true })
+    const { producer } = at
+    const { mock } = t.mock.method(Send.prototype, 'begin')
+    const sends = [
+      producer.send(new Message(MESSAGE)),
+      producer.send([MESSAGE, MESSAGE]),
+      producer.send(MESSAGE, { signal: new AbortController().signal }),
+      producer.send(MESSAGE, selectMessageQueueByHash, 1),
+      producer.send({ ...MESSAGE, deduplicationId: 'id' }),
+      producer.send({ ...MESSAGE, liteTopic: 'name' }),
+      producer.send({ ...MESSAGE, body: Buffer.alloc(8_192) })
+    ]
+    producer.registerSendMessageHook(hookOf(() => undefined))
+    await Promise.all([...sends, producer.send(MESSAGE)])
+    assert.deepEqual([mock.callCount(), at.remoting.batches.length], [0, 1])
+  })
+
+  for (const [kind, given] of Object.entries({
+    'text with all widths of characters': { ...MESSAGE, body: 'aä订😀\ud800' },
+    'a deduplication id': { ...MESSAGE, deduplicationId: 'id' },
+    'a body to compress': { ...MESSAGE, body: Buffer.alloc(8_192, 'abc') },
+    'a list': [MESSAGE, MESSAGE]
+  })) {
+    it(`is repeated unchanged with ${kind}`, async () => {
+      await using at = await setUp({ namespace: 'shop' })
+      at.remoting.onSend = send => (at.remoting.sends.length === 1 ? refuse(send) : store(send))
+      const { transactionId, duplicate } = await at.producer.send(given)
+      const [first, second] = at.remoting.sends.map(({ template, fields }) => ({ ...template, ...fields, queueId: 0 }))
+      assert.deepEqual(second, first)
+      assert.equal(decodeProperties(first!.properties).get('UNIQ_KEY'), transactionId)
+      assert.equal(duplicate, first!.once ? false : undefined)
+    })
+  }
+
+  it('has the UTF-8 of its text as its body', async () => {
+    await using at = await setUp()
+    const texts = ['ascii', 'größe', '订单', '😀', 'half \ud800']
+    await Promise.all(texts.map(body => at.producer.send({ topic: 'T', body })))
+    assert.deepEqual(
+      at.remoting.sends.map(({ fields }) => fields.body),
+      texts.map(text => Buffer.from(text))
+    )
+  })
+})
+
+describe('a signal', () => {
+  it('has one listener for all its sends, and none after them', async () => {
+    await using at = await setUp()
+    const { signal } = new AbortController()
+    const sends = Array.from({ length: 1_000 }, () => at.producer.send(MESSAGE, { signal }))
+    assert.equal(getEventListeners(signal, 'abort').length, 1)
+    await Promise.all(sends)
+    assert.equal(getEventListeners(signal, 'abort').length, 0)
+  })
+
+  it('ends its own sends once, in their batch or in a retry, and no others', async () => {
+    await using at = await setUp()
+    const ends: unknown[] = []
+    at.producer.registerSendMessageHook(hookOf(() => undefined, ends))
+    at.remoting.onSend = () => undefined
+    const abort = new AbortController()
+    const aborted = [1, 2].map(() => assert.rejects(at.producer.send(MESSAGE, { signal: abort.signal }), AbortedError))
+    const other = at.producer.send(MESSAGE, { signal: new AbortController().signal })
+    refuse(at.remoting.sends[0]!)
+    abort.abort()
+    await Promise.all(aborted)
+    at.remoting.sends.forEach(store)
+    await other
+    assert.deepEqual(ends, ['BrokerError', 'AbortedError', 'AbortedError', 'SEND_OK'])
+  })
+})
+
+it('a serializer may reuse its buffer, however long the message is kept', async () => {
+  const scratch = Buffer.alloc(100_000)
+  const serialize = (value: unknown) => scratch.subarray(0, scratch.write(`${value}`))
+  await using at = await setUp({ serializer: { serialize }, compressMsgBodyOverHowmuch: 1 << 20 })
+  const large = 'large'.repeat(15_000)
+  at.remoting.onSend = send => (send === at.remoting.sends[0] ? refuse(send) : store(send))
+  await Promise.all([
+    at.producer.send({ topic: 'T', body: large }),
+    at.producer.send({ topic: 'Cold', body: 'waits' }),
+    at.producer.send(['first', 'other'].map(body => ({ topic: 'T', body })))
+  ])
+  const bodies = at.remoting.sends.map(({ fields }) => `${fields.body}`)
+  assert.equal(bodies.filter(body => body === large).length, 2)
+  assert.ok(bodies.includes('waits'))
+  assert.match(bodies[1]!, /first.*other/s)
+})
+
+it('delayed sends keep only their own bytes, and are repeated with those', async t => {
+  await using at = await setUp()
+  const { remoting, producer } = at
+  const { mock } = t.mock.method(Slabs.prototype, 'hold')
+  remoting.onSend = send => void (send.fields.flag === 0 && store(send))
+  const texts = Array.from({ length: 20 }, (_, index) => `delayed ${index}`)
+  const delayed = []
+  for (const body of texts) {
+    delayed.push(producer.send({ topic: 'T', body, flag: 1 }))
+    await Promise.all(Array.from({ length: 130 }, () => producer.send({ topic: 'T', body: Buffer.alloc(4_000) })))
+  }
+  const held = new Set(mock.calls.map(({ result }) => result!).filter(slab => slab.holders.size > 0))
+  remoting.onSend = store
+  remoting.sends.splice(0).forEach(refuse)
+  await Promise.all(delayed)
+  assert.ok(held.size <= 4, `${held.size} slabs were held`)
+  assert.deepEqual(
+    remoting.sends.map(({ fields }) => `${fields.body}`),
+    texts
+  )
+})
+
+it('a loop that awaits one-way sends lets timers run', async () => {
+  await using at = await setUp()
+  const timer = { hasRun: false }
+  setTimeout(() => (timer.hasRun = true))
+  for (let sent = 0; sent < 100_000 && !timer.hasRun; sent++) await at.producer.sendOneway(MESSAGE)
+  assert.ok(timer.hasRun)
+})

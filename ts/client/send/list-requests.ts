@@ -1,0 +1,175 @@
+import { BrokerError, ProtocolError, type RocketMQError, asRocketMQError } from '../../errors.js'
+import { emptyEncoder } from '../../message/batch.js'
+import { Message, putUnchecked } from '../../message/message.js'
+import { uniqueId } from '../../message/message-id.js'
+import { KEY_SEPARATOR, MessageConst } from '../../message/properties.js'
+import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import { EntryBuffer, entryBytesAtMost } from '../../remoting/send-entries.js'
+import { sendRequest } from '../../remoting/send-header.js'
+import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from '../../remoting/types.js'
+import { SOON } from '../../timers.js'
+import type { AutoList, Part } from './auto-lists.js'
+import type { Batch } from './batch.js'
+import { contentOfList, listFor } from './content.js'
+import type { Outlet } from './outlet.js'
+import { partOf, readSendResult, resultOf } from './response.js'
+import { type SendResult, sendStatusOf } from './result.js'
+import type { Sender } from './sender.js'
+import { Spares } from './spares.js'
+import type { SendContent } from './types.js'
+
+const spares = new Spares<EntryBuffer>()
+
+/** Sends a batch as the lists of `autoBatch`, and gives each of its entries its part of their outcomes. */
+export class ListRequests implements RequestWaiter {
+  readonly #sender: Sender
+  readonly #outlet: Outlet
+  readonly #batch: Batch
+  readonly #parts: readonly Part[]
+  /** By part, the unique id of a list. */
+  readonly #ids: string[] = []
+
+  constructor(sender: Sender, outlet: Outlet, batch: Batch, parts: readonly Part[]) {
+    this.#sender = sender
+    this.#outlet = outlet
+    this.#batch = batch
+    this.#parts = parts
+  }
+
+  get isEnded(): boolean {
+    return this.#batch.isEnded
+  }
+
+  submit(slab: EntryBuffer, requestMs: number): void {
+    const { instance, table } = this.#sender
+    const to = instance.sendAddress(this.#batch.address)
+    if (instance.remoting.hasHooks) return this.#submitToHooks(slab, to, requestMs)
+    let out = spares.take() ?? new EntryBuffer(slab.bytes.length)
+    let end = 0
+    for (const [index, part] of this.#parts.entries()) {
+      if (typeof part === 'number') {
+        const { start } = this.#batch.slotOf(part)
+        out = withRoom(out, end, slab.entryBytes(start))
+        end = slab.copyTo(out.bytes, end, start)
+        continue
+      }
+      const topic = table.wireTopic(part.mq.topic)
+      const content = this.#contentOf(index, part, this.#bodyOf(part, slab))
+      out = withRoom(out, end, entryBytesAtMost(topic, content))
+      end = out.write(end, topic, part.mq.queueId, content, part.series)
+    }
+    instance.remoting.send(to, this.#outlet.template, out.bytes.subarray(0, end), requestMs, false, this)
+    spares.add(out)
+  }
+
+  onSent(index: number, sent: Sent): void {
+    const part = this.#parts[index]!
+    if (typeof part === 'number') this.#batch.onSent(part, sent)
+    else this.#stored(part, resultOf(sent, part.mq, '', this.#ids[index]!))
+  }
+
+  onResponse(index: number, response: RemotingCommand): void {
+    const batch = this.#batch
+    const part = this.#parts[index] ?? ALL_ENTRIES
+    if (typeof part === 'number') return batch.onResponse(part, response)
+    const { code, remark, extFields } = response
+    const sendStatus = sendStatusOf(code)
+    if (sendStatus !== undefined) {
+      const result = readSendResult(extFields, sendStatus, part.mq, '')
+      return result instanceof ProtocolError ? this.onFailed(index, result) : this.#stored(part, result)
+    }
+    if (code !== ResponseCode.MESSAGE_ILLEGAL || part.entries.length === 1) {
+      for (const entry of part.entries) batch.onResponse(entry, response)
+      return
+    }
+    // A broker refuses a whole list for one invalid message. The others must not fail with it.
+    const error = new BrokerError(code, remark, batch.address, RequestCode.SEND_BATCH_MESSAGE, extFields)
+    for (const entry of part.entries) batch.takeOut(entry).repeatAlone(error)
+  }
+
+  onFailed(index: number, error: RocketMQError): void {
+    const part = this.#parts[index] ?? ALL_ENTRIES
+    for (const entry of typeof part === 'number' ? [part] : part.entries) this.#batch.onFailed(entry, error)
+  }
+
+  /** With RPC hooks, a batch has only lists: any other send is a request of its own. */
+  #submitToHooks(slab: EntryBuffer, to: string, timeoutMs: number): void {
+    const { instance, table } = this.#sender
+    const { header, template } = this.#outlet
+    const lists = this.#parts as readonly AutoList[]
+    // All are copied first, because a hook may keep its request, or send.
+    const contents = lists.map((list, index) => this.#contentOf(index, list, Buffer.from(this.#bodyOf(list, slab))))
+    for (const [index, list] of lists.entries()) {
+      const more = { series: list.series || undefined, timeoutMs }
+      const request = sendRequest(header, table.wireQueue(list.mq), contents[index]!, more)
+      const waiter: RequestWaiter = {
+        isEnded: true,
+        onResponse: (_entry, response) => this.onResponse(index, response),
+        onFailed: (_entry, error) => this.onFailed(index, error)
+      }
+      try {
+        instance.remoting.request(to, request, timeoutMs, waiter, template)
+      } catch (error) {
+        void SOON.then(() => this.#fail(list, asRocketMQError(error)))
+      }
+    }
+  }
+
+  /** It is valid until the next list is encoded. */
+  #bodyOf({ entries }: AutoList, slab: EntryBuffer): Buffer {
+    const encoder = emptyEncoder()
+    for (const entry of entries) slab.appendTo(encoder, this.#batch.slotOf(entry).start)
+    return encoder.written()
+  }
+
+  /** `ProduceAccumulator.java#MessageAccumulation.batch`. */
+  #contentOf(index: number, { first, isLabelled, keys }: AutoList, body: Buffer): SendContent {
+    const { instance, settings } = this.#sender
+    const { topic, priority, labels, bornTimestampMs } = first
+    const outer = new Message({ topic, body, priority, waitStoreMsgOK: labels!.waitStoreMsgOK })
+    const distinctKeys = [...new Set(keys.split(KEY_SEPARATOR))].filter(key => key !== '')
+    if (first.orderingKey !== undefined) putUnchecked(outer, MessageConst.SHARDING_KEY, first.orderingKey)
+    if (isLabelled && labels!.tags !== undefined) putUnchecked(outer, MessageConst.TAGS, labels!.tags)
+    if (distinctKeys.length > 0) putUnchecked(outer, MessageConst.KEYS, distinctKeys.join(KEY_SEPARATOR))
+    const content = contentOfList(outer, settings, '', first.deduplicationIds)
+    this.#ids[index] = uniqueId(content.idHead, content.idCount)
+    return listFor(instance.features.of(this.#batch.address), { ...content, bornTimestampMs })
+  }
+
+  /**
+   * Gives each message its part of the result (`ProduceAccumulator.java#splitSendResults`). A topic with queues of type
+   * BatchCQ stores the list as one message, so its messages share an offset id. Java then returns one result for all; here
+   * each has its own msgId and queueOffset, as a consumer sees them.
+   *
+   * @param result it has a msgId only if the broker returned one, as it does for BatchCQ
+   */
+  #stored(list: AutoList, result: SendResult): void {
+    const { entries, mq } = list
+    const offsetMsgIds = result.msgId === '' ? result.offsetMsgId.split(',') : undefined
+    this.#sender.table.get(mq.topic)?.noteBatch(mq, offsetMsgIds !== undefined)
+    if (offsetMsgIds === undefined && !list.isLabelled) {
+      const text = `topic ${mq.topic} was recreated with queues of type BatchCQ on broker ${mq.brokerName}, where no filter or query finds this message: send it again`
+      return this.#fail(list, new ProtocolError(text))
+    }
+    if (offsetMsgIds !== undefined && offsetMsgIds.length !== entries.length) {
+      const text = `broker ${mq.brokerName} returned ${offsetMsgIds.length} ids for a batch of ${entries.length} messages`
+      return this.#fail(list, new ProtocolError(text))
+    }
+    for (let index = 0; index < entries.length; index++) {
+      const { idHead, idCount, bodyBytes } = this.#batch.slotOf(entries[index]!)
+      const own = partOf(result, index, uniqueId(idHead, idCount), offsetMsgIds?.[index] ?? result.offsetMsgId)
+      this.#batch.onStored(entries[index]!, own, bodyBytes)
+    }
+  }
+
+  #fail({ entries }: AutoList, error: RocketMQError): void {
+    for (const entry of entries) this.#batch.takeOut(entry).endAttemptWith(error)
+  }
+}
+
+function withRoom(buffer: EntryBuffer, used: number, bytes: number): EntryBuffer {
+  if (used + bytes <= buffer.bytes.length) return buffer
+  const larger = new EntryBuffer(2 * used + bytes)
+  buffer.bytes.copy(larger.bytes, 0, 0, used)
+  return larger
+}
