@@ -50,6 +50,8 @@ final class RealProducer {
         producer.setAutoBatch(row.getBooleanValue("autoBatch"));
         if (row.containsKey("compressType")) {
             producer.setCompressType(CompressionType.of(row.getString("compressType")));
+        } else {
+            producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
         }
         producer.start();
         queues = fetchQueues();

@@ -28,7 +28,7 @@ function order(lineCount: number): Buffer {
 
 /** The request for a row, with new bodies. */
 export function requestFor(row: Row): RowRequest {
-  const lines = row.compressType === undefined ? LINES.small : LINES.large
+  const lines = row.large ? LINES.large : LINES.small
   const bodies = row.shape === 'bare' ? [randomBytes(1_024)] : Array.from({ length: BODIES }, () => order(lines))
   const { inFlight = IN_FLIGHT } = row
   return { row, topic: REAL_TOPIC, inFlight, bodies: bodies.map(body => body.toString('base64')) }

@@ -1,18 +1,28 @@
 /** Our client as the sender of a row; RealProducer.java is the same for Apache's. */
-import { type MessageInit, Producer, TransactionProducer } from '../../../ts/index.js'
+import { once } from 'node:events'
+import {
+  Message,
+  type MessageInit,
+  Producer,
+  TransactionProducer,
+  selectMessageQueueByHash
+} from '../../../ts/index.js'
 import type { Connection } from '../connection.js'
 import { type RowRequest, bodiesOf, customerOf, keyOf, propertiesOf, tagOf } from './messages.js'
 import { type Row, topicsOf } from './rows.js'
 import type { Sender } from './saturate.js'
 
 const HOUR_MS = 3_600_000
+const UNCOMPRESSED = { compressMsgBodyOverHowmuch: 2 ** 30 }
 
 const commit = () => 'COMMIT_MESSAGE' as const
+const doNothing = () => {}
 
 /** Every shape but `spread` is one literal, because V8 treats an object that was spread differently. */
-function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => MessageInit> {
+function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => MessageInit | Message> {
   const { topic } = request
   const bodyOf = bodiesOf(request)
+  const texts = request.bodies.map((_, n) => bodyOf(n).toString())
   const topics = topicsOf(request.row)
   const event = (n: number) => ({
     topic: topics[n % topics.length]!,
@@ -25,6 +35,16 @@ function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => Mess
     bare: n => ({ topic, body: bodyOf(n) }),
     event,
     spread: n => ({ ...event(n), flag: 1 }),
+    instance: n => new Message(event(n)),
+    text: n => ({ topic, body: texts[n % texts.length]!, tags: tagOf(n), keys: keyOf(n), properties: propertiesOf(n) }),
+    identified: n => ({
+      topic,
+      body: bodyOf(n),
+      tags: tagOf(n),
+      keys: keyOf(n),
+      properties: propertiesOf(n),
+      deduplicationId: keyOf(n)
+    }),
     ordered: n => ({
       topic,
       body: bodyOf(n),
@@ -44,11 +64,29 @@ function shapesOf(request: RowRequest): Record<Row['shape'], (n: number) => Mess
   }
 }
 
+/** It counts writes, which back-pressure keeps about `inFlight` ahead of the acknowledgements. */
+function streamSender(producer: Producer, inFlight: number, nextMessage: () => MessageInit | Message): Sender {
+  const stream = producer.asWritable({ maxInFlightMessages: inFlight })
+  return {
+    callsInFlight: 1,
+    messagesPerCall: inFlight,
+    async send() {
+      if (stream.errored) throw stream.errored
+      for (let written = 0; written < inFlight; written++) {
+        if (!stream.write(nextMessage())) await once(stream, 'drain')
+      }
+      return {}
+    }
+  }
+}
+
 /** Starts a producer that lives as long as its process. */
 export async function startSender(connection: Connection, request: RowRequest): Promise<Sender> {
   const { shape, autoBatch, batchBytes, enableTrace, compressType, openTelemetry, transaction } = request.row
+  const { call, namespace, emptyHook } = request.row
   if (openTelemetry) (await import('./sampled-tracing.js')).traceSampled(0.01)
-  const ofRow = { autoBatch, batchMaxBytes: batchBytes, enableTrace, compressType }
+  const compression = compressType === undefined ? UNCOMPRESSED : { compressType }
+  const ofRow = { autoBatch, batchMaxBytes: batchBytes, enableTrace, namespace, ...compression }
   const options = { ...connection, ...ofRow, producerGroup: 'real', sendMsgTimeout: 20_000 }
   const message = shapesOf(request)[shape]
   const calls = { callsInFlight: request.inFlight, messagesPerCall: 1 }
@@ -59,6 +97,17 @@ export async function startSender(connection: Connection, request: RowRequest): 
     return { ...calls, send: () => producer.sendMessageInTransaction(message(next++), commit) }
   }
   const producer = new Producer(options)
+  if (emptyHook) {
+    producer.registerSendMessageHook({ hookName: 'bench', sendMessageBefore: doNothing, sendMessageAfter: doNothing })
+  }
   await producer.start()
+  if (call === 'stream') return streamSender(producer, request.inFlight, () => message(next++))
+  if (call === 'selector') {
+    return { ...calls, send: () => producer.send(message(next), selectMessageQueueByHash, customerOf(next++)) }
+  }
+  if (call === 'signal') {
+    const shutdown = new AbortController()
+    return { ...calls, send: () => producer.send(message(next++), { signal: shutdown.signal }) }
+  }
   return { ...calls, send: () => producer.send(message(next++)) }
 }

@@ -9,8 +9,12 @@ export const REAL_TOPIC = 'Real'
 /** What is sent, and by what kind of producer. Load processes get it as JSON. */
 export interface Row {
   readonly name: string
-  /** `event` has a key, one of 8 tags and 3 properties. The shapes after it add to that. */
-  readonly shape: 'bare' | 'event' | 'ordered' | 'spread' | 'timer'
+  /** `event` has a key, one of 8 tags and 3 properties. The shapes after it vary that. */
+  readonly shape: 'bare' | 'event' | 'ordered' | 'spread' | 'timer' | 'text' | 'instance' | 'identified'
+  /** How a message is passed to the producer, if not by a plain `send()`. */
+  readonly call?: 'signal' | 'selector' | 'stream'
+  readonly namespace?: string
+  readonly emptyHook?: true
   readonly autoBatch?: true
   readonly inFlight?: number
   /** The number of topics, which get messages in turn. Only our client has this. */
@@ -20,8 +24,12 @@ export interface Row {
   readonly openTelemetry?: true
   readonly enableTrace?: true
   readonly transaction?: true
-  /** With it, bodies have 8 KiB instead of 1 KiB. */
+  /** Bodies have 8 KiB instead of 1 KiB. */
+  readonly large?: true
+  /** Without it, no body is compressed. `ZLIB` is the producers' default. */
   readonly compressType?: 'ZLIB' | 'LZ4'
+  /** Set if it runs only with our client on our broker. */
+  readonly onlyOurs?: true
   /** Set if Java's client has nothing like it. */
   readonly notInJava?: true
   /** Messages in each `send()` of Kafka's client for Node.js, which does not batch separate calls. Unset if Kafka has nothing like this row. */
@@ -54,10 +62,19 @@ export const ROWS: readonly Row[] = [
   LARGE_BATCHES,
   { name: 'ordering key, autoBatch', shape: 'ordered', autoBatch: true, kafkaCall: 32 },
   { name: 'object spread', shape: 'spread', notInJava: true, kafkaCall: 1 },
+  { name: 'API: text body', shape: 'text', onlyOurs: true },
+  { name: 'API: new Message()', shape: 'instance', onlyOurs: true },
+  { name: 'API: namespace', shape: 'event', namespace: 'bench', onlyOurs: true },
+  { name: 'API: signal', shape: 'event', call: 'signal', onlyOurs: true },
+  { name: 'API: selector', shape: 'event', call: 'selector', onlyOurs: true },
+  { name: 'API: deduplication id', shape: 'identified', onlyOurs: true },
+  { name: 'API: empty hook', shape: 'event', emptyHook: true, onlyOurs: true },
+  { name: 'API: stream', shape: 'event', call: 'stream', onlyOurs: true },
   { name: 'OpenTelemetry, 1 % sampled', shape: 'event', openTelemetry: true, notInJava: true },
   { name: 'message trace', shape: 'event', enableTrace: true },
-  { name: '8 KiB, zlib', shape: 'event', compressType: 'ZLIB', kafkaCall: 32 },
-  { name: '8 KiB, LZ4', shape: 'event', compressType: 'LZ4', kafkaCall: 32 },
+  { name: '8 KiB, uncompressed', shape: 'event', large: true, kafkaCall: 32 },
+  { name: '8 KiB, zlib', shape: 'event', large: true, compressType: 'ZLIB', kafkaCall: 32 },
+  { name: '8 KiB, LZ4', shape: 'event', large: true, compressType: 'LZ4', kafkaCall: 32 },
   { name: 'transaction', shape: 'event', transaction: true },
   { name: 'timer', shape: 'timer' }
 ]

@@ -1,6 +1,7 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Run } from '../../runner/run.js'
+import { mainThreadSeconds } from '../process-usage.js'
 
 /** The outcome of sending as fast as acknowledgements come. */
 export interface Saturation {
@@ -9,6 +10,8 @@ export interface Saturation {
   readonly seconds: number
   /** Of clients in Node.js only. It includes the 1 ms between two samples. */
   readonly loopDelayP99Ms?: number
+  /** CPU time, of clients in Node.js only. */
+  readonly mainThreadSeconds?: number
   readonly firstError?: string | undefined
 }
 
@@ -35,6 +38,7 @@ export async function saturate(sender: Sender, seconds: number): Promise<Saturat
   delay.enable()
   // A delay is recorded only between two samples, so there must be one before the first send and one after the last.
   await pause(2)
+  const cpuBefore = mainThreadSeconds()
   const start = performance.now()
   const end = start + seconds * 1_000
   const sendOn = async (): Promise<void> => {
@@ -51,7 +55,15 @@ export async function saturate(sender: Sender, seconds: number): Promise<Saturat
   }
   await Promise.all(Array.from({ length: sender.callsInFlight }, sendOn))
   const took = (performance.now() - start) / 1_000
+  const cpu = mainThreadSeconds() - cpuBefore
   await pause(2)
   delay.disable()
-  return { acked, failed, seconds: took, loopDelayP99Ms: delay.percentile(99) / 1e6, firstError }
+  return {
+    acked,
+    failed,
+    seconds: took,
+    mainThreadSeconds: cpu,
+    loopDelayP99Ms: delay.percentile(99) / 1e6,
+    firstError
+  }
 }

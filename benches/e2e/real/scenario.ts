@@ -9,7 +9,7 @@ import { warmMemory } from '../../warm-memory.js'
 import { checkRoom, gibOfMeasure } from '../disk.js'
 import { cpuSecondsOfAll } from '../process-usage.js'
 import { requestFor } from './messages.js'
-import { AUTO_BATCH, EVENT, type Row, isReadLater, rowsWith, topicsOf } from './rows.js'
+import { AUTO_BATCH, EVENT, REAL_TOPIC, type Row, isReadLater, rowsWith, topicsOf } from './rows.js'
 import { noteFailures, rateOf } from './saturate.js'
 import { INSTALL, type Installed, type Server, type SystemName, TITLES } from './systems.js'
 
@@ -54,6 +54,7 @@ async function measure(run: Run, { title, installed, server }: Started, row: Row
   const leadIn = Math.min(LEAD_IN_SECONDS[installed.kind], seconds)
   checkRoom(gibOfMeasure({ seconds }))
   if (row.topics !== undefined) await server.createTopics?.(topicsOf(row))
+  if (row.namespace !== undefined) await server.createTopics?.([`${row.namespace}%${REAL_TOPIC}`])
   const figures = await server.withLoad(async load => {
     await load.prepare(requestFor(row))
     if (!run.options.quick) warmMemory((leadIn + seconds) * WARM_GIB_A_SECOND[installed.kind])
@@ -64,6 +65,7 @@ async function measure(run: Run, { title, installed, server }: Started, row: Row
     return {
       [RATE]: rateOf(sent),
       'Client CPU a message, µs': ((cpuSecondsOfAll(load.pids) - before.client) / sent.acked) * 1e6,
+      'Main thread CPU a message, µs': sent.mainThreadSeconds && (sent.mainThreadSeconds / sent.acked) * 1e6,
       'Server CPU a message, µs': ((cpuSecondsOfAll(server.pids) - before.server) / sent.acked) * 1e6,
       'Event loop delay, p99 in ms': sent.loopDelayP99Ms
     }

@@ -30,7 +30,7 @@ export interface Server extends AsyncDisposable {
   readonly pausedPids: readonly number[]
   /** Lends `work` a load process. */
   withLoad<T>(work: (load: Load) => Promise<T>): Promise<T>
-  /** For the rows with many topics. */
+  /** For the rows with many topics or a namespace. */
   createTopics?(topics: readonly string[]): Promise<void>
   /** Gives back the disk space of what was sent. */
   free?(): Promise<unknown>
@@ -138,11 +138,11 @@ export const INSTALL: Record<SystemName, () => Promise<Installed>> = {
   limit: async () => ({ versions: NODE, kind: 'limit', has: hasLimit, start: startLimit }),
   async mixed() {
     await peerClassPath()
-    return { versions: `${NODE}, ${APACHE}`, kind: 'jvm', has: everyRow, start: startMixed }
+    return { versions: `${NODE}, ${APACHE}`, kind: 'jvm', has: row => !row.onlyOurs, start: startMixed }
   },
   async apache() {
     await peerClassPath()
-    return { versions: APACHE, kind: 'jvm', has: row => !row.notInJava, start: startApachesPair }
+    return { versions: APACHE, kind: 'jvm', has: row => !row.onlyOurs && !row.notInJava, start: startApachesPair }
   },
   async kafka() {
     const [{ classPath, version }, client] = [await installKafka(), await installNodeClient()]
