@@ -136,7 +136,8 @@ export class Link {
       up.pass(bytes)
     }
     down.onBytes = bytes => {
-      if (bytes.includes('MSG_REGION') && bytes.includes('queueOffset')) {
+      // The compact response to a shared frame has its offsets in the body, and a prefix for the ids.
+      if (bytes.includes('MSG_REGION') && (bytes.includes('queueOffset') || bytes.includes('idPrefix'))) {
         this.#heldSends?.connections.add(connection)
         this.#heldSends?.onHeld()
       }
