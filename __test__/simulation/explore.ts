@@ -51,6 +51,7 @@ export function report(name: string, { scenario, trace, error }: Outcome): strin
   return [
     `${name}: ${error instanceof Violation ? error.message : error?.stack}`,
     `settings: ${JSON.stringify(scenario.settings)}`,
+    `producers: ${JSON.stringify(scenario.producers ?? {})}`,
     `groups: ${JSON.stringify(scenario.groups)}`,
     `replica groups: ${scenario.replicaGroups ?? 1}`,
     'steps:',

@@ -28,6 +28,10 @@ for (const mode of ['single', 'replicated', 'groups'] as const) {
 
   // A run with up to nine brokers costs too much, so there the soak covers the other kinds.
   if (mode === 'groups') continue
+  it(`covers every kind of producer hook with the ${mode} seeds`, () => {
+    assert.deepEqual(new Set(scenarios().map(({ producers }) => producers?.hook)), new Set(['none', 'send', 'rpc']))
+  })
+
   it(`covers every kind of consumer and colliding names with the ${mode} seeds`, () => {
     const groups = scenarios().flatMap(scenario => scenario.groups)
     const covered = groups.flatMap(({ kind, name }) => (name ? [kind, 'collision'] : kind))

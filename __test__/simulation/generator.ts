@@ -1,4 +1,5 @@
 import * as fc from 'fast-check'
+import type { ProducerSpec } from './clients/producers.js'
 import { TOPICS } from './model/model.js'
 import { type GroupSpec, PULL_KINDS, PUSH_KINDS } from './model/subscriber.js'
 import type { Scenario } from './scenario.js'
@@ -21,6 +22,14 @@ const COLLIDING_GROUPS = fc
     { ...second, name: `x_${TOPICS[0]}`, kind }
   ])
 
+const PRODUCERS: fc.Arbitrary<ProducerSpec> = fc.record({
+  hook: fc.constantFrom('rpc', 'send', 'none'),
+  compressType: fc.constantFrom('ZLIB', 'LZ4', 'ZSTD'),
+  serializer: fc.constantFrom(false, false, true),
+  signals: fc.boolean(),
+  tracing: fc.constantFrom(false, false, true)
+})
+
 /** A step takes longer with replicas. */
 const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 }, groups: { min: 10, max: 20 } }
 
@@ -36,7 +45,8 @@ const ingredients = (mode: Mode) =>
     kinds: fc.subarray(Object.keys(STEPS[mode]), { minLength: 6 }),
     lite: mode === 'groups' ? fc.constant(false) : MOSTLY,
     schedules: mode === 'groups' ? fc.constant(false) : MOSTLY,
-    replicaGroups: mode === 'groups' ? fc.constantFrom(2, 3) : fc.constant(1)
+    replicaGroups: mode === 'groups' ? fc.constantFrom(2, 3) : fc.constant(1),
+    producers: PRODUCERS
   })
 
 /** Where shrinking continues: it removes `size` steps that end before `end`. */

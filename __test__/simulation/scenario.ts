@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import { LiteUser } from './clients/lite-user.js'
-import { FILLER_TOPIC } from './clients/producers.js'
+import { FILLER_TOPIC, type ProducerSpec } from './clients/producers.js'
 import { ScheduleUser } from './clients/schedule-user.js'
 import { TOPICS } from './model/model.js'
 import type { GroupSpec } from './model/subscriber.js'
@@ -30,6 +30,7 @@ export interface Scenario {
   readonly mode: Mode
   readonly settings: Settings
   readonly groups: readonly GroupSpec[]
+  readonly producers?: ProducerSpec
   readonly steps: readonly Step[]
   /** How many each node runs in the mode `groups`. */
   readonly replicaGroups?: number
@@ -50,7 +51,7 @@ export const PATIENCE_MS = Number(process.env['SIM_PATIENCE_MS'] ?? 40_000)
 
 /** Runs the steps on a fresh system, and then demands every outstanding message. */
 export async function run(scenario: Scenario, patienceMs = PATIENCE_MS): Promise<Outcome> {
-  const world = new World(scenario.mode, scenario.settings, patienceMs, scenario.replicaGroups)
+  const world = new World(scenario.mode, scenario.settings, patienceMs, scenario.replicaGroups, scenario.producers)
   const commands = scenario.steps.map((step, at) => new StepCommand(step, scenario.steps[at + 1]))
   const outcome = { scenario, trace: world.trace }
   try {
@@ -104,6 +105,7 @@ async function finish(world: World): Promise<void> {
     const sent = await send(world, 'plain', 3, { topic: TOPICS[0] })
     return sent.every(({ fate }) => fate === 'required') ? '' : 'sends are not acknowledged'
   })
+  await world.producers.observer.allHaveEnded()
   await lagMatches(world, model.subscribers)
   await statusesMatch(world)
   if (world.mode === 'groups') return startAllNodes(world)

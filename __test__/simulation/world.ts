@@ -8,7 +8,7 @@ import type { LiteUser } from './clients/lite-user.js'
 import { Member } from './clients/member.js'
 import { clientOptions } from './clients/options.js'
 import { PopWorker } from './clients/pop-worker.js'
-import { Producers } from './clients/producers.js'
+import { type ProducerSpec, Producers } from './clients/producers.js'
 import type { ScheduleUser } from './clients/schedule-user.js'
 import { Model } from './model/model.js'
 import { type GroupSpec, Subscriber } from './model/subscriber.js'
@@ -35,7 +35,7 @@ export class World {
   readonly model = new Model()
   readonly trace = new Trace(this.model.time)
   readonly directory = mkdtempSync(join(tmpdir(), 'rocketmq-simulation-'))
-  readonly producers = new Producers(this)
+  readonly producers: Producers
   readonly worker = new PopWorker(this)
   readonly reader = new GrpcReader(this)
   readonly members: Member[] = []
@@ -53,8 +53,10 @@ export class World {
     readonly mode: Mode,
     settings: Settings,
     patienceMs: number,
-    replicaGroups = 1
+    replicaGroups = 1,
+    producers: ProducerSpec = {}
   ) {
+    this.producers = new Producers(this, producers)
     const onEvent = this.#onEvent.bind(this)
     const [{ time }, directory] = [this.model, join(this.directory, 'controller')]
     if (mode === 'single') this.cluster = new SingleBroker(settings, time, onEvent)

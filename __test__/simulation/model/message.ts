@@ -1,9 +1,13 @@
+import { MAX_MESSAGE_BYTES } from '../system/settings.js'
+import { type BodySpec, SMALL_BODY, createBody } from './body.js'
 import type { Instant, Timeline } from './time.js'
 import { SECOND } from './time.js'
 import type { QueueName } from './topic.js'
 
 /** How long after its time a waiting message is overdue: a timer slot, and a round of the service. */
 export const DELIVERY_SLACK_MS = 2 * SECOND
+
+const LARGE_BODY: BodySpec = { kind: 'ascii', bytes: MAX_MESSAGE_BYTES + 8_000 }
 
 /** What a step chooses about a message. */
 export interface MessageSpec {
@@ -16,6 +20,8 @@ export interface MessageSpec {
   readonly blocks?: boolean
   /** It fits the broker's size limit only when compressed. */
   readonly large?: boolean
+  /** Unless it is `large`. */
+  readonly body?: BodySpec
 }
 
 /** Every second message is sent with one, which may exceed the number of queues. */
@@ -34,6 +40,12 @@ type Fate = 'optional' | 'required' | 'cancelled' | 'orphaned' | 'deleted'
 
 export class SentMessage {
   fate: Fate = 'optional'
+  /** As the producer gets it. */
+  readonly body: string | Buffer
+  /** A copy that no producer can alter. */
+  readonly bytes: Buffer
+  /** A send hook has added its property. */
+  isHooked = false
   key?: string
   deduplicationId?: string
   /** A purge may have freed its id. */
@@ -63,6 +75,8 @@ export class SentMessage {
     readonly spec: MessageSpec,
     private readonly time: Timeline
   ) {
+    this.body = createBody(id, spec.large ? LARGE_BODY : (spec.body ?? SMALL_BODY))
+    this.bytes = Buffer.from(this.body)
     this.sentAt = time.reached
     this.acknowledgedAt = time.now
     this.#stampAheadMs = time.setBack
@@ -71,10 +85,6 @@ export class SentMessage {
   /** After a restart only its store timestamp tells when a delay level began. */
   brokerRestarted(): void {
     if (this.delay?.level !== undefined) this.#lateMs = this.#stampAheadMs
-  }
-
-  get body(): string {
-    return `${this.id} `.padEnd(this.spec.large ? 40_000 : 20, '.')
   }
 
   acknowledge(): void {

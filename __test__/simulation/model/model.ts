@@ -1,4 +1,5 @@
 import { RETENTION_MS } from '../system/settings.js'
+import { mixedBody } from './body.js'
 import { type MessageSpec, SentMessage } from './message.js'
 import type { Subscriber } from './subscriber.js'
 import { Timeline } from './time.js'
@@ -29,6 +30,7 @@ export class Model {
   masterChangedAt = 0
   brokerStart = { at: 0, time: this.time.now }
   #sequence = 0
+  #mixedBodies = 0
 
   /** Orders all that happens in a run. */
   next(): number {
@@ -39,6 +41,11 @@ export class Model {
     const message = new SentMessage(this.next(), spec, this.time)
     this.messages.set(message.id, message)
     return message
+  }
+
+  /** Like {@link createMessage}, with bodies of all kinds and sizes in turn. */
+  createMixedMessage(spec: MessageSpec): SentMessage {
+    return this.createMessage({ ...spec, body: mixedBody(this.#mixedBodies++) })
   }
 
   messagesOf({ name }: Pick<Topic, 'name'>): SentMessage[] {

@@ -1,4 +1,5 @@
 import type { MessageExt } from '../../../ts/index.js'
+import { idOfBody } from '../model/body.js'
 import type { SentMessage } from '../model/message.js'
 import type { Model } from '../model/model.js'
 import type { Entry } from '../model/topic.js'
@@ -6,17 +7,24 @@ import { Violation } from './violation.js'
 
 /** Identifies a message that a consumer or the audit got, and checks that it may be there. */
 export function checkBody(model: Model, bytes: Buffer): SentMessage {
-  const body = bytes.toString()
-  const message = model.messages.get(Number.parseInt(body))
-  if (message?.body !== body) throw new Violation('intact', `nobody sent ${JSON.stringify(body.slice(0, 40))}`)
+  const message = model.messages.get(idOfBody(bytes))
+  if (!message?.bytes.equals(bytes))
+    throw new Violation('intact', `nobody sent ${JSON.stringify(bytes.toString('utf8', 0, 40))}`)
   if (message.fate === 'cancelled') throw new Violation('cancelled', `${message} arrived`)
   if (message.earliestIn > 0) throw new Violation('early', `${message} arrived ${message.earliestIn} ms early`)
   return message
 }
 
 export function checkArrival(model: Model, received: MessageExt): Entry {
+  const message = checkBody(model, received.body)
+  const [id, hooked] = [received.properties.get('id'), received.properties.get('hooked')]
+  if (id !== undefined && id !== `${message.id}`)
+    throw new Violation('intact', `message ${id} has the body of ${message}`)
+  if (hooked !== (message.isHooked ? id : undefined)) {
+    throw new Violation('observed', `${message} arrived with the property hooked=${hooked}`)
+  }
   return {
-    message: checkBody(model, received.body),
+    message,
     msgId: received.msgId,
     brokerName: received.brokerName,
     queueId: received.queueId,

@@ -5,6 +5,8 @@ const RULES = {
   once: 'a message is stored at most once, and so is a deduplication id within its window',
   delivered: 'a stored message reaches each group, is a dead letter, or is reported as expired',
   intact: 'what arrives was sent, and is wanted',
+  observed: 'hooks and tracing see one end for each start of a send, and what a hook adds is stored',
+  aborted: 'a signal aborts only its own sends',
   early: 'nothing arrives early',
   late: "nothing is served after a purge, or after its topic's own retention",
   cancelled: 'nothing arrives after a recall, a rollback or a deletion',

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as fc from 'fast-check'
+import { selectMessageQueueByHash } from '../../../ts/index.js'
 import { FILLER_TOPIC, toInit } from '../clients/producers.js'
 import type { SentMessage } from '../model/message.js'
 import { DAY, HOUR, MINUTE, SECOND } from '../model/time.js'
@@ -34,14 +35,22 @@ async function comeBack(world: World, outage: { downMs: number; settings: Partia
 }
 
 /** Runs a disturbance while so many sends to each topic are in flight. */
-export async function withSends(world: World, count: number, disturb: () => Promise<void> | void): Promise<void> {
+export function withSends(world: World, count: number, disturb: () => Promise<void> | void): Promise<void> {
+  return world.producers.observing(() => disturbSends(world, count, disturb))
+}
+
+async function disturbSends(world: World, count: number, disturb: () => Promise<void> | void): Promise<void> {
   const producer = await world.producers.plain()
   const sends = count > 0 && world.lite ? [world.lite.send()] : []
   for (let round = 0; round < count; round++) {
     for (const topic of world.model.topics.keys()) {
-      const message = world.model.createMessage({ topic })
+      const message = world.model.createMixedMessage({ topic })
       if (round % 2 === 1) message.deduplicationId = `id-${message.id}`
-      sends.push(track(world, message, producer.send(toInit(message))))
+      const sent =
+        round === 2
+          ? producer.send(toInit(message), selectMessageQueueByHash, message.id)
+          : world.producers.sendAbortably(producer, toInit(message))
+      sends.push(track(world, message, sent))
     }
     await sleep(1)
   }
@@ -59,9 +68,9 @@ async function sendInOrder(world: World, topic: string): Promise<SentMessage[]> 
   const sends: Promise<SentMessage>[] = []
   for (const pauseMs of [0, 2, 10, 30, 60, 100]) {
     await sleep(pauseMs)
-    const message = world.model.createMessage({ topic })
+    const message = world.model.createMixedMessage({ topic })
     message.key = 'key-0'
-    sends.push(track(world, message, producer.send(toInit(message))).then(() => message))
+    sends.push(track(world, message, world.producers.sendAbortably(producer, toInit(message))).then(() => message))
   }
   return Promise.all(sends)
 }

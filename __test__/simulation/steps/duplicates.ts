@@ -59,7 +59,7 @@ async function sendAgain(world: World, original: SentMessage): Promise<void> {
     throw new Error(`there is no first copy of ${message} at offset ${queueOffset}`)
   })
   if (body === undefined) return
-  const first = stored.find(each => each.body === body.toString())
+  const first = stored.find(each => each.bytes.equals(body))
   if (first === undefined || model.time.leastSince(first.acknowledgedAt) > DEDUPLICATION_WINDOW_MS + MARGIN_MS) {
     if (first?.fate !== 'optional') throw new Violation('stored', `${message} is new, but was taken for a duplicate`)
   }

@@ -49,7 +49,9 @@ class StaleSender implements Disposable {
   async #track(message: SentMessage): Promise<string | undefined> {
     const id = String(message.id).padStart(32, 'F')
     const properties = `UNIQ_KEY\u0001${id}\u0002TAGS\u0001wanted\u0002kind\u0001wanted\u0002`
-    const { code, remark, extFields } = await this.#client.send(message.spec.topic, message.body, { i: properties })
+    const { code, remark, extFields } = await this.#client.send(message.spec.topic, `${message.body}`, {
+      i: properties
+    })
     if (code !== 0) return `${code} ${remark}`
     message.position = {
       brokerName: 'broker',

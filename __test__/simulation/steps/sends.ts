@@ -1,7 +1,8 @@
-import { pipeline } from 'node:stream/promises'
+import type { Writable } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import * as fc from 'fast-check'
 import { type MessageInit, type Producer, type SendResult, selectMessageQueueByHash } from '../../../ts/index.js'
-import { toInit } from '../clients/producers.js'
+import { reusedBuffer, toInit } from '../clients/producers.js'
 import type { MessageSpec, SentMessage } from '../model/message.js'
 import { isRetriedTooLate } from '../oracle/audit.js'
 import { Violation } from '../oracle/violation.js'
@@ -18,16 +19,30 @@ export const MESSAGE: fc.Arbitrary<MessageSpec> = fc.record(
 
 /** `stored` is an acknowledgement without a position. */
 type Outcome = SendResult | 'stored' | 'unknown'
-type Send = (producer: Producer, messages: MessageInit[]) => Promise<Outcome>[]
+type Send = (producer: Producer, messages: MessageInit[], world: World) => Promise<Outcome>[]
 
-const singly: Send = (producer, messages) => messages.map(message => producer.send(message))
+const abortably: Send = (producer, messages, { producers }) =>
+  messages.map(message => producers.sendAbortably(producer, message))
+
+/** Overwrites each body as soon as its write has called back. */
+async function writeFromOneBuffer(stream: Writable, messages: MessageInit[]): Promise<void> {
+  const copy = reusedBuffer()
+  for (const message of messages) {
+    const body = copy(message.body)
+    await new Promise<void>((resolve, reject) =>
+      stream.write({ ...message, body }, error => (error ? reject(error) : resolve()))
+    )
+    body.fill(0)
+  }
+  stream.end()
+}
 
 /** Each sends all its messages at once, and gives an outcome for each. */
 const SENDS = {
-  plain: singly,
-  keyed: singly,
-  identified: singly,
-  autoBatch: singly,
+  plain: (producer, messages) => messages.map(message => producer.send(message)),
+  keyed: abortably,
+  identified: abortably,
+  autoBatch: abortably,
   selector: (producer, messages) => messages.map((message, at) => producer.send(message, selectMessageQueueByHash, at)),
   queue: (producer, messages) => {
     const queues = producer.fetchPublishMessageQueues(messages[0]!.topic)
@@ -50,7 +65,8 @@ const SENDS = {
     return messages.map(async (_, at) => (await sent)[at]!)
   },
   stream: (producer, messages) => {
-    const written = pipeline(messages, producer.asWritable())
+    const stream = producer.asWritable()
+    const written = Promise.all([finished(stream), writeFromOneBuffer(stream, messages)])
     return messages.map(() => written.then(() => 'stored'))
   }
 } satisfies Record<string, Send>
@@ -86,12 +102,13 @@ export async function send(
 ): Promise<SentMessage[]> {
   await ensureTopic(world, spec.topic)
   const producer = await world.producers.plain(how === 'autoBatch')
-  const messages = Array.from({ length: count }, (_, at) =>
-    world.model.createMessage(at ? { topic: spec.topic } : spec)
-  )
+  // A list is not compressed, so with mixed bodies the broker would refuse many.
+  const create = how === 'batch' || how === 'sendBatch' ? 'createMessage' : 'createMixedMessage'
+  const messages = Array.from({ length: count }, (_, at) => world.model[create](at ? { topic: spec.topic } : spec))
   if (how === 'keyed') for (const [at, message] of messages.entries()) message.key = `key-${at % 2}`
   if (how === 'identified') for (const message of messages) message.deduplicationId = `id-${message.id}`
-  const sends = SENDS[how](producer, messages.map(toInit)).map((sent, at) => track(world, messages[at]!, sent))
+  const sendAll: Send = SENDS[how]
+  const sends = sendAll(producer, messages.map(toInit), world).map((sent, at) => track(world, messages[at]!, sent))
   await world.wait.during('a send', Promise.all(sends))
   return messages
 }
@@ -121,8 +138,7 @@ export const SEND_STEPS = {
   send: step(
     12,
     fc.record({ how: HOW, count: fc.integer({ min: 1, max: 12 }), message: MESSAGE }),
-    async (world, { how, count, message }) => {
-      checkOrder(await send(world, how, count, message), ({ key }) => key)
-    }
+    (world, { how, count, message }) =>
+      world.producers.observing(async () => checkOrder(await send(world, how, count, message), ({ key }) => key))
   )
 }

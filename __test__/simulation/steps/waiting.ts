@@ -16,7 +16,7 @@ export const WAITING_STEPS = {
     async (world, { level, message: spec }) => {
       await ensureTopic(world, spec.topic)
       const producer = await world.producers.plain()
-      const message = world.model.createMessage(spec)
+      const message = world.model.createMixedMessage(spec)
       const ms = delayOfLevel(world.cluster.settings, level)
       message.delay = { minMs: ms, maxMs: ms, level }
       const sent = producer.send({ ...toInit(message), delayTimeLevel: level })
@@ -34,7 +34,7 @@ export const WAITING_STEPS = {
     async (world, { by, ms, message: spec }) => {
       await ensureTopic(world, spec.topic)
       const producer = await world.producers.plain()
-      const message = world.model.createMessage(spec)
+      const message = world.model.createMixedMessage(spec)
       message.delay = { minMs: ms, maxMs: ms }
       if (message.id % 2 === 1) message.deduplicationId = `id-${message.id}`
       const value = { delayMs: ms, delayTimeSec: ms / SECOND, deliverAt: new Date(message.sentAt.wall + ms) }[by]
@@ -76,7 +76,7 @@ export const WAITING_STEPS = {
     async (world, { message: spec, ...plan }) => {
       await ensureTopic(world, spec.topic)
       const producer = await world.producers.transactional()
-      const message = world.model.createMessage(spec)
+      const message = world.model.createMixedMessage(spec)
       message.transaction = { ...plan, asked: 0, decided: false }
       if (!plan.commits) message.fate = 'cancelled'
       const sent = producer.sendMessageInTransaction(toInit(message), () => decide(message))

@@ -5,6 +5,7 @@ export const RETENTION_MS = HOUR
 /** It outlasts most outages. */
 export const DEDUPLICATION_WINDOW_MS = RETENTION_MS / 2
 export const LOG_FILE_BYTES = 128 * 1024
+export const MAX_MESSAGE_BYTES = 72 * 1024
 export const TRANSACTION_CHECK_MAX = 15
 
 /** In seconds. */
@@ -50,7 +51,7 @@ export function brokerConf({ delayLevels, ...settings }: Settings, ofMachine: ob
     deleteWhen: Array.from({ length: 24 }, (_, hour) => String(hour).padStart(2, '0')).join(';'),
     // Small files roll over and expire within a few steps.
     mappedFileSizeCommitLog: LOG_FILE_BYTES,
-    maxMessageSize: LOG_FILE_BYTES / 4,
+    maxMessageSize: MAX_MESSAGE_BYTES,
     mappedFileSizeConsumeQueue: 200,
     mappedFileSizeTimerLog: 4096,
     maxHashSlotNum: 64,
