@@ -5,23 +5,35 @@ import { setTimeout as pause } from 'node:timers/promises'
 /** Long enough for a file that has just started to show. */
 const SAMPLE_MS = 400
 const SPARE_CORES = 0.4
+const PROBE_MS = 30
 
-/** Builds run at a low priority, so their time counts as spare. */
 function ticks() {
-  let [spare, busy] = [0, 0]
+  const sum = { idle: 0, nice: 0, all: 0 }
   for (const { times } of cpus()) {
-    spare += times.idle + times.nice
-    busy += times.user + times.sys + times.irq
+    sum.idle += times.idle
+    sum.nice += times.nice
+    sum.all += times.idle + times.nice + times.user + times.sys + times.irq
   }
-  return { spare, all: spare + busy }
+  return sum
+}
+
+/** The part of a core that this process gets when it wants one. */
+function probeShare() {
+  const [before, startMs] = [process.cpuUsage(), performance.now()]
+  while (performance.now() - startMs < PROBE_MS);
+  const { user, system } = process.cpuUsage(before)
+  return (user + system) / 1000 / (performance.now() - startMs)
 }
 
 /** Watches the CPUs for a moment, and resolves with whether they had time to spare, or do not tell. */
 async function hasSpareCpu() {
   const before = ticks()
   await pause(SAMPLE_MS)
-  const { spare, all } = ticks()
-  return all === before.all || ((spare - before.spare) / (all - before.all)) * cpus().length >= SPARE_CORES
+  const after = ticks()
+  const cores = kind => ((after[kind] - before[kind]) / (after.all - before.all)) * cpus().length
+  if (after.all === before.all || cores('idle') >= SPARE_CORES) return true
+  // Our builds run at a low priority, and give way. Such work of another terminal or container does not.
+  return cores('idle') + cores('nice') >= SPARE_CORES && probeShare() >= SPARE_CORES
 }
 
 /** Calls `run` for each file in order, for at most `jobs` at once. Beyond one for each core, a file waits for spare CPU time. */
