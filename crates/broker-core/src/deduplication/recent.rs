@@ -19,6 +19,8 @@ const CHUNK_ENTRIES: usize = 256 * 1024;
 const CHUNK_BYTES: i64 = 1 << 30;
 /// 16 million messages, in 128 MiB.
 const MAX_ENTRIES: usize = 64 * CHUNK_ENTRIES;
+/// Each stored retry adds an entry. Sorting the chunk every time would make a burst of retries quadratic.
+const MAX_UNSORTED: usize = 1024;
 const KEEP_UNUSED: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -38,9 +40,29 @@ pub(super) struct Recent {
 #[derive(Debug)]
 struct Chunk {
     end: i64,
-    /// The high half of a send key, and the record's distance from the start. Sorted.
+    /// The high half of a send key, and the record's distance from the start.
     entries: Vec<u64>,
+    /// How many of the first entries are sorted.
+    sorted: usize,
     used_at: Duration,
+}
+
+impl Chunk {
+    fn extend(&mut self, entries: Vec<u64>) {
+        self.entries.extend(entries);
+        if self.entries.len() - self.sorted > MAX_UNSORTED {
+            // It merges the sorted part with the rest.
+            self.entries.sort();
+            self.sorted = self.entries.len();
+        }
+    }
+
+    fn distances_of(&self, key: u64) -> impl Iterator<Item = u32> {
+        let has_key = move |entry: &&u64| **entry >> 32 == key >> 32;
+        let (sorted, unsorted) = self.entries.split_at(self.sorted);
+        let rest = &sorted[sorted.partition_point(|entry| entry >> 32 < key >> 32)..];
+        rest.iter().take_while(has_key).chain(unsorted.iter().filter(has_key)).map(|entry| *entry as u32)
+    }
 }
 
 impl Recent {
@@ -102,11 +124,10 @@ impl Recent {
             entries.extend(key.zip(distance).map(|(key, distance)| key >> 32 << 32 | u64::from(distance)));
             position < until
         })?;
-        let chunk = self.chunks.entry(start).or_insert(Chunk { end: gap, entries: Vec::new(), used_at: now });
+        let chunk =
+            self.chunks.entry(start).or_insert(Chunk { end: gap, entries: Vec::new(), sorted: 0, used_at: now });
         chunk.end = next.min(until);
-        chunk.entries.extend(entries);
-        // It merges the sorted part with the rest.
-        chunk.entries.sort();
+        chunk.extend(entries);
         while self.chunks.values().map(|chunk| chunk.entries.len()).sum::<usize>() > MAX_ENTRIES {
             self.floor = self.chunks.pop_first().map_or(self.floor, |(_, chunk)| chunk.end);
         }
@@ -115,10 +136,8 @@ impl Recent {
 
     /// Adds the positions that may have this send key.
     pub(super) fn find(&self, key: u64, positions: &mut Vec<i64>) {
-        for (start, Chunk { entries, .. }) in &self.chunks {
-            let rest = &entries[entries.partition_point(|entry| entry >> 32 < key >> 32)..];
-            let equal = rest.iter().take_while(|entry| *entry >> 32 == key >> 32);
-            positions.extend(equal.map(|entry| start + i64::from(*entry as u32)));
+        for (start, chunk) in &self.chunks {
+            positions.extend(chunk.distances_of(key).map(|distance| start + i64::from(distance)));
         }
     }
 
@@ -126,5 +145,20 @@ impl Recent {
         self.ends.iter_mut().for_each(|sample| *sample = end.min(*sample));
         self.chunks.retain(|_, chunk| chunk.end <= end);
         self.floor = self.floor.min(end);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_found_before_and_after_its_entry_is_sorted() {
+        let mut chunk = Chunk { end: 0, entries: Vec::new(), sorted: 0, used_at: Duration::ZERO };
+        for distance in 0..2_500_u32 {
+            chunk.extend(vec![u64::from(distance % 1_000) << 32 | u64::from(distance)]);
+        }
+        assert!(chunk.sorted > 1_400 && chunk.sorted < 2_400);
+        assert_eq!(chunk.distances_of(400 << 32).collect::<Vec<_>>(), [400, 1_400, 2_400]);
     }
 }
