@@ -132,7 +132,7 @@ export class BatchEncoder {
     const bodyBytes = bodyBytesOf(message)
     this.#reserve(FIXED_BYTES + bodyBytes + properties.bytesAtMost)
     const bodyEnd = writeBody(this.#buffer, this.#end + BODY_OFFSET, rawBodyOf(message), bodyBytes)
-    this.#finish(message.flag, bodyBytes, properties.writeTo(this.#buffer, bodyEnd + 2))
+    this.#finish(message.flag, bodyBytes, properties.writeTo(this.#buffer, this.#view, bodyEnd + 2))
   }
 
   /** @param payload a body of `bodyBytes`, and then its encoded properties */

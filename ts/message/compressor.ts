@@ -15,6 +15,9 @@ const MAX_COPIED_BYTES = 16 * 1024 * 1024
 const QUICK_BYTES = 32 * 1024
 /** Higher levels can be many times slower. LZ4 has no levels. */
 const MAX_QUICK_LEVEL = 6
+/** One thread needs about 200 ms for these. */
+const SHORT_BACKLOG_BYTES = 16 * 1024 * 1024
+const SHORT_LZ4_BACKLOG_BYTES = 128 * 1024 * 1024
 
 interface Job {
   readonly type: CompressionType
@@ -96,9 +99,17 @@ export class Compressor {
 
 /** Whether to compress a body on the main thread. That holds for the first {@link QUICK_BYTES} of a tick, which this call counts. */
 function mayCompressAtOnce(type: CompressionType, level: number, bytes: number): boolean {
-  const isSlow = type !== 'LZ4' && level > MAX_QUICK_LEVEL
-  if (isSlow || bytesOfTick + bytes > QUICK_BYTES) return false
+  if (isSlow(type, level) || bytesOfTick + bytes > QUICK_BYTES) return false
   if (bytesOfTick === 0) afterMicrotasks(() => (bytesOfTick = 0))
   bytesOfTick += bytes
   return true
+}
+
+/** Whether this many bytes are compressed in a fraction of a second. */
+export function isShortBacklog(type: CompressionType, level: number, bytes: number): boolean {
+  return !isSlow(type, level) && bytes < (type === 'LZ4' ? SHORT_LZ4_BACKLOG_BYTES : SHORT_BACKLOG_BYTES)
+}
+
+function isSlow(type: CompressionType, level: number): boolean {
+  return type !== 'LZ4' && level > MAX_QUICK_LEVEL
 }

@@ -183,7 +183,7 @@ export class Message {
    *   field name is misspelt
    */
   constructor(init: MessageInit, body: MessageBody = init.body) {
-    this.topic = init.topic
+    this.topic = ''
     this.flag = 0
     this.waitStoreMsgOK = true
     this.transactionId = undefined
@@ -201,7 +201,9 @@ export class Message {
     let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic, priority
     let mayBeDelayed = false
     let unseen = -1
-    if (isPlainObject(init)) {
+    this.topic = init.topic
+    // After that read the compiler knows the prototype, which `isPlainObject` would ask the runtime for.
+    if (Object.getPrototypeOf(init) === Object.prototype || isPlainObject(init)) {
       unseen = Object.getOwnPropertyNames(init).length
       // Objects that are built by a spread differ in shape, and then reading a missing field is slow.
       for (const name in init) {
@@ -464,16 +466,34 @@ export class Message {
         `properties must be an object or a Map with string values, not ${quoted(properties)}`
       )
     }
-    if (isPlainObject(properties)) {
-      const record = properties as Readonly<Record<string, string>>
-      for (const name in record)
-        if (Object.prototype.hasOwnProperty.call(record, name)) this.putUserProperty(name, record[name]!)
-      return
-    }
+    const isUsual = this.constructor === Message && properties.constructor === Object
+    if (isUsual && this.#takeOrdinary(properties as Readonly<Record<string, string>>)) return
     const entries: Iterable<[string, string]> = isMap(properties)
       ? properties
       : Object.entries(properties as Readonly<Record<string, string>>)
     for (const [name, value] of entries) this.putUserProperty(name, value)
+  }
+
+  /** Takes the usual properties in one pass. Returns false, and changes nothing, if any needs a closer look. */
+  #takeOrdinary(record: Readonly<Record<string, string>>): boolean {
+    const before = this.#entries
+    // A copy has just the room that similar messages need. An array that grows takes three times as much.
+    const entries = lastOrdinary.slice()
+    let at = 0
+    for (const name in record) {
+      if (!Object.prototype.hasOwnProperty.call(record, name)) continue
+      const value = record[name]!
+      const isKnown = at < entries.length && entries[at] === name
+      if (!isKnown && !ordinaryNames.has(name)) return false
+      if (!(isKnown && entries[at + 1] === value) && !isPlainText(value)) return false
+      entries[at++] = name
+      entries[at++] = value
+    }
+    if (at < entries.length) entries.length = at
+    lastOrdinary = entries
+    this.#entries = before.length === 0 ? entries : before.concat(entries)
+    this.#isShared = true
+    return true
   }
 
   #indexOf(name: string): number {
@@ -564,6 +584,8 @@ export class Message {
 /** Names that have passed {@link checkUserName}, and mean nothing to RocketMQ. */
 const ordinaryNames = new Set<string>()
 const MAX_ORDINARY_NAMES = 1_024
+/** The last user properties that were all ordinary and valid. What a message repeats of them needs no check. */
+let lastOrdinary: readonly string[] = NO_ENTRIES
 
 /** Returns whether the name may mean something to RocketMQ, although users may set it. */
 function checkUserName(name: string, value: string): boolean {

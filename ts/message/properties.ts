@@ -173,9 +173,15 @@ export function checkPropertyText(what: string, text: string): string {
   return text
 }
 
+/** Up to this length, a loop is faster than a regular expression. */
+const SHORT_TEXT = 16
+const PLAIN_TEXT = /^[!-\uffff][ -\uffff]*$/
+
 /** A quick test for what most properties are: a short string without control characters that begins with no space. */
 export function isPlainText(text: string): boolean {
-  if (typeof text !== 'string' || text.length > 64 || text === '' || text.charCodeAt(0) <= 0x20) return false
+  if (typeof text !== 'string' || text.length > 64) return false
+  if (text.length > SHORT_TEXT) return PLAIN_TEXT.test(text)
+  if (text === '' || text.charCodeAt(0) <= 0x20) return false
   for (let at = 1; at < text.length; at++) if (text.charCodeAt(at) < 0x20) return false
   return true
 }

@@ -3,11 +3,19 @@ import { UNIQ_KEY_HEAD, encodePropertiesOf, entriesOf } from './message.js'
 import type { Message } from './message.js'
 import { SOME_UNIQUE_ID, UNIQUE_ID_TAIL_LENGTH, uniqueId, writeUniqueIdTail } from './message-id.js'
 import { MessageConst, checkPropertiesLength, encodeProperty, isSurelyShort } from './properties.js'
+import { RepeatedText, writeText } from './repeated-text.js'
 
 /** The maximum length of the unique id, `WAIT`, and the names of tags and keys. */
 const MAX_HEAD_UNITS = encodePropertiesOf(SOME_UNIQUE_ID, false, '', '', []).length
-/** Up to this length, ASCII is copied faster by a loop than by a call into the runtime. */
-const SHORT_TEXT = 40
+
+/** Looking it up on a Buffer costs as much as a short copy. */
+const setBytes = Uint8Array.prototype.set
+
+const tagsName = new RepeatedText()
+const keysName = new RepeatedText()
+const namespaceName = new RepeatedText()
+/** By position, because the messages of a producer mostly have the same properties. */
+const entryNames = Array.from({ length: 16 }, () => new RepeatedText())
 
 /**
  * A snapshot of a message's properties, with the unique id and the namespace of one send. They are written as bytes, and
@@ -55,17 +63,20 @@ export class SentProperties {
   }
 
   /** Writes them into a buffer with enough space, and returns the number of bytes. */
-  writeTo(buffer: Buffer, start: number): number {
+  writeTo(buffer: Buffer, view: DataView, start: number): number {
     const head = headOf(this.#idHead, this.waitStoreMsgOK)
-    buffer.set(head, start)
+    setBytes.call(buffer, head, start)
     writeUniqueIdTail(buffer, start + UNIQ_KEY_HEAD.length + this.#idHead.length, this.#idCount)
     let at = start + head.length
-    if (this.tags !== undefined) at = writeProperty(buffer, at, MessageConst.TAGS, this.tags)
-    if (this.keys !== undefined) at = writeProperty(buffer, at, MessageConst.KEYS, this.keys)
+    if (this.tags !== undefined) at = writeValue(buffer, tagsName.write(buffer, view, at, MessageConst.TAGS), this.tags)
+    if (this.keys !== undefined) at = writeValue(buffer, keysName.write(buffer, view, at, MessageConst.KEYS), this.keys)
     const entries = this.#entries
-    for (let index = 0; index < entries.length; index += 2)
-      at = writeProperty(buffer, at, entries[index]!, entries[index + 1]!)
-    if (this.#namespace !== undefined) at = writeProperty(buffer, at, MessageConst.INSTANCE_ID, this.#namespace)
+    for (let index = 0; index < entries.length; index += 2) {
+      const name = entryNames[(index >> 1) % entryNames.length]!
+      at = writeValue(buffer, name.write(buffer, view, at, entries[index]!), entries[index + 1]!)
+    }
+    if (this.#namespace !== undefined)
+      at = writeValue(buffer, namespaceName.write(buffer, view, at, MessageConst.INSTANCE_ID), this.#namespace)
     return at - start
   }
 }
@@ -89,23 +100,11 @@ function headOf(idHead: string, waitStoreMsgOK: boolean): Buffer {
   return last.bytes
 }
 
-function writeProperty(buffer: Buffer, start: number, name: string, value: string): number {
-  const nameEnd = writeText(buffer, start, name)
+function writeValue(buffer: Buffer, nameEnd: number, value: string): number {
   buffer[nameEnd] = 1
   const end = writeText(buffer, nameEnd + 1, value)
   buffer[end] = 2
   return end + 1
-}
-
-/** Writes text as UTF-8, and returns where it ends. */
-export function writeText(buffer: Buffer, start: number, text: string): number {
-  const { length } = text
-  if (length <= SHORT_TEXT) {
-    let bits = 0
-    for (let index = 0; index < length; index++) bits |= buffer[start + index] = text.charCodeAt(index)
-    if (bits < 0x80) return start + length
-  }
-  return start + buffer.write(text, start, 'utf8')
 }
 
 /** Writes a body, and returns where it ends. @param bodyBytes its size, which shows whether text is ASCII */
@@ -116,6 +115,6 @@ export function writeBody(buffer: Buffer, start: number, body: Uint8Array | stri
   if (body.length !== bodyBytes) {
     throw new InvalidArgumentError('the message body was transferred or resized before its send had ended')
   }
-  buffer.set(body, start)
+  setBytes.call(buffer, body, start)
   return start + bodyBytes
 }

@@ -1,3 +1,4 @@
+import { Buffer } from 'node:buffer'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import { isArrayBuffer } from '../realm.js'
 
@@ -41,6 +42,7 @@ function toJson(value: unknown): string {
  */
 export function bodyBytes(body: MessageBody): Buffer {
   if (typeof body === 'string') return Buffer.from(body)
+  if (Buffer.isBuffer(body) && body.length > 0) return body
   if (body?.byteLength === 0) checkAttached(ArrayBuffer.isView(body) ? body.buffer : body)
   if (Buffer.isBuffer(body)) return body
   if (ArrayBuffer.isView(body)) return Buffer.from(body.buffer, body.byteOffset, body.byteLength)

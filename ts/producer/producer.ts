@@ -33,7 +33,7 @@ import { recallMessage } from './recall.js'
 import type { RequestCallback, SendTo } from './request/request.js'
 import { PendingRequests } from './request/request.js'
 import type { SendArguments } from './send/arguments.js'
-import { hasCallback, readLimits, readSendArguments } from './send/arguments.js'
+import { NO_ARGUMENTS, hasCallback, readLimits, readSendArguments } from './send/arguments.js'
 import type { MessageList, Sendable } from './send/content.js'
 import { checkedMessages, isList, toMessage } from './send/content.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
@@ -45,8 +45,6 @@ import type { SendResult } from '../client/send/result.js'
 import type { WritableOptions } from './writable.js'
 import { SendTracer } from './send/tracer.js'
 import { MessageWritable } from './writable.js'
-
-const NO_ARGUMENTS: SendArguments = {}
 
 /**
  * Sends messages (`client/producer/DefaultMQProducer.java`).

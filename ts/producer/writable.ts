@@ -12,6 +12,7 @@ import { Pace } from './pace.js'
 import { OF_STREAM, type StreamArguments } from './send/arguments.js'
 import { readMessage, withOwnBody } from './send/content.js'
 import { StreamPacer, orderOf } from './stream-pacer.js'
+import { StreamPositions } from './stream-positions.js'
 import type { SendOptions } from './types.js'
 import type { SendResult } from '../client/send/result.js'
 
@@ -69,9 +70,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   readonly #logger: ProducerConfig['logger']
   readonly #compressesFromBytes: number
   #hasWarned = false
-  #written = 0
-  /** The stream positions of messages that are in flight or have failed, ascending. */
-  readonly #unacknowledged = new Set<number>()
+  readonly #positions = new StreamPositions()
   #bytes = 0
   /** Callbacks that complete a write blocked by back-pressure, and the stream's final flush. */
   #resume: (() => void) | undefined
@@ -105,7 +104,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
 
   /** The number of acknowledged messages, in any order. */
   get acknowledged(): number {
-    return this.#written - this.#unacknowledged.size
+    return this.#positions.acknowledged
   }
 
   /**
@@ -113,8 +112,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
    * this many without loss. It can still grow after the failure, and is final after the producer's `shutdown()`.
    */
   get acknowledgedUpTo(): number {
-    const [first = this.#written] = this.#unacknowledged
-    return first
+    return this.#positions.acknowledgedUpTo
   }
 
   override _write(chunk: WritableChunk<Body>, _encoding: BufferEncoding, callback: (error?: Error) => void): void {
@@ -125,8 +123,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
       callback(this.#failure(chunk, '', error))
       return
     }
-    const position = this.#written++
-    this.#unacknowledged.add(position)
+    const position = this.#positions.add()
     const bytes = bodyBytesOf(message)
     this.#bytes += bytes
     const write = { chunk, message, position, bytes, wireBytes: bytes }
@@ -136,13 +133,13 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   }
 
   override _final(callback: () => void): void {
-    if (this.#unacknowledged.size === 0) callback()
+    if (this.#positions.open === 0) callback()
     else this.#finish = callback
   }
 
   get #hasRoom(): boolean {
     const { maxInFlightMessages, maxInFlightBytes } = this.#options
-    const count = this.#unacknowledged.size
+    const count = this.#positions.open
     const fitsLink = this.#bytes + count * MESSAGE_OVERHEAD_BYTES < this.#pace.bytes
     return count < maxInFlightMessages && this.#bytes < maxInFlightBytes && fitsLink && this.#pacer.hasRoom
   }
@@ -168,7 +165,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   }
 
   #onAcknowledged(write: Write<Body>): void {
-    this.#unacknowledged.delete(write.position)
+    this.#positions.acknowledge(write.position)
     this.#bytes -= write.bytes
     this.#pace.acknowledged(write.wireBytes + MESSAGE_OVERHEAD_BYTES)
     const overtaken = this.#pacer.acknowledged(write)
@@ -185,7 +182,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
       this.#resume = undefined
       resume()
     }
-    if (this.#unacknowledged.size === 0) this.#finish?.()
+    if (this.#positions.open === 0) this.#finish?.()
   }
 
   /** The message of a chunk, with bytes of its own: it may be sent long after the write's callback. */

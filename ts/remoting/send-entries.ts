@@ -5,7 +5,8 @@
  * @packageDocumentation
  */
 import type { BatchEncoder } from '../message/batch.js'
-import { writeBody, writeText } from '../message/sent-properties.js'
+import { RepeatedText } from '../message/repeated-text.js'
+import { writeBody } from '../message/sent-properties.js'
 import type { SendFields } from './types.js'
 
 const FIXED_BYTES = 34
@@ -14,6 +15,8 @@ const KIND_ONCE = 2
 /** Only the addon sees this one. */
 const KIND_COMPRESS = 4
 const TWO_TO_32 = 2 ** 32
+
+const topicText = new RepeatedText()
 
 /** Memory that entries are written to. */
 export class EntryBuffer {
@@ -41,22 +44,22 @@ export class EntryBuffer {
       (fields.batch ? KIND_BATCH : 0) |
       (fields.deduplicationIds === undefined ? 0 : KIND_ONCE) |
       (fields.compress ? KIND_COMPRESS : 0)
-    const bodyStart = writeText(bytes, start + FIXED_BYTES, topic)
+    const bodyStart = topicText.write(bytes, view, start + FIXED_BYTES, topic)
     bytes[start + 33] = bodyStart - start - FIXED_BYTES
     let end = writeBody(bytes, bodyStart, fields.body, bodyBytes)
-    end += typeof properties === 'string' ? bytes.write(properties, end, 'utf8') : properties.writeTo(bytes, end)
+    end += typeof properties === 'string' ? bytes.write(properties, end, 'utf8') : properties.writeTo(bytes, view, end)
     view.setUint32(start, end - start)
     return end
   }
 
   /** The size of the entry that begins at `start`. */
-  entryBytes(start: number): number {
+  #entryBytes(start: number): number {
     return this.#view.getUint32(start)
   }
 
   /** The bytes of its body and its properties. */
   payloadBytes(start: number): number {
-    return this.entryBytes(start) - FIXED_BYTES - this.bytes[start + 33]!
+    return this.#entryBytes(start) - FIXED_BYTES - this.bytes[start + 33]!
   }
 
   /** Appends the message of an entry to a list in Apache's form. */
@@ -66,16 +69,16 @@ export class EntryBuffer {
     list.appendEncoded(view.getInt32(start + 12), payload, view.getUint32(start + 28))
   }
 
-  /** Copies an entry, and returns where the copy ends. */
-  copyTo(target: Buffer, at: number, start: number): number {
-    return at + this.bytes.copy(target, at, start, start + this.entryBytes(start))
+  /** Copies the entry that begins at `start`. */
+  copyTo(target: Buffer, at: number, start: number): void {
+    this.bytes.copy(target, at, start, start + this.#entryBytes(start))
   }
 }
 
-/** UTF-8 needs at most three bytes for a UTF-16 unit, and a topic is ASCII. */
+/** UTF-8 needs at most three bytes for a UTF-16 unit. A topic is ASCII, and its last word may take three bytes more. */
 export function entryBytesAtMost(topic: string, { bodyBytes, properties }: SendFields): number {
   const propertiesBytes = typeof properties === 'string' ? 3 * properties.length : properties.bytesAtMost
-  return FIXED_BYTES + topic.length + bodyBytes + propertiesBytes
+  return FIXED_BYTES + topic.length + 3 + bodyBytes + propertiesBytes
 }
 
 /** An entry as it was written. */

@@ -57,7 +57,7 @@ describe('loading the package', () => {
   })
 
   it('runs no consumers, servers or administration for a producer', async () => {
-    const budget = { files: 8, modules: 165, builtIns: ['perf_hooks', 'stream'] }
+    const budget = { files: 8, modules: 170, builtIns: ['perf_hooks', 'stream'] }
     const { modules } = await assertLoadsWithin(`require('rocketmq-native').Producer`, budget)
     const unneeded = modules.filter(id => /^(consumer|server|store|admin|cluster)\//.test(id))
     assert.deepEqual(unneeded, [])

@@ -109,6 +109,32 @@ describe('automatic batching', () => {
     await producer.shutdown()
   })
 
+  it('goes on with a request while other kinds of sends leave for other queues', async () => {
+    const { remoting, producer } = await started()
+    const [own, other] = [0, 1].map(queueId => new MessageQueue('T', 'a', queueId))
+    const sends = ['1', '2'].flatMap(body => [
+      producer.send({ topic: 'T', body }, own!),
+      producer.send({ topic: 'T', body: 'alone' }, other!, 1_000),
+      producer.sendOneway({ topic: 'T', body: 'alone' }, other!)
+    ])
+    await Promise.all(sends)
+    assert.deepEqual(remoting.sends.map(bodiesOf), [['alone'], ['alone'], ['1', '2']])
+    await producer.shutdown()
+  })
+
+  it('repeats each message with the born time that its request had', async t => {
+    mockTimers(t)
+    const { remoting, producer } = await started()
+    remoting.onSend = send =>
+      send.template.batch ? send.pending.onFailed(new ConnectionError('lost', 'a:10911')) : stored(send)
+    const first = producer.send({ topic: 'T', body: '1' })
+    t.mock.timers.tick(5)
+    await Promise.all([first, producer.send({ topic: 'T', body: '2' })])
+    const [list, ...retries] = remoting.sends.map(({ fields }) => fields.bornTimestampMs)
+    assert.deepEqual(retries, [list, list])
+    await producer.shutdown()
+  })
+
   it('is off by default', async () => {
     const { remoting, producer } = await started({ autoBatch: false })
     await Promise.all(['a', 'b'].map(body => producer.send({ topic: 'T', body })))

@@ -169,6 +169,7 @@ describe('back-pressure', () => {
   it('counts an automatic batch as one send, and batches nothing past the sends that wait', async () => {
     const { remoting, producer, sends } = await busy(0, { autoBatch: true, batchMaxMessages: 2 })
     for (let index = 0; index < 24; index++) sends.push(producer.send({ topic: 'T', body: 'b' }))
+    await settle()
     assert.equal(remoting.sends.length, 10)
     assert.equal(producer.writableNeedDrain, true)
     remoting.onSend = ({ pending, fields: { body } }) => {

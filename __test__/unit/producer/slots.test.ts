@@ -162,3 +162,45 @@ it('a loop that awaits one-way sends lets timers run', async () => {
   for (let sent = 0; sent < 100_000 && !timer.hasRun; sent++) await at.producer.sendOneway(MESSAGE)
   assert.ok(timer.hasRun)
 })
+
+it("a hook's own send follows the one that it sees, and its edit of the body is sent", async () => {
+  await using at = await setUp()
+  const send = (body: string) => at.producer.send({ topic: 'T', body, orderingKey: 'k' })
+  const nested: Promise<unknown>[] = []
+  at.producer.registerSendMessageHook(
+    hookOf(({ message }) => {
+      if (`${message.body}` === 'first') nested.push(send('second'))
+      message.body.write('*')
+    })
+  )
+  await send('first')
+  await Promise.all(nested)
+  assert.equal(at.remoting.sends.map(({ fields }) => fields.body).join(), '*irst,*econd')
+})
+
+describe('a batch that the addon compresses', () => {
+  const large = { topic: 'T', body: Buffer.alloc(50_000) }
+
+  it('keeps a later one-way send from ending before it has left', async () => {
+    await using at = await setUp()
+    at.remoting.onSend = () => undefined
+    const unwritten: (() => void)[] = []
+    at.remoting.onOneways = waiter => unwritten.push(() => waiter.onWritten!())
+    const bulk = at.producer.send(large)
+    const oneway = at.producer.sendOneway(MESSAGE)
+    const early = await Promise.race([oneway.then(() => 'ended'), settle()])
+    unwritten[0]!()
+    await oneway
+    at.remoting.sends.forEach(store)
+    await bulk
+    assert.equal(early, undefined)
+  })
+
+  for (const options of [{ compressLevel: 9 }, { sendMsgMaxTimeoutPerRequest: 1_000 }]) {
+    it(`is not made with ${Object.keys(options)}, so other queues do not wait`, async () => {
+      await using at = await setUp(options)
+      await Promise.all([at.producer.send(large), at.producer.send(MESSAGE)])
+      assert.equal(`${at.remoting.sends[0]!.fields.body}`, MESSAGE.body)
+    })
+  }
+})

@@ -34,35 +34,26 @@ export function needsOwnRequest(
  * Writes an attempt into the batch for its broker, unless it {@link needsOwnRequest}.
  *
  * @param send gets the outcome; undefined for a one-way send
- * @returns the queue that it went to
  * @throws ClientStateError when the connections are closed, and what an RPC hook throws
  */
-export function transmit(sender: Sender, send: Send | undefined, attempt: Attempt): MessageQueue {
+export function transmit(sender: Sender, send: Send | undefined, attempt: Attempt): void {
   const { mq, address, series, requestMs, mayMove } = attempt
   const content = attempt.content.batch
     ? listFor(sender.instance.features.of(address), attempt.content)
     : attempt.content
   const outlet = sender.outletOf(sender.table.brokerNameOf(mq))
-  if (needsOwnRequest(sender, content, attempt.unusual)) {
-    sendAlone(sender, outlet, send, { ...attempt, content })
-    return mq
-  }
-  if (send === undefined) {
-    outlet.writeOneway(address, mq, content)
-    return mq
-  }
+  if (needsOwnRequest(sender, content, attempt.unusual)) return sendAlone(sender, outlet, send, { ...attempt, content })
+  if (send === undefined) return outlet.writeOneway(address, mq, content)
   const slot = outlet.write(address, requestMs, requestMs, mq, mayMove, content, series)
   slot.recipient = send
   outlet.commit(slot)
-  return slot.mq
 }
 
 function sendAlone(sender: Sender, outlet: Outlet, send: Send | undefined, attempt: Attempt): void {
   const { instance, table } = sender
   const { mq, content, series, unusual, requestMs } = attempt
   const to = instance.sendAddress(attempt.address)
-  // It must not overtake a batch that `autoBatch` holds open.
-  outlet.submit()
+  outlet.submitListsFor(mq)
   const more = { ...unusual, series, timeoutMs: send && requestMs }
   const request = sendRequest(outlet.header, table.wireQueue(mq), content, more)
   if (send === undefined) return sendOneway(sender, to, outlet, request)

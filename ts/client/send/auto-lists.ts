@@ -20,15 +20,11 @@ export interface AutoList {
   bytes: number
 }
 
-/** One request: a list, or the entry of a send that stays by itself. */
-export type Part = AutoList | number
-
 /** Sorts the entries of one batch into lists, for `autoBatch` (`client/producer/ProduceAccumulator.java#AggregateKey`). */
 export class AutoLists {
   /** In the order in which they leave. */
-  readonly parts: Part[] = []
-  hasAny = false
-  /** Whether it has only lists, and none is full. */
+  readonly all: AutoList[] = []
+  /** Whether none is full. */
   mayWait = true
   /** Whether the list of the last entry has room for another one like it. */
   isFilling = false
@@ -36,7 +32,7 @@ export class AutoLists {
   readonly #maxMessages: number
   /** Brokers apply their limit for one message to a list. */
   readonly #maxBytes: number
-  /** By the key of a queue, its last part. Only that may grow, or sends would overtake each other. */
+  /** By the key of a queue, its last list. Only that may grow, or sends would overtake each other. */
   readonly #lastOfQueue = new Map<string, AutoList>()
   /** By topic, the lists of the sends for which any queue will do. */
   readonly #ofTopic = new Map<string, AutoList[]>()
@@ -47,11 +43,11 @@ export class AutoLists {
     this.#maxBytes = Math.min(settings.batchMaxBytes, settings.maxMessageSize)
   }
 
-  get count(): number {
-    return this.parts.length
+  /** Whether a later send to this queue must not leave before these. */
+  precede(mq: MessageQueue): boolean {
+    return this.#lastOfQueue.has(mq.key)
   }
 
-  /** Returns the queue that the entry goes to. */
   add(
     entry: number,
     mq: MessageQueue,
@@ -59,14 +55,8 @@ export class AutoLists {
     content: SendContent,
     series: number,
     payloadBytes: number
-  ): MessageQueue {
-    const { labels } = content
-    if (labels === undefined) {
-      this.parts.push(entry)
-      this.#lastOfQueue.delete(mq.key)
-      this.isFilling = this.mayWait = false
-      return mq
-    }
+  ): AutoList {
+    const labels = content.labels!
     const bytes = FIXED_BYTES + payloadBytes
     const takesAnyQueue = mayMove && content.priority === undefined
     let list = takesAnyQueue ? this.#lastAlike(content, series) : this.#lastOfQueue.get(mq.key)
@@ -78,7 +68,7 @@ export class AutoLists {
     if (list.isLabelled && labels.keys !== undefined) list.keys += ` ${labels.keys}`
     this.isFilling = this.#hasRoom(list, bytes, labels)
     this.mayWait &&= this.isFilling
-    return list.mq
+    return list
   }
 
   #lastAlike(content: SendContent, series: number): AutoList | undefined {
@@ -100,8 +90,7 @@ export class AutoLists {
     const mq =
       takesAnyQueue && info !== undefined ? info.lowestOn(info.selectOn(this.#table.brokerNameOf(given))) : given
     const list = { mq, first, series, isLabelled: info?.splitsBatches !== true, entries: [], keys: '', bytes: 0 }
-    this.parts.push(list)
-    this.hasAny = true
+    this.all.push(list)
     if (!takesAnyQueue) this.#lastOfQueue.set(mq.key, list)
     else if (this.#ofTopic.get(topic)?.push(list) === undefined) this.#ofTopic.set(topic, [list])
     return list

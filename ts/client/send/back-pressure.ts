@@ -61,6 +61,11 @@ export class BackPressure {
     return this.isFullFor('oneway')
   }
 
+  /** Of the bodies in flight, before compression. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
   /** Whether `totalBatchMaxBytes` lets further sends be combined. */
   get hasRoomInBatches(): boolean {
     return this.#batchedBytes < this.#maxBatchedBytes

@@ -6,7 +6,7 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { readEntry } from '../../remoting/send-entries.js'
 import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
-import { AutoLists } from './auto-lists.js'
+import type { AutoLists } from './auto-lists.js'
 import { contentOfEntry } from './content.js'
 import { ListRequests } from './list-requests.js'
 import type { Outlet } from './outlet.js'
@@ -14,7 +14,7 @@ import { noteChecked, resultOf } from './response.js'
 import { type SendResult, SendStatus } from './result.js'
 import { Send } from './send.js'
 import type { Sender } from './sender.js'
-import type { Slab } from './slab.js'
+import type { Slab, Slabs } from './slab.js'
 import { Slot } from './slot.js'
 import { Spares } from './spares.js'
 import type { SendContent } from './types.js'
@@ -28,10 +28,11 @@ const spareSlots = new Spares<Slot[]>()
  */
 export class Batch implements RequestWaiter, AbortListener {
   count = 0
-  /** With `autoBatch`, if the broker would otherwise get a request for each send. */
-  readonly lists: AutoLists | undefined
+  /** Whether the addon has to compress any of its bodies. */
+  needsCompression = false
   readonly #sender: Sender
   readonly #outlet: Outlet
+  readonly #slabs: Slabs
   /** By entry; those from `count` on are unused. One-way sends have none. */
   #slots = spareSlots.take() ?? []
   /** Undefined once it is released. */
@@ -54,15 +55,15 @@ export class Batch implements RequestWaiter, AbortListener {
     readonly address: string,
     readonly timeoutMs: number,
     readonly requestMs: number,
-    firstBytes: number
+    slabs: Slabs,
+    firstBytes: number,
+    readonly lists?: AutoLists
   ) {
     this.#sender = sender
     this.#outlet = outlet
-    this.#slab = outlet.slabs.hold(this, firstBytes)
+    this.#slabs = slabs
+    this.#slab = slabs.hold(this, firstBytes)
     this.#start = this.#slab.used
-    const { autoBatch, table } = sender
-    const combines = autoBatch !== undefined && requestMs > 0 && !this.#mayShare
-    this.lists = combines ? new AutoLists(autoBatch, table) : undefined
   }
 
   get isEnded(): boolean {
@@ -74,8 +75,10 @@ export class Batch implements RequestWaiter, AbortListener {
     return this.#slab!.used - this.#start
   }
 
-  hasRoom(bytes: number): boolean {
-    return this.#slab!.hasRoom(bytes)
+  /** Whether an attempt has the same broker and limits, and finds room. */
+  takes(address: string, timeoutMs: number, requestMs: number, bytes: number): boolean {
+    const isAlike = address === this.address && timeoutMs === this.timeoutMs && requestMs === this.requestMs
+    return isAlike && this.#slab!.hasRoom(bytes)
   }
 
   /** @param topic its name on the wire */
@@ -85,12 +88,9 @@ export class Batch implements RequestWaiter, AbortListener {
     slab.used = slab.write(start, topic, mq.queueId, content, series)
     const entry = this.count++
     const slot = (this.#slots[entry] ??= new Slot(mq))
-    slot.fill(
-      this.lists?.add(entry, mq, mayMove, content, series, slab.payloadBytes(start)) ?? mq,
-      content,
-      series,
-      start
-    )
+    slot.list = this.lists?.add(entry, mq, mayMove, content, series, slab.payloadBytes(start))
+    slot.fill(slot.list?.mq ?? mq, content, series, start)
+    this.needsCompression ||= content.compress
     return slot
   }
 
@@ -216,13 +216,9 @@ export class Batch implements RequestWaiter, AbortListener {
   takeOut(entry: number): Send {
     const slot = this.#slots[entry]!
     const send = this.#sendOf(slot)
+    if (slot.list !== undefined) send.noteList(slot.list)
     this.#end(slot)
     return send
-  }
-
-  get #mayShare(): boolean {
-    const { features, remoting } = this.#sender.instance
-    return features.of(this.address)?.takesSharedFrames === true && !remoting.hasHooks
   }
 
   get #spentMs(): number {
@@ -231,8 +227,8 @@ export class Batch implements RequestWaiter, AbortListener {
 
   #transmit(slab: Slab, leftMs: number): void {
     const { instance, onewayAddresses } = this.#sender
-    if (this.lists?.hasAny === true) {
-      return new ListRequests(this.#sender, this.#outlet, this, this.lists.parts).submit(slab, leftMs)
+    if (this.lists !== undefined) {
+      return new ListRequests(this.#sender, this.#outlet, this, this.lists.all).submit(slab, leftMs)
     }
     const to = instance.sendAddress(this.address)
     const entries = slab.bytes.subarray(this.#start, slab.used)
@@ -241,7 +237,7 @@ export class Batch implements RequestWaiter, AbortListener {
       onewayAddresses.add(to)
       return instance.remoting.sendOneway(to, template, entries, this)
     }
-    this.#isShared = this.#mayShare
+    this.#isShared = this.#outlet.sharesFrames(this.address)
     instance.remoting.send(to, template, entries, leftMs, this.#isShared, this)
   }
 
@@ -277,11 +273,11 @@ export class Batch implements RequestWaiter, AbortListener {
     for (const signal of this.#signals ?? []) stopListening(signal, this)
     if (this.#movedEntries === undefined) spareSlots.add(this.#slots)
     this.#slots = []
-    this.#outlet.batchEnded()
+    this.#outlet.batchEnded(this)
   }
 
   #releaseSlab(): void {
-    if (this.#slab !== undefined) this.#outlet.slabs.release(this, this.#slab)
+    if (this.#slab !== undefined) this.#slabs.release(this, this.#slab)
     this.#slab = undefined
   }
 }

@@ -68,13 +68,24 @@ export class Line {
   /** Whether a new send may leave without entering the line. */
   lets(address: string, keepsPlace: boolean): boolean {
     if (this.#state !== 'flowing') return !keepsPlace
-    if (this.#waiting.first !== undefined || this.#turns !== undefined) return false
+    if (this.#isAdvancing || this.#waiting.first !== undefined || this.#turns !== undefined) return false
     return !keepsPlace || this.#mayUse(address)
   }
 
   /** A send that keeps its place has left without entering the line. It is in flight until {@link attemptEnded}. */
   attemptBegan(serial: number, key: string | undefined, address: string): void {
     this.#flight.add(serial, key, address)
+  }
+
+  /** Holds the sends that the hooks of a leaving send make, until {@link unblock}. Returns false if they are held anyway. */
+  block(): boolean {
+    if (this.#isAdvancing) return false
+    return (this.#isAdvancing = true)
+  }
+
+  unblock(): void {
+    this.#isAdvancing = false
+    this.advance()
   }
 
   /** Adds a send at its position, and lets it go if nothing holds it. */

@@ -8,7 +8,7 @@ import { EntryBuffer, entryBytesAtMost } from '../../remoting/send-entries.js'
 import { sendRequest } from '../../remoting/send-header.js'
 import { ALL_ENTRIES, type RemotingCommand, type RequestWaiter, type Sent } from '../../remoting/types.js'
 import { SOON } from '../../timers.js'
-import type { AutoList, Part } from './auto-lists.js'
+import type { AutoList } from './auto-lists.js'
 import type { Batch } from './batch.js'
 import { contentOfList, listFor } from './content.js'
 import type { Outlet } from './outlet.js'
@@ -25,15 +25,15 @@ export class ListRequests implements RequestWaiter {
   readonly #sender: Sender
   readonly #outlet: Outlet
   readonly #batch: Batch
-  readonly #parts: readonly Part[]
-  /** By part, the unique id of a list. */
+  readonly #lists: readonly AutoList[]
+  /** The unique id of each list. */
   readonly #ids: string[] = []
 
-  constructor(sender: Sender, outlet: Outlet, batch: Batch, parts: readonly Part[]) {
+  constructor(sender: Sender, outlet: Outlet, batch: Batch, lists: readonly AutoList[]) {
     this.#sender = sender
     this.#outlet = outlet
     this.#batch = batch
-    this.#parts = parts
+    this.#lists = lists
   }
 
   get isEnded(): boolean {
@@ -46,57 +46,53 @@ export class ListRequests implements RequestWaiter {
     if (instance.remoting.hasHooks) return this.#submitToHooks(slab, to, requestMs)
     let out = spares.take() ?? new EntryBuffer(slab.bytes.length)
     let end = 0
-    for (const [index, part] of this.#parts.entries()) {
-      if (typeof part === 'number') {
-        const { start } = this.#batch.slotOf(part)
-        out = withRoom(out, end, slab.entryBytes(start))
-        end = slab.copyTo(out.bytes, end, start)
-        continue
-      }
-      const topic = table.wireTopic(part.mq.topic)
-      const content = this.#contentOf(index, part, this.#bodyOf(part, slab))
+    for (const [index, list] of this.#lists.entries()) {
+      const topic = table.wireTopic(list.mq.topic)
+      const content = this.#contentOf(index, list, this.#bodyOf(list, slab))
       out = withRoom(out, end, entryBytesAtMost(topic, content))
-      end = out.write(end, topic, part.mq.queueId, content, part.series)
+      end = out.write(end, topic, list.mq.queueId, content, list.series)
     }
-    instance.remoting.send(to, this.#outlet.template, out.bytes.subarray(0, end), requestMs, false, this)
+    try {
+      instance.remoting.send(to, this.#outlet.template, out.bytes.subarray(0, end), requestMs, false, this)
+    } catch (error) {
+      // The connections were closed while the lists were open.
+      void SOON.then(() => this.onFailed(ALL_ENTRIES, asRocketMQError(error)))
+    }
     spares.add(out)
   }
 
   onSent(index: number, sent: Sent): void {
-    const part = this.#parts[index]!
-    if (typeof part === 'number') this.#batch.onSent(part, sent)
-    else this.#stored(part, resultOf(sent, part.mq, '', this.#ids[index]!))
+    const list = this.#lists[index]!
+    this.#stored(list, resultOf(sent, list.mq, '', this.#ids[index]!))
   }
 
   onResponse(index: number, response: RemotingCommand): void {
     const batch = this.#batch
-    const part = this.#parts[index] ?? ALL_ENTRIES
-    if (typeof part === 'number') return batch.onResponse(part, response)
+    const list = this.#lists[index]!
     const { code, remark, extFields } = response
     const sendStatus = sendStatusOf(code)
     if (sendStatus !== undefined) {
-      const result = readSendResult(extFields, sendStatus, part.mq, '')
-      return result instanceof ProtocolError ? this.onFailed(index, result) : this.#stored(part, result)
+      const result = readSendResult(extFields, sendStatus, list.mq, '')
+      return result instanceof ProtocolError ? this.onFailed(index, result) : this.#stored(list, result)
     }
-    if (code !== ResponseCode.MESSAGE_ILLEGAL || part.entries.length === 1) {
-      for (const entry of part.entries) batch.onResponse(entry, response)
+    if (code !== ResponseCode.MESSAGE_ILLEGAL || list.entries.length === 1) {
+      for (const entry of list.entries) batch.onResponse(entry, response)
       return
     }
     // A broker refuses a whole list for one invalid message. The others must not fail with it.
     const error = new BrokerError(code, remark, batch.address, RequestCode.SEND_BATCH_MESSAGE, extFields)
-    for (const entry of part.entries) batch.takeOut(entry).repeatAlone(error)
+    for (const entry of list.entries) batch.takeOut(entry).repeatAlone(error)
   }
 
   onFailed(index: number, error: RocketMQError): void {
-    const part = this.#parts[index] ?? ALL_ENTRIES
-    for (const entry of typeof part === 'number' ? [part] : part.entries) this.#batch.onFailed(entry, error)
+    if (index === ALL_ENTRIES) return this.#batch.onFailed(index, error)
+    for (const entry of this.#lists[index]!.entries) this.#batch.onFailed(entry, error)
   }
 
-  /** With RPC hooks, a batch has only lists: any other send is a request of its own. */
   #submitToHooks(slab: EntryBuffer, to: string, timeoutMs: number): void {
     const { instance, table } = this.#sender
     const { header, template } = this.#outlet
-    const lists = this.#parts as readonly AutoList[]
+    const lists = this.#lists
     // All are copied first, because a hook may keep its request, or send.
     const contents = lists.map((list, index) => this.#contentOf(index, list, Buffer.from(this.#bodyOf(list, slab))))
     for (const [index, list] of lists.entries()) {

@@ -1,15 +1,16 @@
 import type { MessageQueue } from '../../message/message-queue.js'
 import { entryBytesAtMost } from '../../remoting/send-entries.js'
 import type { SendTemplate, SendTemplateFields } from '../../remoting/types.js'
-import { afterMicrotasks, timers } from '../../timers.js'
+import { SOON, afterMicrotasks, timers } from '../../timers.js'
+import { AutoLists } from './auto-lists.js'
 import { Batch } from './batch.js'
 import type { Sender } from './sender.js'
 import { Slabs } from './slab.js'
 import type { Slot } from './slot.js'
 import type { SendContent } from './types.js'
 
-/** A batch leaves at this size, so that the broker works while the rest of the tick's sends are written. */
-const MAX_BATCH_BYTES = 128 * 1024
+/** A batch leaves at this size, so that the broker works while the rest of the tick's sends are written. Two fit a slab. */
+const MAX_BATCH_BYTES = 250 * 1024
 const MAX_BATCH_ENTRIES = 256
 /** A broker that has nothing to do gets its first batch sooner. */
 const FIRST_BATCH_ENTRIES = 24
@@ -20,11 +21,18 @@ const HOLD_FROM_IN_FLIGHT = 4
 export class Outlet {
   readonly header: SendTemplateFields
   readonly template: SendTemplate
-  readonly slabs = new Slabs()
   readonly #sender: Sender
+  /** Two batches can be open, each at the end of its own slab: one of single entries, and one with the lists of `autoBatch`. */
   #open: Batch | undefined
+  #openLists: Batch | undefined
+  readonly #slabs = new Slabs()
+  readonly #listSlabs = new Slabs()
+  #lastSubmitted: Batch | undefined
   #inFlight = 0
-  /** Set while the open batch is held beyond its tick. */
+  #compressedInFlight = 0
+  /** See {@link afterCompression}; by the batch whose end they wait for. */
+  readonly #tasks = new Map<Batch, (() => void)[]>()
+  /** Set while the lists are held beyond their tick. */
   #hold: { readonly timer: NodeJS.Timeout; readonly startMs: number; readonly maxMs: number } | undefined
 
   constructor(sender: Sender, brokerName: string) {
@@ -51,66 +59,121 @@ export class Outlet {
     series: number | undefined
   ): Slot {
     const topic = this.#sender.table.wireTopic(mq.topic)
-    const batch = this.#batchFor(address, timeoutMs, requestMs, entryBytesAtMost(topic, content))
+    const bytes = entryBytesAtMost(topic, content)
+    const batch =
+      content.labels === undefined || this.sharesFrames(address)
+        ? this.#batchFor(mq, address, timeoutMs, requestMs, bytes)
+        : this.#listsFor(address, timeoutMs, requestMs, bytes)
     return batch.write(topic, mq, mayMove, content, series ?? 0)
   }
 
   commit(slot: Slot): void {
-    this.#open!.commit(slot)
-    this.#submitIfFull(this.#open!)
+    const batch = slot.list === undefined ? this.#open! : this.#openLists!
+    batch.commit(slot)
+    this.#submitIfFull(batch)
   }
 
   writeOneway(address: string, mq: MessageQueue, content: SendContent): void {
     const topic = this.#sender.table.wireTopic(mq.topic)
-    const batch = this.#batchFor(address, 0, 0, entryBytesAtMost(topic, content))
+    const batch = this.#batchFor(mq, address, 0, 0, entryBytesAtMost(topic, content))
     batch.writeOneway(topic, mq, content)
     this.#submitIfFull(batch)
   }
 
-  /** The tick has ended: submits the open batch, unless `autoBatch` holds it. */
+  /** Calls `task` once the last one-way send no longer waits in the addon for earlier batches, which is usually at once. */
+  afterCompression(task: () => void): void {
+    const batch = this.#open ?? this.#lastSubmitted
+    if (this.#compressedInFlight === 0 || batch === undefined) return task()
+    if (this.#tasks.get(batch)?.push(task) === undefined) this.#tasks.set(batch, [task])
+  }
+
+  /** Whether the entries of a batch leave in one frame. */
+  sharesFrames(address: string): boolean {
+    const { features, remoting } = this.#sender.instance
+    return features.of(address)?.takesSharedFrames === true && !remoting.hasHooks
+  }
+
+  /** Submits the single entries: the tick has ended, or another request follows. */
   flush(): void {
     const batch = this.#open
-    const { autoBatch, isClosing } = this.#sender
-    if (batch?.lists?.mayWait !== true || this.#inFlight < HOLD_FROM_IN_FLIGHT || isClosing) return this.submit()
-    const maxMs = Math.min(autoBatch!.batchMaxDelayMs, Math.floor(batch.requestMs / 2))
-    this.#hold ??= { timer: timers.setTimeout(() => this.submit(), maxMs), startMs: timers.now(), maxMs }
-  }
-
-  /** Submits the open batch. */
-  submit(): void {
-    const batch = this.#open
-    const hold = this.#hold
-    if (batch === undefined) return
     this.#open = undefined
-    this.#hold = undefined
-    this.#inFlight++
-    if (hold === undefined) return batch.submit(0)
-    timers.clearTimeout(hold.timer)
+    if (batch !== undefined) this.#submit(batch, 0)
+  }
+
+  /** A send to this queue follows, and must not overtake a list. */
+  submitListsFor(mq: MessageQueue): void {
+    if (this.#openLists?.lists!.precede(mq) === true) this.submitAll()
+  }
+
+  /** The single entries go first: by {@link submitListsFor}, they are older than any list for their queue. */
+  submitAll(): void {
+    this.flush()
+    const batch = this.#openLists
+    const hold = this.#hold
+    this.#openLists = this.#hold = undefined
+    timers.clearTimeout(hold?.timer)
     // More time has passed only if the event loop was blocked.
-    batch.submit(Math.min(timers.now() - hold.startMs, hold.maxMs))
+    const heldMs = hold === undefined ? 0 : Math.min(timers.now() - hold.startMs, hold.maxMs)
+    if (batch !== undefined) this.#submit(batch, heldMs)
   }
 
-  batchEnded(): void {
+  batchEnded(batch: Batch): void {
     this.#inFlight--
-    // Not at once, so that the sends which these results cause still join it.
-    if (this.#hold !== undefined) afterMicrotasks(() => this.flush())
+    if (batch.needsCompression) this.#compressedInFlight--
+    if (batch === this.#lastSubmitted) this.#lastSubmitted = undefined
+    if (this.#hold !== undefined) afterMicrotasks(this.#submitOrHoldLists)
+    for (const [awaited, tasks] of this.#tasks) {
+      if (awaited !== batch && this.#compressedInFlight > 0) continue
+      this.#tasks.delete(awaited)
+      // Later, because the caller is in the middle of a batch.
+      for (const task of tasks) void SOON.then(task)
+    }
   }
 
-  #batchFor(address: string, timeoutMs: number, requestMs: number, bytes: number): Batch {
-    // An RPC hook may send while a batch is submitted, which opens another one.
-    for (let open; (open = this.#open) !== undefined; this.submit()) {
-      const isAlike = open.address === address && open.timeoutMs === timeoutMs && open.requestMs === requestMs
-      if (isAlike && open.hasRoom(bytes)) return open
-    }
+  #batchFor(mq: MessageQueue, address: string, timeoutMs: number, requestMs: number, bytes: number): Batch {
+    this.submitListsFor(mq)
+    if (this.#open?.takes(address, timeoutMs, requestMs, bytes) === true) return this.#open
+    this.flush()
     const { instance } = this.#sender
     instance.remoting.flushSoon(instance.sendAddress(address), this, requestMs === 0)
-    return (this.#open = new Batch(this.#sender, this, address, timeoutMs, requestMs, bytes))
+    return (this.#open = new Batch(this.#sender, this, address, timeoutMs, requestMs, this.#slabs, bytes))
+  }
+
+  #listsFor(address: string, timeoutMs: number, requestMs: number, bytes: number): Batch {
+    // An RPC hook may send while lists are submitted, which opens further ones.
+    while (this.#openLists !== undefined) {
+      if (this.#openLists.takes(address, timeoutMs, requestMs, bytes)) return this.#openLists
+      this.submitAll()
+    }
+    const sender = this.#sender
+    const lists = new AutoLists(sender.autoBatch!, sender.table)
+    afterMicrotasks(this.#submitOrHoldLists)
+    return (this.#openLists = new Batch(sender, this, address, timeoutMs, requestMs, this.#listSlabs, bytes, lists))
+  }
+
+  readonly #submitOrHoldLists = (): void => {
+    const batch = this.#openLists
+    if (batch === undefined) return
+    const { autoBatch, isClosing } = this.#sender
+    if (!batch.lists!.mayWait || this.#inFlight < HOLD_FROM_IN_FLIGHT || isClosing) return this.submitAll()
+    const maxMs = Math.min(autoBatch!.batchMaxDelayMs, Math.floor(batch.requestMs / 2))
+    this.#hold ??= { timer: timers.setTimeout(() => this.submitAll(), maxMs), startMs: timers.now(), maxMs }
   }
 
   #submitIfFull({ lists, count, bytes }: Batch): void {
-    const maxEntries = this.#inFlight === 0 ? FIRST_BATCH_ENTRIES : MAX_BATCH_ENTRIES
-    const isLarge = bytes >= MAX_BATCH_BYTES && lists?.isFilling !== true
-    const endsHold = this.#hold !== undefined && !lists!.mayWait
-    if ((lists?.count ?? count) >= maxEntries || isLarge || endsHold) this.submit()
+    const isLarge = bytes >= MAX_BATCH_BYTES
+    if (lists === undefined) {
+      if (isLarge || count >= (this.#inFlight === 0 ? FIRST_BATCH_ENTRIES : MAX_BATCH_ENTRIES)) this.flush()
+      return
+    }
+    const isDue = isLarge || this.#hold !== undefined
+    if (lists.all.length >= MAX_BATCH_ENTRIES || (isDue && !lists.isFilling)) this.submitAll()
+  }
+
+  #submit(batch: Batch, heldMs: number): void {
+    this.#inFlight++
+    if (batch.needsCompression) this.#compressedInFlight++
+    this.#lastSubmitted = batch
+    batch.submit(heldMs)
   }
 }

@@ -40,6 +40,8 @@ export class PublishTable implements ProducerInner {
   #lastInfo: TopicPublishInfo | undefined
   /** With a namespace, the names that were last looked up, by the name that was given. */
   readonly #names = new Map<string, TopicNames>()
+  /** Shared, because a new producer's whole first burst waits for one. */
+  readonly #lookups = new Map<string, Promise<TopicPublishInfo>>()
   #refreshedMs = 0
   readonly #creations = new Map<string, Creation>()
 
@@ -154,7 +156,13 @@ export class PublishTable implements ProducerInner {
    *
    * @throws RouteError when there is no queue to send to
    */
-  async find(name: string): Promise<TopicPublishInfo> {
+  find(name: string): Promise<TopicPublishInfo> {
+    const lookup = this.#lookups.get(name) ?? this.#lookUp(name).finally(() => this.#lookups.delete(name))
+    this.#lookups.set(name, lookup)
+    return lookup
+  }
+
+  async #lookUp(name: string): Promise<TopicPublishInfo> {
     const topic = this.wireTopic(name)
     if (!this.#infos.has(topic)) this.#infos.set(topic, undefined)
     const { createTopicKey } = this.#config

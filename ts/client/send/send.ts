@@ -2,6 +2,7 @@ import { type AbortListener, listenToAbort, stopListening } from '../../abort-li
 import type { NotSupportedError, RocketMQError, SendAttempt, SendError } from '../../errors.js'
 import {
   AbortedError,
+  BusyError,
   ClientStateError,
   ConnectionError,
   ProtocolError,
@@ -18,6 +19,7 @@ import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { timers } from '../../timers.js'
 import { mayHaveArrived } from '../retry-rule.js'
 import { transmit } from './attempt.js'
+import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
 import { isLiteHalf, keyOf, msgIdOf, withCompressed, withoutProperties } from './content.js'
 import { Deadline } from './deadline.js'
@@ -231,6 +233,12 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#fail(new AbortedError(`the send to topic ${this.#content.topic}`, this.#plan.signal!))
   }
 
+  /** Its attempt was part of this list. A broker recognizes a retry only if it has the born time that was stored. */
+  noteList({ mq, first }: AutoList): void {
+    this.#place.mq = mq
+    this.#content = { ...this.#content, bornTimestampMs: first.bornTimestampMs }
+  }
+
   /** The broker has refused the list that `autoBatch` had put it in, possibly for another of its messages. */
   repeatAlone(error: RocketMQError): void {
     if (this.isEnded) return this.#uncount(false)
@@ -287,6 +295,8 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (wasSent && (mayHaveArrived(error) || isUnconfirmed(error))) this.#noteArrival()
     if (!isOverRate(error)) table.distrustTemplate(this.#content.topic)
     if (suggestsFailover(error)) this.#findMaster(error)
+    // Such retries are a request each, so those of many batches can exceed what the client lets be in flight.
+    if (this.#mayHaveArrived && error instanceof BusyError) awaitFailover(error)
     this.#attemptFailed(error)
   }
 
@@ -427,7 +437,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#isProbe = false
     this.#stage = 'inFlight'
     this.#attemptStartMs = timers.now()
-    this.#place.mq = transmit(sender, isOneway ? undefined : this, {
+    transmit(sender, isOneway ? undefined : this, {
       mq,
       address,
       content,
@@ -436,7 +446,7 @@ export class Send implements LineSend, RetryState, AbortListener {
       requestMs,
       mayMove: this.#place.mayMove
     })
-    if (isOneway) this.#end(undefined, undefined)
+    if (isOneway) sender.outletOf(this.#place.brokerName).afterCompression(() => this.#end(undefined, undefined))
   }
 
   /**

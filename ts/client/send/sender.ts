@@ -1,5 +1,5 @@
 import { AbortedError, ConnectionError, type RocketMQError, asRocketMQError } from '../../errors.js'
-import { Compressor } from '../../message/compressor.js'
+import { Compressor, isShortBacklog } from '../../message/compressor.js'
 import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ClientInstance } from '../client-instance.js'
@@ -33,6 +33,7 @@ export class Sender {
   /** From now on no send waits for an unavailable broker. */
   isClosing = false
   readonly #outlets = new Map<string, Outlet>()
+  #lastOutlet: Outlet | undefined
   #serial = 0
   #unfinished = 0
   #onIdle: (() => void) | undefined
@@ -70,13 +71,18 @@ export class Sender {
       new Send(this, toKeep(content, plan), plan, mode, waiter, place).begin()
       return promise
     }
+    const serial = place.mayMove ? 0 : this.nextSerial()
+    const line = plan.observer === undefined ? undefined : this.lines.of(place.mq!)
+    const isBlocked = line?.block() === true
     try {
-      this.#write(this.#observed(content, plan, place, address), plan, mode, waiter, place, address)
+      this.#write(this.#observed(content, plan, place, address), plan, mode, waiter, place, address, serial)
     } catch (thrown) {
       const error = asRocketMQError(thrown)
       plan.observer?.ended(error, undefined)
       this.#leave()
       throw error
+    } finally {
+      if (isBlocked) line.unblock()
     }
     return promise
   }
@@ -85,8 +91,10 @@ export class Sender {
   compressesFirst(content: SendContent, { observer, unusualFields }: SendPlan, mode: SendMode): boolean {
     if (!content.compress) return false
     const isSeen = observer?.hasHooks === true || needsOwnRequest(this, content, unusualFields)
-    // A one-way send ends when the connection has it, and its caller may then exit.
-    return isSeen || mode === 'oneway' || content.bodyBytes > MAX_SMALL_BODY_BYTES
+    if (isSeen || mode === 'oneway' || content.bodyBytes > MAX_SMALL_BODY_BYTES) return true
+    // A batch holds up all later ones to its broker, and its wait counts as time of the request.
+    const { compressType, compressLevel, sendMsgMaxTimeoutPerRequest } = this.settings
+    return sendMsgMaxTimeoutPerRequest >= 0 || !isShortBacklog(compressType, compressLevel, this.backPressure.bytes)
   }
 
   /** The route by which a new send may choose its queue now. */
@@ -95,9 +103,10 @@ export class Sender {
   }
 
   outletOf(brokerName: string): Outlet {
+    if (this.#lastOutlet?.header.brokerName === brokerName) return this.#lastOutlet
     let outlet = this.#outlets.get(brokerName)
     if (outlet === undefined) this.#outlets.set(brokerName, (outlet = new Outlet(this, brokerName)))
-    return outlet
+    return (this.#lastOutlet = outlet)
   }
 
   /** The next position in the order of the calls, from 1. */
@@ -130,7 +139,7 @@ export class Sender {
   /** Stops waiting for unavailable brokers, and resolves once every send has ended. */
   async drained(): Promise<void> {
     this.isClosing = true
-    for (const outlet of this.#outlets.values()) outlet.submit()
+    for (const outlet of this.#outlets.values()) outlet.submitAll()
     this.lines.stopWaiting()
     if (this.#unfinished > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
@@ -174,15 +183,14 @@ export class Sender {
     mode: SendMode,
     waiter: Waiter,
     place: Placement,
-    address: string
+    address: string,
+    serial: number
   ): void {
     const mq = place.mq!
     const outlet = this.outletOf(place.brokerName)
     if (mode === 'oneway') {
       outlet.writeOneway(address, mq, content)
-      plan.observer?.ended(undefined, undefined)
-      this.#leave()
-      return fulfil(waiter, undefined)
+      return this.#endOneway(outlet, plan, waiter)
     }
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
     const isPinned = place.hasQueue && content.deduplicationIds === undefined
@@ -191,10 +199,19 @@ export class Sender {
     slot.follow(waiter, plan)
     slot.binding = place.binding
     slot.charge = this.backPressure.admit(content.bodyBytes, content.labels !== undefined)
-    slot.serial = place.mayMove ? 0 : this.nextSerial()
+    slot.serial = serial
     if (content.batch || content.bodyBytes > MAX_SMALL_BODY_BYTES) slot.content = toKeep(content, plan)
-    if (slot.serial !== 0) this.lines.of(mq).attemptBegan(slot.serial, keyOf(content), address)
+    if (serial !== 0) this.lines.of(mq).attemptBegan(serial, keyOf(content), address)
     outlet.commit(slot)
+  }
+
+  /** It ends when the connection has it, because its caller may then exit. */
+  #endOneway(outlet: Outlet, { observer }: SendPlan, waiter: Waiter): void {
+    outlet.afterCompression(() => {
+      observer?.ended(undefined, undefined)
+      this.#leave()
+      fulfil(waiter, undefined)
+    })
   }
 }
 

@@ -1,4 +1,5 @@
 import type { MessageQueue } from '../../message/message-queue.js'
+import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
 import type { Binding } from './placement.js'
 import type { Send } from './send.js'
@@ -19,6 +20,8 @@ export class Slot implements Followers {
   idCount = 0
   msgIds: string | undefined = undefined
   hasDeduplicationId = false
+  /** With `autoBatch`, the list that it is in. That decides its queue and its born time. */
+  list: AutoList | undefined = undefined
 
   // A `Send` has the rest itself.
   /** Set if a retry is made from this, and not from its entry. */
@@ -57,6 +60,7 @@ export class Slot implements Followers {
     this.recipient = undefined
     this.keptBytes = 0
     this.msgIds = undefined
+    this.list = undefined
     this.content = undefined
     this.signal = undefined
     this.observer = undefined

@@ -32,6 +32,9 @@ export interface SendArguments {
   chooseFirst?: () => MessageQueue
 }
 
+/** Those of most sends. */
+export const NO_ARGUMENTS: SendArguments = {}
+
 /**
  * Whether the last argument is a callback. Any function is, except a lone selector whose argument was omitted.
  */

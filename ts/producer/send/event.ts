@@ -1,7 +1,7 @@
 import { Tracing } from '../../diagnostics.js'
 import type { RocketMQError } from '../../errors.js'
 import { asRocketMQError } from '../../errors.js'
-import { type Message, bodyBytesOf, copyOf } from '../../message/message.js'
+import { Message, bodyBytesOf, copyOf } from '../../message/message.js'
 import { checkPropertiesOf } from '../../message/sent-properties.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { ResultListener } from '../../client/send/types.js'
@@ -171,7 +171,7 @@ function withAdded(
   const names = Object.keys(properties)
   if (names.length === 0) return message
   try {
-    const copy = copyOf(message)
+    const copy = message.constructor === Message ? copyOf(message) : message.clone()
     for (const name of names) {
       if (message.getProperty(name) === undefined) copy.putUserProperty(name, properties[name]!)
     }

@@ -9,7 +9,7 @@ import type { Message } from '../../message/message.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { mayCombine } from '../batch/auto-batch.js'
 import type { CommunicationMode } from '../hooks.js'
-import type { SendArguments } from './arguments.js'
+import { NO_ARGUMENTS, type SendArguments } from './arguments.js'
 import { batchChooser, chooser, wrongTopic } from './choose-queue.js'
 import type { Sendable } from './content.js'
 import { batchAsOne, batchContent, checkMayHaveId, checkedMessages } from './content.js'
@@ -21,6 +21,8 @@ import { JobFields, hasJobFields } from './job-fields.js'
 import { SendObserver } from './observer.js'
 
 type Plan = { -readonly [Field in keyof SendPlan]: SendPlan[Field] }
+
+const NO_PLAN: SendPlan = {}
 
 const COMMUNICATION_MODES: Readonly<Record<SendMode, CommunicationMode>> = {
   promise: 'SYNC',
@@ -95,6 +97,8 @@ export class Sending<Body> {
     keepsPriority ??= this.jobFields.behindUndecided(message.topic)
     const isCombined =
       config.autoBatch && mode !== 'oneway' && keepsPriority === undefined && mayCombine(message, args, this.context)
+    // A hook sees the very bytes that are sent, so text is encoded now.
+    if (hooks.any) void message.body
     const content = contentOfMessage(message, topic, config, isCombined)
     checkMessageContent(message, content.bodyBytes, config.maxMessageSize)
     if (content.deduplicationIds !== undefined) checkMayHaveId(message)
@@ -103,6 +107,9 @@ export class Sending<Body> {
         'a one-way send cannot have a deduplicationId, because a broker without deduplication could not reject it: use send()'
       )
     }
+    const isFollowed = hooks.any || (event ?? this.context.tracer) !== undefined
+    if (args === NO_ARGUMENTS && !isFollowed && keepsPriority === undefined && !isBodyBorrowed)
+      return sender.send(content, NO_PLAN, mode)
     const plan = this.#plan(message, content, args, mode, event)
     plan.choose = chooser(args, message, topic)
     plan.keepsPriority = keepsPriority
