@@ -183,7 +183,7 @@ export class Message {
    *   field name is misspelt
    */
   constructor(init: MessageInit, body: MessageBody = init.body) {
-    this.topic = ''
+    this.topic = init.topic
     this.flag = 0
     this.waitStoreMsgOK = true
     this.transactionId = undefined
@@ -201,9 +201,7 @@ export class Message {
     let flag, waitStoreMsgOK, tags, keys, orderingKey, properties, deduplicationId, liteTopic, priority
     let mayBeDelayed = false
     let unseen = -1
-    this.topic = init.topic
-    // After that read the compiler knows the prototype, which `isPlainObject` would ask the runtime for.
-    if (Object.getPrototypeOf(init) === Object.prototype || isPlainObject(init)) {
+    if (isPlainObject(init)) {
       unseen = Object.getOwnPropertyNames(init).length
       // Objects that are built by a spread differ in shape, and then reading a missing field is slow.
       for (const name in init) {

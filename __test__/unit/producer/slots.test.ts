@@ -1,16 +1,18 @@
 /** Sends with the usual options stay slots of their batch, and lose nothing when a failure gives them state. */
 import assert from 'node:assert/strict'
+import { channel } from 'node:diagnostics_channel'
 import { getEventListeners } from 'node:events'
 import { describe, it } from 'node:test'
 import { Send } from '../../../ts/client/send/send.js'
 import { Slabs } from '../../../ts/client/send/slab.js'
 import { AbortedError } from '../../../ts/errors.js'
 import { Message } from '../../../ts/message/message.js'
-import { decodeProperties } from '../../../ts/message/properties.js'
+import { decodeProperties, userProperties } from '../../../ts/message/properties.js'
 import type { SendMessageContext } from '../../../ts/producer/hooks.js'
 import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { selectMessageQueueByHash } from '../../../ts/producer/queue-selector.js'
+import type { SendEvent } from '../../../ts/producer/send/event.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { FakeRemoting, type FakeSend, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 
@@ -203,4 +205,38 @@ describe('a batch that the addon compresses', () => {
       assert.equal(`${at.remoting.sends[0]!.fields.body}`, MESSAGE.body)
     })
   }
+})
+
+it('messages that repeat only some names and values of their properties each get their own', async () => {
+  await using at = await setUp()
+  const all: Record<string, string>[] = [{ a: '1', größe: '2' }, { a: '1' }, { größe: '1', a: 'ä'.repeat(20) }, {}]
+  const repeated = all.flatMap(properties => [properties, properties, properties])
+  await Promise.all(repeated.map(properties => at.producer.send({ ...MESSAGE, properties })))
+  assert.deepEqual(
+    at.remoting.sends.map(({ fields }) => userProperties(decodeProperties(fields.properties))),
+    repeated
+  )
+  for (const a of [' ', '1\u0002', `${'x'.repeat(20)}\u0001`]) {
+    await at.producer.send({ ...MESSAGE, properties: { a: '1' } })
+    await assert.rejects(at.producer.send({ ...MESSAGE, properties: { a } }), { name: 'InvalidArgumentError' })
+  }
+})
+
+const addProperty = (event: unknown) => ((event as SendEvent).properties['added'] = 'yes')
+
+it('a traced send has the body that a subclass of Message computes', async t => {
+  class Computed extends Message {
+    override get body() {
+      return Buffer.from('computed')
+    }
+    override clone() {
+      return new Computed(MESSAGE)
+    }
+  }
+  const start = channel('tracing:rocketmq-native:send:start')
+  start.subscribe(addProperty)
+  t.after(() => start.unsubscribe(addProperty))
+  await using at = await setUp()
+  await at.producer.send(new Computed(MESSAGE))
+  assert.equal(`${at.remoting.sends[0]!.fields.body}`, 'computed')
 })
