@@ -113,7 +113,8 @@ describe("automatic batching on Apache's broker", () => {
     const topic = 'Refused'
     await createTopic(topic, '')
     const options = { namesrvAddr: nameServer.address, producerGroup: 'too_large', autoBatch: true }
-    await using large = new Producer({ ...options, batchMaxBytes: 2 * BROKER_MAX_BYTES })
+    // Retries are combined anew, and could form batches that are small enough.
+    await using large = new Producer({ ...options, batchMaxBytes: 2 * BROKER_MAX_BYTES, retryTimesWhenSendFailed: 0 })
     await large.start()
     await large.send({ topic, body: 'finds the route' })
     const body = Buffer.alloc(2_000)
