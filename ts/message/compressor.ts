@@ -11,7 +11,10 @@ const TASK_BYTES = 512 * 1024
 /** The addon copies what it is given. This much keeps its threads working while the event loop is busy. */
 const MAX_COPIED_BYTES = 16 * 1024 * 1024
 
-/** This many bytes take about a third of a millisecond with zlib. Waking another thread, and then this one again, costs more. */
+/**
+ * This many bytes take about a third of a millisecond with zlib. Waking another thread, and then this one again, costs
+ * more.
+ */
 const QUICK_BYTES = 32 * 1024
 /** Higher levels can be many times slower. LZ4 has no levels. */
 const MAX_QUICK_LEVEL = 6
@@ -97,7 +100,10 @@ export class Compressor {
   }
 }
 
-/** Whether to compress a body on the main thread. That holds for the first {@link QUICK_BYTES} of a tick, which this call counts. */
+/**
+ * Whether to compress a body on the main thread. That holds for the first {@link QUICK_BYTES} of a tick, which this
+ * call counts.
+ */
 function mayCompressAtOnce(type: CompressionType, level: number, bytes: number): boolean {
   if (isSlow(type, level) || bytesOfTick + bytes > QUICK_BYTES) return false
   if (bytesOfTick === 0) afterMicrotasks(() => (bytesOfTick = 0))

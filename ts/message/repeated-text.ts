@@ -1,4 +1,6 @@
-/** Writes text that is usually the same as last time, such as a topic or the name of a property, four bytes at a time. */
+/**
+ * Writes text that is usually the same as last time, such as a topic or the name of a property, four bytes at a time.
+ */
 export class RepeatedText {
   #text = ''
   /** Undefined until the text has come twice in a row. */

@@ -108,7 +108,9 @@ export class Producers {
     return this.spec.tracing ? this.observer.tracing(work) : work()
   }
 
-  /** In a run with signals, all these sends share theirs with others, and every fourth is aborted unless it is quick. */
+  /**
+   * In a run with signals, all these sends share theirs with others, and every fourth is aborted unless it is quick.
+   */
   async sendAbortably(producer: Producer, message: MessageInit): Promise<SendResult> {
     if (!this.spec.signals) return producer.send(message)
     if (this.#abortedSoon.aborted) this.#abortedSoon = AbortSignal.timeout(this.#sendsWithSignal % 3 === 0 ? 30 : 0)

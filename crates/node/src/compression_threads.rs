@@ -1,4 +1,4 @@
-//! The threads on which all producers of this process compress, in turns, and the buffers that they reuse.
+//! The threads on which all producers of this process compress, round-robin, and the buffers that they reuse.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, LazyLock, Weak};

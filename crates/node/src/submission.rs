@@ -4,7 +4,8 @@
 //! ```text
 //! every record   u32 kind | u32 record bytes | u32 token | u32 timeout ms | ...
 //! 2 INVOKE       u32 send template or NONE
-//!                i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token NONE: oneway
+//!                i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body
+//!                token NONE: oneway
 //! 3 RESPOND      i32 code | u32 remark len | u32 ext count | u32 body len | remark | ext* | body     token: opaque
 //! 4 PULL         u32 room bytes | u32 ext count | u32 tag count | ext* | tag*
 //! ext            u32 key len | u32 value len | key | value

@@ -4,7 +4,9 @@ import { MAX_PROPERTIES_BYTES } from '../../message/properties.js'
 import type { PublishTable } from './publish-table.js'
 import type { AutoBatchSettings, Labels, SendContent } from './types.js'
 
-/** The header of a list has the keys of all its messages. This many UTF-16 units of them take at most half of its room. */
+/**
+ * The header of a list has the keys of all its messages. This many UTF-16 units of them take at most half of its room.
+ */
 const MAX_KEYS_UNITS = MAX_PROPERTIES_BYTES / 2 / 3
 
 /** Entries of a batch that go to one queue in one request. */
@@ -13,14 +15,19 @@ export interface AutoList {
   /** Its first message. The others are alike in all that the header has. */
   readonly first: SendContent
   readonly series: number
-  /** Whether its header has their tags and keys, which a topic with queues of type BatchCQ needs. Otherwise tags may differ. */
+  /**
+   * Whether its header has their tags and keys, which a topic with queues of type BatchCQ needs. Otherwise tags may
+   * differ.
+   */
   readonly isLabelled: boolean
   readonly entries: number[]
   keys: string
   bytes: number
 }
 
-/** Sorts the entries of one batch into lists, for `autoBatch` (`client/producer/ProduceAccumulator.java#AggregateKey`). */
+/**
+ * Sorts the entries of one batch into lists, for `autoBatch` (`client/producer/ProduceAccumulator.java#AggregateKey`).
+ */
 export class AutoLists {
   /** In the order in which they leave. */
   readonly all: AutoList[] = []

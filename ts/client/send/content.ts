@@ -70,7 +70,8 @@ export function contentOfMessage(
 /**
  * The content of a list; never compressed, as in Java.
  *
- * @param outer the list as one message: its body is the encoded messages. It has their priority and the ordering key of the
+ * @param outer the list as one message: its body is the encoded messages. It has their priority and the ordering key of
+ * the
  *   first one, because Apache's proxy checks the type of a topic against the header alone
  */
 export function contentOfList(
@@ -159,7 +160,8 @@ const PER_MESSAGE_PROPERTIES = [
 ]
 
 /**
- * A list as its broker needs it. A 4.x broker appends the header's properties to those of each message, where they would replace
+ * A list as its broker needs it. A 4.x broker appends the header's properties to those of each message, where they
+ * would replace
  * the message's own id and keys (`store/CommitLog.java#encode` of 4.9).
  */
 export function listFor(broker: Features | undefined, content: SendContent): SendContent {

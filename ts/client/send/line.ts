@@ -77,7 +77,10 @@ export class Line {
     this.#flight.add(serial, key, address)
   }
 
-  /** Holds the sends that the hooks of a leaving send make, until {@link unblock}. Returns false if they are held anyway. */
+  /**
+   * Holds the sends that the hooks of a leaving send make, until {@link unblock}. Returns false if they are held
+   * anyway.
+   */
   block(): boolean {
     if (this.#isAdvancing) return false
     return (this.#isAdvancing = true)

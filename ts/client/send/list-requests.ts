@@ -134,7 +134,8 @@ export class ListRequests implements RequestWaiter {
 
   /**
    * Gives each message its part of the result (`ProduceAccumulator.java#splitSendResults`). A topic with queues of type
-   * BatchCQ stores the list as one message, so its messages share an offset id. Java then returns one result for all; here
+   * BatchCQ stores the list as one message, so its messages share an offset id. Java then returns one result for all;
+   * here
    * each has its own msgId and queueOffset, as a consumer sees them.
    *
    * @param result it has a msgId only if the broker returned one, as it does for BatchCQ

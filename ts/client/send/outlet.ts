@@ -9,7 +9,9 @@ import { Slabs } from './slab.js'
 import type { Slot } from './slot.js'
 import type { SendContent } from './types.js'
 
-/** A batch leaves at this size, so that the broker works while the rest of the tick's sends are written. Two fit a slab. */
+/**
+ * A batch leaves at this size, so that the broker works while the rest of the tick's sends are written. Two fit a slab.
+ */
 const MAX_BATCH_BYTES = 250 * 1024
 const MAX_BATCH_ENTRIES = 256
 /** A broker that has nothing to do gets its first batch sooner. */
@@ -22,7 +24,10 @@ export class Outlet {
   readonly header: SendTemplateFields
   readonly template: SendTemplate
   readonly #sender: Sender
-  /** Two batches can be open, each at the end of its own slab: one of single entries, and one with the lists of `autoBatch`. */
+  /**
+   * Two batches can be open, each at the end of its own slab: one of single entries, and one with the lists of
+   * `autoBatch`.
+   */
   #open: Batch | undefined
   #openLists: Batch | undefined
   readonly #slabs = new Slabs()
@@ -80,7 +85,9 @@ export class Outlet {
     this.#submitIfFull(batch)
   }
 
-  /** Calls `task` once the last one-way send no longer waits in the addon for earlier batches, which is usually at once. */
+  /**
+   * Calls `task` once the last one-way send no longer waits in the addon for earlier batches, which is usually at once.
+   */
   afterCompression(task: () => void): void {
     const batch = this.#open ?? this.#lastSubmitted
     if (this.#compressedInFlight === 0 || batch === undefined) return task()

@@ -6,7 +6,8 @@ import type { Sender } from './sender.js'
 import type { SendContent, SendPlan } from './types.js'
 
 /**
- * What a send cannot leave: its `queue` if the caller or a key chose that, or its `broker` if only that one would recognize
+ * What a send cannot leave: its `queue` if the caller or a key chose that, or its `broker` if only that one would
+ * recognize
  * a duplicate.
  */
 export type Binding = 'queue' | 'broker' | 'none'

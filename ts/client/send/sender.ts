@@ -148,7 +148,9 @@ export class Sender {
     if (--this.#unfinished === 0) this.#onIdle?.()
   }
 
-  /** The master that a new send can go to now; undefined if it has to wait. Either way, `place` may have got its queue. */
+  /**
+   * The master that a new send can go to now; undefined if it has to wait. Either way, `place` may have got its queue.
+   */
   #findFreeWay(content: SendContent, plan: SendPlan, mode: SendMode, place: Placement): string | undefined {
     if (plan.keepsPriority !== undefined || this.backPressure.isFullFor(mode)) return undefined
     if (needsOwnRequest(this, content, plan.unusualFields) || this.compressesFirst(content, plan, mode))
@@ -161,7 +163,9 @@ export class Sender {
     return this.lines.of(place.mq).lets(address, mode !== 'oneway' && !place.mayMove) ? address : undefined
   }
 
-  /** Whether enough is known of the broker: that it keeps the order of a lite topic, has timers, or how it takes lists. */
+  /**
+   * Whether enough is known of the broker: that it keeps the order of a lite topic, has timers, or how it takes lists.
+   */
   #takesAsItIs(address: string, { timer, liteTopic, batch, labels }: SendContent): boolean {
     const { features } = this.instance
     if (liteTopic !== undefined) return features.of(address)?.isOwn === true

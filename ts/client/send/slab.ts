@@ -13,7 +13,10 @@ interface SlabHolder {
   moveOut(): void
 }
 
-/** Reused memory for consecutive batches. A small message is kept only here until its send has ended, in case of a retry. */
+/**
+ * Reused memory for consecutive batches. A small message is kept only here until its send has ended, in case of a
+ * retry.
+ */
 export class Slab extends EntryBuffer {
   /** Where the next entry begins. */
   used = 0

@@ -6,7 +6,10 @@ import type { Send } from './send.js'
 import type { Followers, SendContent } from './types.js'
 import type { Waiter } from './waiter.js'
 
-/** All that a batch keeps of one attempt. Slots are reused, so the garbage collector need not copy them while they are in flight. */
+/**
+ * All that a batch keeps of one attempt. Slots are reused, so the garbage collector need not copy them while they are
+ * in flight.
+ */
 export class Slot implements Followers {
   /** Who gets the outcome: a send with state of its own, or else the caller. Undefined once that has happened. */
   recipient: Send | Waiter | undefined = undefined

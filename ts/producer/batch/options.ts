@@ -3,7 +3,8 @@ import { bool, int } from '../../options.js'
 /** Options of automatic batching (`client/producer/ProduceAccumulator.java`, names of `DefaultMQProducer.java`). */
 export const AUTO_BATCH_OPTIONS = {
   /**
-   * Combines concurrent sends into one request on Apache's broker, as this package's broker allows anyway. Each send still
+   * Combines concurrent sends into one request on Apache's broker, as this package's broker allows anyway. Each send
+   * still
    * gets its own result. Has no effect on a producer with hooks.
    * @default false
    */

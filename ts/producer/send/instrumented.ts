@@ -9,7 +9,8 @@ export interface InstrumentedSend {
 }
 
 /**
- * Publishes an {@link InstrumentedSend}. A subscriber of the public tracing channel has to get the end of every send, whereas
+ * Publishes an {@link InstrumentedSend}. A subscriber of the public tracing channel has to get the end of every send,
+ * whereas
  * one of this channel asks for it, so a span that is not sampled costs nothing after its start.
  */
 export const instrumentedSends = channel('rocketmq-native:instrumented-send')

@@ -173,7 +173,10 @@ export class Sending<Body> {
     }
   }
 
-  /** The topic without its namespace. One that was sent to before is not validated again: with many topics, each lookup is expensive. */
+  /**
+   * The topic without its namespace. One that was sent to before is not validated again: with many topics, each lookup
+   * is expensive.
+   */
   #checkedTopic(topic: string): string {
     const { table } = this.context
     const info = typeof topic === 'string' ? table.get(topic) : undefined

@@ -160,7 +160,8 @@ impl<'a> Entries<'a> {
         self.kinds & KIND_TO_COMPRESS != 0
     }
 
-    /// Appends the next entry as it is sent. Returns the size of its body if that was to be compressed, and otherwise 0.
+    /// Appends the next entry as it is sent. Returns the size of its body if that was to be compressed, and otherwise
+    /// 0.
     ///
     /// # Errors
     /// The compressor's. The entry is then appended like one that does not shrink, so that the others keep their index.
