@@ -453,6 +453,7 @@ export interface NativeSendTemplate {
   defaultTopicQueueNums: number
   brokerName: string
   unitMode: boolean
+  producerId: string
   /** Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`). */
   namespaceV2?: string
 }

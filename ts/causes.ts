@@ -3,13 +3,15 @@
  * earlier releases have only their remarks, and no other file matches those.
  */
 
-/** The causes that code decides by. The first five are values of the field `cause` (`crates/codec/src/refusal.rs`). */
+/** The causes that code decides by. The first six are values of the field `cause` (`crates/codec/src/refusal.rs`). */
 export type RefusalCause =
   | 'notMaster'
   | 'quota'
   | 'exists'
   | 'notFound'
   | 'noMessage'
+  /** A numbered attempt would overtake one that is not stored, or be stored behind a later one. */
+  | 'outOfSequence'
   /** An attribute to remove is absent, or one that cannot be changed is there. */
   | 'attributeConflict'
   | 'noTopicRetention'

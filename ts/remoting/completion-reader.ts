@@ -59,7 +59,9 @@ export class CompletionReader {
     traceOn: true,
     regionId: undefined,
     recallHandle: undefined,
-    bodyBytes: 0
+    bodyBytes: 0,
+    userWaitMs: 0,
+    topicWaitMs: 0
   }
   #buffer: Buffer = EMPTY
   #view: DataView = new DataView(new ArrayBuffer(0))
@@ -127,6 +129,8 @@ export class CompletionReader {
     sent.queueOffsetHigh = view.getInt32(at + 12, true)
     sent.offsetMsgId = this.#offsetIds.read(this.#buffer, view, at + 32, msgIdEnd)
     sent.bodyBytes = view.getUint32(at + 28, true)
+    sent.userWaitMs = (flags >>> 8) & 0xfff
+    sent.topicWaitMs = flags >>> 20
     sent.traceOn = (flags & 1) !== 0
     sent.regionId = flags & 2 ? this.#text(msgIdEnd, regionBytes) : undefined
     sent.recallHandle = flags & 4 ? this.#text(handleAt + 4, this.#u32(handleAt)) : undefined

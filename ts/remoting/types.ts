@@ -78,6 +78,8 @@ export interface SendTemplateFields {
   readonly defaultTopicQueueNums: number
   readonly brokerName: string
   readonly unitMode: boolean
+  /** 16 random hex digits. It tells our broker that this client obeys waits, and may number its attempts. */
+  readonly producerId: string
 }
 
 /** A header registered with `RemotingClient.sendTemplate()`; only meaningful to the client that returned it. */
@@ -114,6 +116,10 @@ export interface Sent {
   recallHandle: string | undefined
   /** The size on the wire of a body that the addon was asked to compress, and otherwise 0. */
   bodyBytes: number
+  /** For how long the quota of its user asks the producer to send nothing more to this broker, or 0. */
+  userWaitMs: number
+  /** For how long the quota of the topic asks the producer to send nothing more to that topic, or 0. */
+  topicWaitMs: number
 }
 
 /** In place of the index of an entry: the whole request, or all entries of a batch that have no outcome yet. */

@@ -350,6 +350,8 @@ function outcomeOf(waiter: RequestWaiter, entry: number, bodyBytes = 0): FakeOut
         queueOffsetHigh,
         offsetMsgId,
         traceOn,
+        userWaitMs: 0,
+        topicWaitMs: 0,
         regionId,
         recallHandle,
         bodyBytes
