@@ -5,6 +5,7 @@ export type Remoting = Pick<
   RemotingClient,
   | 'invoke'
   | 'invokeOneway'
+  | 'withdraw'
   | 'request'
   | 'hasHooks'
   | 'sendTemplate'

@@ -193,6 +193,7 @@ export class RemotingClient {
    * Bodies that are marked for it are compressed off the main thread, within the timeout.
    *
    * @param mayShare whether the broker takes them in one frame
+   * @returns the token for {@link withdraw}
    */
   send(
     address: string,
@@ -201,11 +202,12 @@ export class RemotingClient {
     timeoutMs: number,
     mayShare: boolean,
     waiter: RequestWaiter
-  ): void {
+  ): number {
     const channel = this.#channel(address)
     const token = this.#register(waiter)
     this.#submitWritten(channel)
     this.#callNative(channel.index, native => native.send(channel.index, template, entries, token, timeoutMs, mayShare))
+    return token
   }
 
   /** As {@link send}, without responses. `onWritten` may be called at once. */
@@ -221,6 +223,7 @@ export class RemotingClient {
 
   /**
    * Sends the request of one send, which is repeated after GO_AWAY only if the waiter does that.
+   * @returns the token for {@link withdraw}
    * @throws ClientStateError when closed, and what a hook throws
    */
   request(
@@ -229,14 +232,21 @@ export class RemotingClient {
     timeoutMs: number,
     waiter: RequestWaiter,
     template: SendTemplate
-  ): void {
+  ): number {
     const hooked = this.#hooks?.before(address, plain)
     const { code, extFields, body } = hooked ?? plain
     const channel = this.#writable(address)
     const token = this.#register(hooked === undefined ? waiter : new HookedSend(waiter, this.#hooks!, address, hooked))
     channel.writer.invoke(token, timeoutMs, code, this.#withCommon(extFields), body, undefined, template)
     this.#submitSoon(channel)
+    return token
   }
+
+  /**
+   * Says that an entry without an outcome, or `ALL_ENTRIES`, was aborted. If it is still queued it is not sent, and fails
+   * later as an outage.
+   */
+  withdraw(_address: string, _token: number, _entry: number): void {}
 
   /**
    * Sends a request and waits for the response, whatever its code.

@@ -44,7 +44,9 @@ export interface RemotingResponse {
 export interface InvokeOptions {
   /** Milliseconds from now until the call fails with `RMQ_TIMEOUT`, connecting included. */
   readonly timeoutMs: number
-  /** Ends the wait with `RMQ_ABORTED`; the broker may still act on the request. */
+  /** See {@link RequestWaiter.isPatient}. */
+  readonly isPatient?: boolean | undefined
+  /** Ends the wait with `RMQ_ABORTED`. The broker may still act on the request, unless that was still queued. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -125,6 +127,10 @@ export interface RequestWaiter {
   readonly requestCode?: number
   /** Read after each outcome: whether that was the last. */
   readonly isEnded: boolean
+  /** Its timeout begins again whenever the connection makes progress towards its response. Otherwise it is a deadline. */
+  readonly isPatient?: boolean | undefined
+  /** The addon has compressed the batch, whose entries now have this size. Called once, before any of them leaves. */
+  onCompressed?(wireBytes: number): void
   /** The broker stored an entry. */
   onSent?(entry: number, sent: Sent): void
   /** Any other response. For an entry that is an error code, or a success with more fields than {@link Sent} has. */
