@@ -20,6 +20,8 @@ export type RefusalCause =
   /** A queue has no stored offset of the group. */
   | 'noOffset'
   | 'delayTooLong'
+  /** Apache's broker gets more sends than it can store. */
+  | 'overloaded'
 
 /** What a cause is read from. */
 export interface Refusal {
@@ -41,7 +43,8 @@ const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
   ['noTopicRetention', /unsupported key: retention\.ms/],
   ['tornPage', /IndexOutOfBoundsException/],
   ['noOffset', /consumer group <.*> not exist/i],
-  ['delayTooLong', /^timer message illegal/]
+  ['delayTooLong', /^timer message illegal/],
+  ['overloaded', /busy, start flow control for a while/]
 ]
 
 /** The cause of a refusal, if it is one that code decides by. */

@@ -247,7 +247,7 @@ export class SendError extends RocketMQError {
   }
 }
 
-/** Whether the rate of a quota has refused a request. It had no effect, and the broker has paced the refusal, so it may be repeated at once. */
+/** Whether the rate of a quota has refused a request. It had no effect, so it may be repeated. */
 export function isOverRate(error: unknown): boolean {
   return (error instanceof BrokerError || error instanceof SendError) && error.quota?.endsWith('PerSecond') === true
 }

@@ -10,16 +10,24 @@ export interface Features {
   readonly isBefore5: boolean
   /** Whether it takes sends that share a frame. */
   readonly takesSharedFrames: boolean
+  /** Whether it checks the numbers of attempts, so that none overtakes another. */
+  readonly checksOrder: boolean
   /** Whether it is this package's, which stores the sends of a connection in order. Undefined until that is known. */
   readonly isOwn: boolean | undefined
 }
 
 /** The features in the response to a heartbeat. Brokers up to 5dd27e00 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
-  if (isBefore5(version)) return { isBefore5: true, takesSharedFrames: false, isOwn: false }
-  const { sharedSends } = extFields
-  if (sharedSends === undefined) return { isBefore5: false, takesSharedFrames: false, isOwn: undefined }
-  return { isBefore5: false, takesSharedFrames: sharedSends === 'true', isOwn: true }
+  if (isBefore5(version)) return { isBefore5: true, takesSharedFrames: false, checksOrder: false, isOwn: false }
+  const { sharedSends, checksOrder } = extFields
+  if (sharedSends === undefined)
+    return { isBefore5: false, takesSharedFrames: false, checksOrder: false, isOwn: undefined }
+  return {
+    isBefore5: false,
+    takesSharedFrames: sharedSends === 'true',
+    checksOrder: checksOrder === 'true',
+    isOwn: true
+  }
 }
 
 /** The features of each connected broker. They come with its first heartbeat, and end with its connection. */
@@ -27,6 +35,7 @@ export class BrokerFeatures {
   readonly #remoting: Remoting
   readonly #clientId: string
   readonly #known = new Map<string, Features>()
+  readonly #former = new Map<string, Features>()
   readonly #requests = new Map<string, Promise<void>>()
 
   constructor(remoting: Remoting, clientId: string) {
@@ -39,6 +48,11 @@ export class BrokerFeatures {
     return this.#known.get(address)
   }
 
+  /** As {@link of}, or else those of an earlier connection. A request may fail only after its connection has closed. */
+  latest(address: string): Features | undefined {
+    return this.#known.get(address) ?? this.#former.get(address)
+  }
+
   /** A heartbeat has got its response. */
   note(address: string, features: Features): void {
     const isOwn = features.isOwn ?? this.#known.get(address)?.isOwn
@@ -47,6 +61,8 @@ export class BrokerFeatures {
 
   /** The next connection may lead to another release. */
   forget(address: string): void {
+    const known = this.#known.get(address)
+    if (known !== undefined) this.#former.set(address, known)
     this.#known.delete(address)
   }
 
@@ -65,15 +81,16 @@ export class BrokerFeatures {
   }
 
   async #ask(address: string, producerGroup: string, timeoutMs: number): Promise<void> {
+    const options = { timeoutMs, isPatient: true }
     const known = this.#known.get(address)
     if (known === undefined) {
       // Every response carries the version, also a refusal.
       const heartbeat = { code: RequestCode.HEART_BEAT, body: encodeHeartbeat(this.#clientId, [producerGroup], []) }
-      this.note(address, featuresIn(await this.#remoting.invoke(address, heartbeat, { timeoutMs })))
+      this.note(address, featuresIn(await this.#remoting.invoke(address, heartbeat, options)))
       return
     }
     // Only sends to lite topics need this, because Apache's broker logs an error for it.
-    const { code } = await this.#remoting.invoke(address, { code: RequestCode.GET_BROKER_READINESS }, { timeoutMs })
+    const { code } = await this.#remoting.invoke(address, { code: RequestCode.GET_BROKER_READINESS }, options)
     this.#known.set(address, { ...known, isOwn: code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED })
   }
 }

@@ -25,6 +25,7 @@ import type { Remoting } from './remoting.js'
 import { TunneledNameServers } from './tunneled-name-servers.js'
 import { RouteTable } from './route-table.js'
 import { ScheduledTasks } from './scheduled-tasks.js'
+import { Windows } from './send/window.js'
 import { ServiceState, notRunning } from './service-state.js'
 import type { TransactionCheckHandler } from './transaction-check.js'
 import { TopicRouteService } from './topic-route-service.js'
@@ -114,6 +115,8 @@ export class ClientInstance {
   readonly routes = new RouteTable()
   /** What the connected brokers can do. */
   readonly features: BrokerFeatures
+  /** How much each connection may have in flight. */
+  readonly windows = new Windows()
   /** Follows failovers. */
   readonly masters: MasterWatch
   /** Sends the retry copies of consumers when a broker refuses a send-back. */
@@ -509,6 +512,7 @@ export class ClientInstance {
 
   #closed(address: string, reason: string): void {
     this.features.forget(address)
+    this.windows.closed(address)
     if (this.#state !== ServiceState.RUNNING) return
     if (this.#nameServersConnected.delete(address)) {
       this.emit({ type: 'disconnect', peer: 'nameServer', address, reason })

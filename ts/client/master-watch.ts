@@ -63,11 +63,6 @@ export class MasterWatch {
     return { ...route, brokerDatas: route.brokerDatas.map(broker => this.#latest(broker)) }
   }
 
-  /** Whether a route has shown slaves of this broker. Unlike {@link failsOver}, that is known before the first poll. */
-  hasReplicas(brokerName: string): boolean {
-    return this.#groups.has(brokerName)
-  }
-
   /** Whether a controller replaces this broker's master when it fails. */
   failsOver(brokerName: string): boolean {
     return this.#groups.get(brokerName)?.elected !== undefined

@@ -229,9 +229,9 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Sends any number of messages to one topic, in sequential batches of at most `maxBytes`. A message that is too large
+   * Sends any number of messages to one topic, in order and in batches of at most `maxBytes`. A message too large
    * for a batch is sent individually. Messages with an `orderingKey` or a `priority` go to its queue. Those with a
-   * `liteTopic` are sent individually, in order for each name.
+   * `liteTopic` are sent individually, in order for each name. A slow link or a quota's rate only slows it down.
    *
    * @returns one result per message, in input order
    * @throws InvalidArgumentError before anything is sent, if a message is invalid or the messages cannot be batched
@@ -371,7 +371,7 @@ export class Producer<Body = MessageBody> {
       (message, limits) => this.send(message, limits),
       this.#config.serializer,
       options,
-      this.#config
+      this.#config.logger
     )
   }
 
@@ -538,6 +538,7 @@ export class Producer<Body = MessageBody> {
       const advice = 'if a quota slows them, use send(), or raise mqClientApiTimeout'
       instance.report(new TimeoutError(`${text}; ${advice}`, timeoutMs, { address }), 'shutting down the producer')
     }
+    context.sender.droppedOneways.flush()
     const trace = await this.#trace
     await trace?.shutdown(signal)
   }

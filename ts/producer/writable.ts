@@ -1,20 +1,22 @@
 import { Writable } from 'node:stream'
-import { MESSAGE_OVERHEAD_BYTES } from '../client/send/back-pressure.js'
+import { Bulk } from '../client/send/bulk.js'
 import { warnOfMistake } from '../diagnostics.js'
-import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, isOverRate, quoted } from '../errors.js'
+import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, quoted } from '../errors.js'
 import { Message, bodyBytesOf, isMessageField } from '../message/message.js'
 import type { MessageInit } from '../message/message.js'
 import type { MessageBody, Serializer } from '../message/serializer.js'
 import { custom, int, optionalStr, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
 import type { ProducerConfig } from './options.js'
-import { Pace } from './pace.js'
-import { OF_STREAM, type StreamArguments } from './send/arguments.js'
+import { inBulk } from './send/arguments.js'
 import { readMessage, withOwnBody } from './send/content.js'
-import { StreamPacer, orderOf } from './stream-pacer.js'
 import { StreamPositions } from './stream-positions.js'
 import type { SendOptions } from './types.js'
 import type { SendResult } from '../client/send/result.js'
+
+/** The default `maxInFlightMessages` is enough for a round trip of this length, and grows with a longer one. */
+const NEAR_MS = 25
+const MAX_DISTANCE = 8
 
 /** Options of `Producer.asWritable()`. */
 export const WRITABLE_OPTIONS = {
@@ -28,7 +30,10 @@ export const WRITABLE_OPTIONS = {
     if (given === 'values' || given === 'messages') return given
     throw new ConfigError(`option ${key} must be 'values' or 'messages', not ${quoted(given)}`)
   }),
-  /** Maximum number of unacknowledged messages before the stream applies back-pressure. @default 1024 */
+  /**
+   * Maximum number of unacknowledged messages before the stream applies back-pressure.
+   * @default 1024, and up to 8192 if a round trip to the broker takes more than 25 ms
+   */
   maxInFlightMessages: int(1_024, 1),
   /** Maximum unacknowledged body bytes before the stream applies back-pressure. @default 16777216 */
   maxInFlightBytes: int(16 * 1024 * 1024, 1)
@@ -44,20 +49,11 @@ export type WritableOptions = OptionsInput<typeof WRITABLE_OPTIONS> & {
 export type WritableChunk<Body = MessageBody> =
   Message | (Omit<MessageInit<Body>, 'topic'> & { topic?: string | undefined }) | Body
 
-interface Write<Body> {
-  readonly chunk: WritableChunk<Body>
-  readonly message: Message
-  readonly position: number
-  readonly bytes: number
-  /** After compression. Only this shows what the link can carry, because later bodies may not shrink. */
-  wireBytes: number
-}
-
 /**
  * An object-mode `Writable` that sends each chunk.
  *
- * Writes complete immediately while the messages in flight are within the limits, and within what the connection can
- * carry in time. A chunk may be changed once its write has completed. `finish` is emitted once every
+ * Writes complete immediately while the messages in flight are within the limits, and within the window of their
+ * connection. A chunk may be changed once its write has completed. `finish` is emitted once every
  * message is acknowledged. The first failure destroys the stream with a `WriteError` that contains the message; other
  * messages may still be in flight. Resume from {@link acknowledgedUpTo}. The rate of a quota only slows the stream down.
  */
@@ -65,10 +61,10 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   readonly #send: (message: Message, options?: SendOptions) => Promise<SendResult>
   readonly #serializer: Serializer<unknown> | undefined
   readonly #options: OptionsOf<typeof WRITABLE_OPTIONS>
-  readonly #pacer = new StreamPacer<Write<Body>>()
-  readonly #pace: Pace
+  readonly #hasDefaultLimit: boolean
+  readonly #bulk = new Bulk({ outlastsShutdown: false })
+  readonly #sendOptions = inBulk(this.#bulk)
   readonly #logger: ProducerConfig['logger']
-  readonly #compressesFromBytes: number
   #hasWarned = false
   readonly #positions = new StreamPositions()
   #bytes = 0
@@ -85,11 +81,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     send: (message: Message, options?: SendOptions) => Promise<SendResult>,
     serializer: Serializer<unknown> | undefined,
     given: WritableOptions,
-    producer: Pick<ProducerConfig, 'sendMsgTimeout' | 'logger' | 'compressMsgBodyOverHowmuch'> = {
-      sendMsgTimeout: 3_000,
-      compressMsgBodyOverHowmuch: 4_096,
-      logger: undefined
-    }
+    logger?: ProducerConfig['logger']
   ) {
     const { signal, ...options } = given
     const checked = readOptions('asWritable', WRITABLE_OPTIONS, options) // before anything listens to the signal
@@ -97,9 +89,9 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     this.#send = send
     this.#serializer = serializer
     this.#options = checked
-    this.#pace = new Pace(producer.sendMsgTimeout)
-    this.#logger = producer.logger
-    this.#compressesFromBytes = producer.compressMsgBodyOverHowmuch
+    this.#hasDefaultLimit = options.maxInFlightMessages === undefined
+    this.#logger = logger
+    this.#bulk.onRoom = () => this.#resumeIfRoom()
   }
 
   /** The number of acknowledged messages, in any order. */
@@ -126,8 +118,11 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     const position = this.#positions.add()
     const bytes = bodyBytesOf(message)
     this.#bytes += bytes
-    const write = { chunk, message, position, bytes, wireBytes: bytes }
-    if (this.#pacer.admit(write)) this.#start(write)
+    const { topic } = message
+    this.#send(message, this.#sendOptions).then(
+      () => this.#onAcknowledged(position, bytes),
+      (error: unknown) => this.destroy(this.#failure(chunk, topic, error))
+    )
     if (this.#hasRoom) callback()
     else this.#resume = callback
   }
@@ -137,52 +132,38 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     else this.#finish = callback
   }
 
+  override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
+    this.#bulk.isAbandoned = true
+    callback(error)
+  }
+
   get #hasRoom(): boolean {
-    const { maxInFlightMessages, maxInFlightBytes } = this.#options
-    const count = this.#positions.open
-    const fitsLink = this.#bytes + count * MESSAGE_OVERHEAD_BYTES < this.#pace.bytes
-    return count < maxInFlightMessages && this.#bytes < maxInFlightBytes && fitsLink && this.#pacer.hasRoom
+    return (
+      this.#positions.open < this.#maxMessages && this.#bytes < this.#options.maxInFlightBytes && this.#bulk.hasRoom
+    )
+  }
+
+  get #maxMessages(): number {
+    const distance = this.#hasDefaultLimit ? (this.#bulk.window?.roundTripMs ?? 0) / NEAR_MS : 1
+    return this.#options.maxInFlightMessages * Math.min(MAX_DISTANCE, Math.max(1, distance))
   }
 
   #failure(chunk: WritableChunk<Body>, topic: string, error: unknown): WriteError {
     return new WriteError(chunk, topic, asRocketMQError(error), this.acknowledgedUpTo)
   }
 
-  #start(write: Write<Body>): void {
-    const { message } = write
-    const given: StreamArguments = {}
-    if (orderOf(message) !== undefined) given.series = this.#pacer.series
-    if (write.bytes >= this.#compressesFromBytes) given.onStored = bytes => (write.wireBytes = bytes)
-    const options = (given.series ?? given.onStored) === undefined ? undefined : ({ [OF_STREAM]: given } as SendOptions)
-    this.#send(message, options).then(
-      () => this.#onAcknowledged(write),
-      (error: unknown) => {
-        if (!isOverRate(error)) return void this.destroy(this.#failure(write.chunk, message.topic, error))
-        this.#pacer.refused(write, error)
-        this.#continue()
-      }
-    )
+  #onAcknowledged(position: number, bytes: number): void {
+    this.#positions.acknowledge(position)
+    this.#bytes -= bytes
+    this.#resumeIfRoom()
+    if (this.#positions.open === 0 && !this.destroyed) this.#finish?.()
   }
 
-  #onAcknowledged(write: Write<Body>): void {
-    this.#positions.acknowledge(write.position)
-    this.#bytes -= write.bytes
-    this.#pace.acknowledged(write.wireBytes + MESSAGE_OVERHEAD_BYTES)
-    const overtaken = this.#pacer.acknowledged(write)
-    if (overtaken !== undefined)
-      this.destroy(this.#failure(overtaken.write.chunk, write.message.topic, overtaken.error))
-    this.#continue()
-  }
-
-  #continue(): void {
-    if (this.destroyed) return
-    for (let write; (write = this.#pacer.next()) !== undefined;) this.#start(write)
+  #resumeIfRoom(): void {
     const resume = this.#resume
-    if (resume !== undefined && this.#hasRoom) {
-      this.#resume = undefined
-      resume()
-    }
-    if (this.#positions.open === 0) this.#finish?.()
+    if (resume === undefined || this.destroyed || this.#bulk.failure !== undefined || !this.#hasRoom) return
+    this.#resume = undefined
+    resume()
   }
 
   /** The message of a chunk, with bytes of its own: it may be sent long after the write's callback. */

@@ -3,7 +3,7 @@ import { bodyBytes } from '../message/serializer.js'
 import { sendCodeOf } from './request-code.js'
 import type { RemotingRequest, SendFields, SendTemplateFields } from './types.js'
 
-/** From this timeout on, a quota's longest wait fits, and the broker need not be told. */
+/** A released broker delays responses for a quota. From this timeout on that fits, and it need not be told. */
 const AMPLE_TIMEOUT_MS = 3_000
 
 /** What an entry of a batch has no room for. */
@@ -46,6 +46,7 @@ export function sendRequest(
     retryAge: more.retryAgeMs,
     copyId: more.copyId,
     series: more.series,
+    producerId: more.timeoutMs === undefined ? undefined : template.producerId,
     ...((more.timeoutMs ?? Infinity) < AMPLE_TIMEOUT_MS && { timeout: more.timeoutMs })
   }
   return { code: sendCodeOf(fields), extFields, body: bodyBytes(fields.body) }

@@ -1,4 +1,4 @@
-/** The batches in which all sends leave, and the pace of those who make many. */
+/** The batches in which all sends leave. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { ConnectionError } from '../../../ts/errors.js'
@@ -9,7 +9,6 @@ import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { ALL_ENTRIES, type RequestWaiter } from '../../../ts/remoting/types.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, registryOf, settle } from '../../support/fakes/fake-remoting.js'
-import { mockTimers } from '../helpers/mock-timers.js'
 
 function store({ pending, template }: FakeSend): void {
   pending.onSent(0, template.queueId, 0, 0, 'ID', true, undefined)
@@ -101,6 +100,7 @@ describe('one-way sends', () => {
     unwritten[0]!.onWritten!()
     assert.equal(producer.writableNeedDrain, false)
     unwritten[1]!.onFailed(ALL_ENTRIES, new ConnectionError('connection to a:10911 lost', 'a:10911'))
+    await settle()
     assert.match(
       reports.join(),
       /^5 one-way sends to broker a may not have left this process: connection to a:10911 lost/
@@ -136,27 +136,8 @@ describe('a send that a blocked event loop has kept from leaving', () => {
   })
 })
 
-describe('the pace', () => {
-  it('of a stream follows what the link has delivered', async t => {
-    mockTimers(t)
-    const { remoting, producer } = await setUp()
-    remoting.onSend = () => undefined
-    const stream = producer.asWritable({ topic: 'T' })
-    for (let index = 0; index < 2_000; index++) stream.write('x'.repeat(1_000))
-    const deliverAfter = async (ms: number): Promise<number> => {
-      const inFlight = remoting.sends.splice(0)
-      t.mock.timers.tick(ms)
-      inFlight.forEach(store)
-      await settle()
-      return inFlight.length
-    }
-    const counts = [await deliverAfter(1), await deliverAfter(1), await deliverAfter(1)]
-    assert.ok(counts[0]! < 130 && counts[2]! > 3 * counts[0]!, `${counts}`)
-    while ((await deliverAfter(1)) > 0);
-    await producer.shutdown()
-  })
-
-  it('of sendBatch() starts with a small request, and keeps what would fit into one in one queue', async () => {
+describe('sendBatch()', () => {
+  it('starts with a small request, and keeps what would fit into one in one queue', async () => {
     const { remoting, producer } = await setUp()
     await producer.sendBatch(Array.from({ length: 1_000 }, () => ({ topic: 'T', body: 'x'.repeat(1_000) })))
     const sizes = remoting.sends.map(({ fields }) => fields.body.length)

@@ -19,7 +19,12 @@ const LARGE = Buffer.alloc(40_000, 'large ')
 const COMPRESSED = compressBody('ZLIB', LARGE)
 const json = (value: object): Buffer => Buffer.from(JSON.stringify(value))
 
-/** One replica group. Apache's broker stores the requests of a connection in any order, and ours in order. */
+type Kind = 'our' | 'a released' | "Apache's"
+
+/**
+ * One replica group. Apache's broker stores the requests of a connection in any order, and a released one in order.
+ * Ours checks their numbers, so its client may learn of a loss late, and lost requests may still arrive.
+ */
 class Brokers {
   readonly remoting = new FakeRemoting()
   /** The flags of the stored messages. A retry finds its earlier attempt. */
@@ -27,8 +32,12 @@ class Brokers {
   epoch = 1
   /** Stored, and not acknowledged yet. */
   readonly #unanswered: FakeSend[] = []
+  readonly #numbers = new Map<string, number>()
+  readonly #unreported: FakeSend[] = []
+  readonly #late: FakeSend[] = []
 
-  constructor(readonly isApache: boolean) {
+  constructor(readonly kind: Kind) {
+    const isApache = kind === "Apache's"
     const { answers } = this.remoting
     const broker = () => ({ cluster: 'C', brokerName: 'a', brokerAddrs: { 0: this.#master, 9: 'slave:1' } })
     const queueDatas = [{ brokerName: 'a', perm: 6, readQueueNums: 2, writeQueueNums: 2 }]
@@ -38,6 +47,8 @@ class Brokers {
       body: json({ brokerMemberGroup: broker() })
     }))
     answers.set(RequestCode.GET_BROKER_READINESS, () => (isApache ? { code: 3 } : {}))
+    const extFields = { sharedSends: 'true', checksOrder: 'true' }
+    if (kind === 'our') answers.set(RequestCode.HEART_BEAT, () => ({ extFields }))
   }
 
   get #master(): string {
@@ -46,15 +57,29 @@ class Brokers {
 
   serve(choice: number): void {
     const { sends } = this.remoting
-    const [send] = sends.splice(this.isApache ? choice % (sends.length || 1) : 0, 1)
+    const [send] = sends.splice(this.kind === "Apache's" ? choice % (sends.length || 1) : 0, 1)
     if (send === undefined) return
-    if (send.address === this.#master) {
-      this.stored.add(send.fields.flag)
-      this.#unanswered.push(send)
-      return
+    if (this.#store(send)) return void this.#unanswered.push(send)
+    const isMaster = send.address === this.#master
+    const code = isMaster ? ResponseCode.SYSTEM_BUSY : ResponseCode.SERVICE_NOT_AVAILABLE
+    const extFields = isMaster ? { cause: 'outOfSequence' } : {}
+    send.pending.onResponse({ code, version: 0, remark: 'refused', extFields, body: Buffer.alloc(0) })
+  }
+
+  deliverLate(): void {
+    for (const send of this.#late.splice(0, 2)) this.#store(send)
+  }
+
+  #store({ address, template, fields }: FakeSend): boolean {
+    if (address !== this.#master) return false
+    if (this.kind === 'our' && fields.series! < 0) {
+      const queue = `${address} ${template.queueId}`
+      const [last, number] = [this.#numbers.get(queue) ?? -1, fields.series! & 0x3fff_ffff]
+      if (fields.series! & 0x4000_0000 ? number !== last + 1 : number <= last) return false
+      this.#numbers.set(queue, number)
     }
-    const code = ResponseCode.SERVICE_NOT_AVAILABLE
-    send.pending.onResponse({ code, version: 0, remark: 'a slave', extFields: {}, body: Buffer.alloc(0) })
+    this.stored.add(fields.flag)
+    return true
   }
 
   answer(): void {
@@ -64,20 +89,38 @@ class Brokers {
 
   /** The requests in flight fail in any order. */
   disconnect(choice: number): void {
-    const lost = [...this.#unanswered.splice(0), ...this.remoting.sends.splice(0)]
+    if (this.kind === 'our') this.#late.push(...this.remoting.sends)
+    this.#unreported.push(...this.#unanswered.splice(0), ...this.remoting.sends.splice(0))
     this.remoting.closeHandler(this.#master, 'reset')
+    if (this.kind !== 'our') this.report(choice)
+  }
+
+  report(choice: number): void {
+    const lost = this.#unreported.splice(0)
     for (const { pending, address } of choice % 2 === 0 ? lost : lost.toReversed()) {
       pending.onFailed(new ConnectionError(`connection to ${address} lost`, address))
     }
   }
 }
 
-const KINDS = { send: 10, serve: 8, answer: 6, compress: 3, wait: 3, turn: 6, disconnect: 1, elect: 1 }
+const KINDS = {
+  send: 10,
+  serve: 8,
+  answer: 6,
+  compress: 3,
+  wait: 3,
+  turn: 6,
+  disconnect: 1,
+  report: 2,
+  late: 2,
+  elect: 1
+}
 const kinds = Object.entries(KINDS).map(([kind, weight]) => ({ arbitrary: fc.constant(kind), weight }))
 const steps = fc.array(fc.tuple(fc.oneof(...kinds), fc.nat(719)), { minLength: 30, maxLength: 150, size: 'max' })
 
-async function play(t: TestContext, compressions: (() => void)[], isApache: boolean, plan: [string, number][]) {
-  const brokers = new Brokers(isApache)
+async function play(t: TestContext, compressions: (() => void)[], broker: Kind, plan: [string, number][]) {
+  const brokers = new Brokers(broker)
+  const isApache = broker === "Apache's"
   const options = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', sendMsgTimeout: 600_000, onError() {} }
   const producer = new Producer({ ...options, topics: ['T'] }, registryOf(brokers.remoting))
   await producer.start()
@@ -101,6 +144,8 @@ async function play(t: TestContext, compressions: (() => void)[], isApache: bool
     wait: choice => t.mock.timers.tick(choice % 120),
     turn: () => undefined,
     disconnect: choice => brokers.disconnect(choice),
+    report: choice => brokers.report(choice),
+    late: () => brokers.deliverLate(),
     elect: () => brokers.epoch++
   }
   for (const [kind, choice] of plan) {
@@ -109,7 +154,7 @@ async function play(t: TestContext, compressions: (() => void)[], isApache: bool
   }
   for (let round = 0; outcomes.length < names.length; round++) {
     assert.ok(round < 2_000, `${names.length - outcomes.length} sends never end`)
-    for (const kind of ['serve', 'answer', 'compress', 'wait']) actions[kind]!(50)
+    for (const kind of ['serve', 'answer', 'compress', 'report', 'wait']) actions[kind]!(50)
     await nextTurn()
   }
   await producer.shutdown()
@@ -125,14 +170,14 @@ async function play(t: TestContext, compressions: (() => void)[], isApache: bool
 }
 
 describe('sends under compression, lost connections and failovers', () => {
-  for (const isApache of [false, true]) {
-    it(`are all stored, in the order of their key or lite topic, on ${isApache ? "Apache's" : 'our'} broker`, async t => {
+  for (const broker of ['our', 'a released', "Apache's"] as const) {
+    it(`are all stored, in the order of their key or lite topic, on ${broker} broker`, async t => {
       mockTimers(t)
       const compressions: (() => void)[] = []
       t.mock.method(binding, 'compressAsync', (_type: string, _level: number, bodies: Buffer[]) => {
         return new Promise(resolve => compressions.push(() => resolve(bodies.map(() => COMPRESSED))))
       })
-      const property = fc.asyncProperty(steps, plan => play(t, compressions, isApache, plan))
+      const property = fc.asyncProperty(steps, plan => play(t, compressions, broker, plan))
       await fc.assert(property, { seed: 78, numRuns: Number(process.env['ORDER_RUNS'] ?? 150), endOnFailure: true })
     })
   }

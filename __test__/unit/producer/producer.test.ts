@@ -224,6 +224,7 @@ describe('the forms of send', () => {
     const { brokerName, queueId } = send.template
     assert.deepEqual(send.template, {
       producerGroup: 'pg',
+      producerId: /^[\da-f]{16}$/.exec(send.template.producerId)?.[0],
       topic: 'T',
       defaultTopic: 'TBW102',
       defaultTopicQueueNums: 4,

@@ -227,14 +227,14 @@ describe('a oneway message', () => {
   })
 })
 
-describe('a stream with ordering keys', () => {
+describe('a stream with ordering keys, on a broker that checks no order,', () => {
   for (const autoBatch of [false, true]) {
     it(`repeats its refused ${autoBatch ? 'batches' : 'sends'} in a series of their own`, async () => {
       const { remoting, producer } = await setUp({ autoBatch })
       const store = remoting.onSend
       remoting.onSend = () => undefined
       const streams = [producer.asWritable({ topic: 'T' }), producer.asWritable({ topic: 'T' })]
-      for (const stream of streams) stream.end({ body: 'keyed', orderingKey: 'k' })
+      for (const [index, stream] of streams.entries()) stream.end({ body: 'keyed', orderingKey: `k${index}` })
       await until('both are sent', () => remoting.sends.length === 2)
       remoting.onSend = store
       const refusal = { code: 2, remark: '[QUOTA sendBytesPerSecond]', extFields: {}, body: Buffer.alloc(0) }

@@ -19,6 +19,8 @@ export class LockLapsed extends Error {}
  * stored before, so the holder can read every message that an earlier restore has left.
  */
 export class RestoreLock implements AsyncDisposable {
+  /** Stops the writes that still wait, which can take long under a quota. */
+  onLapse: (lapse: LockLapsed) => void = () => undefined
   readonly #held: BrokerAt[] = []
   readonly #timer = timers.setInterval(() => void this.#renew(), RENEW_MS)
   #renewedAtMs = Date.now()
@@ -74,11 +76,13 @@ export class RestoreLock implements AsyncDisposable {
     } catch (cause) {
       this.#lapse = new LockLapsed(`the lock on topic ${this.topic} cannot be renewed`, { cause })
     }
+    if (this.#lapse !== undefined) this.onLapse(this.#lapse)
   }
 
   async #lock(broker: BrokerAt): Promise<boolean> {
     const locks = { ...this.#locksOn(broker), endsOnClose: true } as const
-    const held = await this.requests.instance.brokerApi.lockBatchMQ(broker.address, locks, this.requests.limits({}))
+    const limits = { ...this.requests.limits({}), isPatient: true }
+    const held = await this.requests.instance.brokerApi.lockBatchMQ(broker.address, locks, limits)
     return held.size > 0
   }
 

@@ -3,11 +3,12 @@ import type { TopicConfig } from '../../admin/topics/topic-settings.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import { INNER_SEND_SETTINGS } from '../../client/inner-producer.js'
 import { BackPressure } from '../../client/send/back-pressure.js'
+import { Bulk } from '../../client/send/bulk.js'
 import { PublishTable } from '../../client/send/publish-table.js'
 import type { SendResult } from '../../client/send/result.js'
 import { Sender } from '../../client/send/sender.js'
 import type { SendContent } from '../../client/send/types.js'
-import { isOverRate } from '../../errors.js'
+import { asRocketMQError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { holdsFailedMessages } from '../../message/topics.js'
@@ -50,14 +51,13 @@ export interface WriterOptions {
   readonly written: Written
 }
 
-let lastSeries = 0
-
 /**
  * Collects a chunk of messages while the one before it is in flight. They are single sends that share a frame, because
  * the messages of a batch would all have one born time and one kind of compression.
  */
 export class TopicWriter implements AsyncDisposable {
   readonly #sender: Sender
+  readonly #bulk = new Bulk()
   readonly #placement: Placement
   readonly #ends: ReadonlyMap<string, number>
   /** How many sends a queue may have in flight. */
@@ -71,7 +71,7 @@ export class TopicWriter implements AsyncDisposable {
     private readonly instance: ClientInstance,
     private readonly options: WriterOptions
   ) {
-    const { target, ranges, configs } = options
+    const { target, ranges, configs, lock } = options
     const settings = {
       ...INNER_SEND_SETTINGS,
       producerGroup: PRODUCER_GROUP,
@@ -85,6 +85,7 @@ export class TopicWriter implements AsyncDisposable {
     this.#sender = new Sender(instance, settings, new PublishTable(instance, settings), new BackPressure())
     this.#placement = new Placement(new TopicPublishInfo(target.topic, target.route), configs)
     this.#ends = new Map(ranges.map(({ queue, max }) => [queue.key, max.toNumber()]))
+    lock.onLapse = lapse => this.#bulk.fail(0, asRocketMQError(lapse))
     instance.registerProducer(PRODUCER_GROUP, this.#sender.table)
   }
 
@@ -145,35 +146,31 @@ export class TopicWriter implements AsyncDisposable {
   async #sendChunk(chunk: Map<MessageQueue, Outgoing[]>): Promise<void> {
     while (chunk.size > 0) {
       await this.options.lock.check()
-      // Once a quota has refused a send, it refuses the rest of its series, so none overtakes it.
-      const series = ++lastSeries
       const rounds = [...chunk].map(async ([queue, waiting]) => {
-        waiting.splice(0, await this.#sendFirst(queue, waiting, series))
+        waiting.splice(0, await this.#sendFirst(queue, waiting))
         if (waiting.length === 0) chunk.delete(queue)
       })
-      await Promise.allSettled(rounds)
+      const outcomes = await Promise.allSettled(rounds)
+      if (outcomes.some(({ status }) => status === 'rejected')) await this.options.lock.check()
       await Promise.all(rounds)
     }
   }
 
-  /** Sends the first messages that wait for a queue. Returns how many are stored; a quota has refused the others. */
-  async #sendFirst(mq: MessageQueue, waiting: readonly Outgoing[], series: number): Promise<number> {
+  /** Sends the first messages that wait for a queue, and returns their number. */
+  async #sendFirst(mq: MessageQueue, waiting: readonly Outgoing[]): Promise<number> {
     const sends = []
     for (const { content, reconsumeTimes } of waiting) {
       const unusualFields = reconsumeTimes > 0 ? { reconsumeTimes } : undefined
-      sends.push(this.#sender.send(content, { mq, series, unusualFields }, 'promise'))
+      sends.push(this.#sender.send(content, { mq, bulk: this.#bulk, unusualFields }, 'promise'))
       if (sends.length === this.#depth || content.bodyBytes > LARGE_BYTES) break
     }
     const outcomes = await Promise.allSettled(sends)
     for (const outcome of outcomes) if (outcome.status === 'fulfilled') this.#count(outcome.value!)
-    const refusedAt = outcomes.findIndex(({ status }) => status === 'rejected')
-    if (refusedAt < 0) return outcomes.length
-    for (const outcome of outcomes.slice(refusedAt)) {
-      if (outcome.status === 'rejected' && !isOverRate(outcome.reason)) throw outcome.reason
-      if (outcome.status === 'fulfilled')
-        throw new Error(`the connection to broker ${mq.brokerName} changed while its quota refused messages`)
-    }
-    return refusedAt
+    const offsets = (await Promise.all(sends)).map(result => result!.queueOffset)
+    // A released broker does not check the order across connections.
+    if (offsets.some((offset, index) => index > 0 && offset.lessThan(offsets[index - 1]!)))
+      throw new Error(`broker ${mq.brokerName} has stored messages out of order, because its connection changed`)
+    return offsets.length
   }
 
   #count({ sendStatus, messageQueue, queueOffset, msgId }: SendResult): void {

@@ -1,7 +1,8 @@
-import { isOverRate } from '../../errors.js'
+import { Bulk } from '../../client/send/bulk.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { Message } from '../../message/message.js'
 import type { Producer } from '../../producer/producer.js'
+import { inBulk } from '../../producer/send/arguments.js'
 import type { SendResult } from '../../client/send/result.js'
 import { queueOfOrderingKey } from '../../route/ordering-key.js'
 import { queueOfPriority } from '../../route/priority.js'
@@ -21,10 +22,7 @@ const MAX_CHUNK_BYTES = 1024 * 1024
 const MAX_BATCHED_BYTES = 64 * 1024
 const SEND_TIMEOUT_MS = 30_000
 
-/**
- * Sends lines in chunks, as one batch per queue. A queue has one request in flight at most, because Apache's broker may reorder
- * concurrent sends.
- */
+/** Sends lines in chunks, as one list per queue, which keeps their order on any broker. */
 export class ImportSender {
   /** Messages in the lines before {@link nextLine}. */
   sent = 0
@@ -87,7 +85,7 @@ export class ImportSender {
       // Only a selector learns the queues of a topic that its first message creates.
       const select = (queues: readonly MessageQueue[]): MessageQueue =>
         this.#queueOf(chunk[0]!, (this.#queues = queues))
-      return [await paced(() => this.#producer.send(chunk[0]!.message, select, undefined, limits))]
+      return [await this.#producer.send(chunk[0]!.message, select, undefined, inBulk(new Bulk(), limits))]
     }
     const batches = new Map<MessageQueue, Message[]>()
     for (const line of chunk) {
@@ -96,7 +94,7 @@ export class ImportSender {
       batches.get(queue)!.push(line.message)
     }
     const sends = [...batches].map(([messageQueue, batch]) =>
-      paced(() => this.#producer.sendBatch(batch, { ...limits, messageQueue }))
+      this.#producer.sendBatch(batch, { ...limits, messageQueue })
     )
     await Promise.allSettled(sends)
     return (await Promise.all(sends)).flat()
@@ -121,16 +119,5 @@ export class ImportSender {
       next()
     this.#targets.set(key, target)
     return target
-  }
-}
-
-/** Repeats a request while a rate refuses it. That keeps the order, because no other one is in flight to its queue. */
-async function paced<T>(send: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await send()
-    } catch (error) {
-      if (!isOverRate(error)) throw error
-    }
   }
 }

@@ -1,12 +1,15 @@
-import type { RocketMQError } from '../../errors.js'
+import { listenToAbort, stopListening } from '../../abort-listeners.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { type UnusualFields, sendRequest } from '../../remoting/send-header.js'
-import type { RemotingCommand, RemotingRequest, RequestWaiter } from '../../remoting/types.js'
+import { ALL_ENTRIES, type RemotingRequest, type RequestWaiter } from '../../remoting/types.js'
+import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
 import { listFor } from './content.js'
 import type { Outlet } from './outlet.js'
+import { outcomeOf } from './response.js'
 import type { Send } from './send.js'
 import type { Sender } from './sender.js'
 import type { SendContent } from './types.js'
+import type { TransferOutcome } from './window.js'
 
 /** One attempt of a send with state of its own. */
 export interface Attempt {
@@ -14,7 +17,8 @@ export interface Attempt {
   /** Of the master. */
   readonly address: string
   readonly content: SendContent
-  readonly series: number | undefined
+  readonly isBulk: boolean
+  readonly signal: AbortSignal | undefined
   readonly unusual: UnusualFields | undefined
   readonly requestMs: number
   /** Whether any queue of the broker will do. */
@@ -37,44 +41,85 @@ export function needsOwnRequest(
  * @throws ClientStateError when the connections are closed, and what an RPC hook throws
  */
 export function transmit(sender: Sender, send: Send | undefined, attempt: Attempt): void {
-  const { mq, address, series, requestMs, mayMove } = attempt
+  const { mq, address, isBulk, requestMs, mayMove } = attempt
   const content = attempt.content.batch
     ? listFor(sender.instance.features.of(address), attempt.content)
     : attempt.content
   const outlet = sender.outletOf(sender.table.brokerNameOf(mq))
   if (needsOwnRequest(sender, content, attempt.unusual)) return sendAlone(sender, outlet, send, { ...attempt, content })
   if (send === undefined) return outlet.writeOneway(address, mq, content)
-  const slot = outlet.write(address, requestMs, requestMs, mq, mayMove, content, series)
+  const slot = outlet.write({ address, timeoutMs: requestMs, requestMs, isBulk }, mq, mayMove, content)
+  slot.signal = attempt.signal
   slot.recipient = send
   outlet.commit(slot)
 }
 
 function sendAlone(sender: Sender, outlet: Outlet, send: Send | undefined, attempt: Attempt): void {
-  const { instance, table } = sender
-  const { mq, content, series, unusual, requestMs } = attempt
-  const to = instance.sendAddress(attempt.address)
+  const { instance, table, lines } = sender
+  const { mq, address, content, isBulk, unusual, requestMs, mayMove } = attempt
   outlet.submitListsFor(mq)
+  const sequence = send === undefined || mayMove ? undefined : lines.of(mq).sequence
+  const series = sequence?.next(instance.features.of(address), isBulk) || undefined
   const more = { ...unusual, series, timeoutMs: send && requestMs }
   const request = sendRequest(outlet.header, table.wireQueue(mq), content, more)
-  if (send === undefined) return sendOneway(sender, to, outlet, request)
-  const waiter = {
-    isEnded: true,
-    onResponse: (_entry: number, response: RemotingCommand) => send.onResponse(response),
-    onFailed: (_entry: number, error: RocketMQError) => send.onFailed(error)
+  const window = instance.windows.of(address)
+  const transfer = window.begin(content.bodyBytes + MESSAGE_OVERHEAD_BYTES)
+  const onEnd = (outcome: TransferOutcome): void => window.end(transfer, outcome)
+  const own = { to: instance.sendAddress(address), outlet, request, onEnd }
+  try {
+    if (send === undefined) submitOneway(sender, own)
+    else submit(sender, own, send, attempt)
+  } catch (error) {
+    onEnd('lost')
+    throw error
   }
-  instance.remoting.request(to, request, requestMs, waiter, outlet.template)
+  sequence?.advance()
 }
 
-function sendOneway(sender: Sender, to: string, outlet: Outlet, request: RemotingRequest): void {
-  const { backPressure } = sender
-  const bytes = request.body!.length
-  const release = (): void => backPressure.countUnwritten(-1, -bytes)
+interface OwnRequest {
+  readonly to: string
+  readonly outlet: Outlet
+  readonly request: RemotingRequest
+  readonly onEnd: (outcome: TransferOutcome) => void
+}
+
+function submit(sender: Sender, { to, outlet, request, onEnd }: OwnRequest, send: Send, attempt: Attempt): void {
+  const { remoting } = sender.instance
+  const { signal, isBulk, requestMs } = attempt
+  const listener = { handleAbort: () => remoting.withdraw(to, token, ALL_ENTRIES) }
+  const end = (outcome: TransferOutcome): void => {
+    if (signal !== undefined) stopListening(signal, listener)
+    onEnd(outcome)
+  }
   const waiter: RequestWaiter = {
     isEnded: true,
-    onWritten: release,
+    isPatient: isBulk,
+    onResponse(_entry, response) {
+      end(outcomeOf(response))
+      send.onResponse(response)
+    },
     onFailed(_entry, error) {
-      sender.onewaysDropped(1, outlet.header.brokerName, error)
-      release()
+      end('lost')
+      send.onFailed(error)
+    }
+  }
+  const token = remoting.request(to, request, requestMs, waiter, outlet.template)
+  if (signal !== undefined) listenToAbort(signal, listener)
+}
+
+function submitOneway(sender: Sender, { to, outlet, request, onEnd }: OwnRequest): void {
+  const { backPressure } = sender
+  const bytes = request.body!.length
+  const end = (outcome: TransferOutcome): void => {
+    onEnd(outcome)
+    backPressure.countUnwritten(-1, -bytes)
+  }
+  const waiter: RequestWaiter = {
+    isEnded: true,
+    onWritten: () => end('written'),
+    onFailed(_entry, error) {
+      sender.droppedOneways.add(1, outlet.header.brokerName, error)
+      end('lost')
     }
   }
   sender.onewayAddresses.add(to)

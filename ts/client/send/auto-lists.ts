@@ -2,6 +2,7 @@ import { FIXED_BYTES } from '../../message/batch.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { MAX_PROPERTIES_BYTES } from '../../message/properties.js'
 import type { PublishTable } from './publish-table.js'
+import { mayShareNumber } from './sequence.js'
 import type { AutoBatchSettings, Labels, SendContent } from './types.js'
 
 /**
@@ -107,7 +108,7 @@ export class AutoLists {
 function isAlike(list: AutoList, content: SendContent, series: number): boolean {
   const { first } = list
   return (
-    list.series === series &&
+    mayShareNumber(list.series, series) &&
     first.priority === content.priority &&
     first.labels!.waitStoreMsgOK === content.labels!.waitStoreMsgOK &&
     (!list.isLabelled || first.labels!.tags === content.labels!.tags) &&

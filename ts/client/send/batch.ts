@@ -10,7 +10,7 @@ import type { AutoLists } from './auto-lists.js'
 import { contentOfEntry } from './content.js'
 import { ListRequests } from './list-requests.js'
 import type { Outlet } from './outlet.js'
-import { noteChecked, resultOf } from './response.js'
+import { noteChecked, outcomeOf, resultOf } from './response.js'
 import { type SendResult, SendStatus } from './result.js'
 import { Send } from './send.js'
 import type { Sender } from './sender.js'
@@ -19,14 +19,31 @@ import { Slot } from './slot.js'
 import { Spares } from './spares.js'
 import type { SendContent } from './types.js'
 import { type Waiter, fulfil } from './waiter.js'
+import type { Transfer, TransferOutcome, Window } from './window.js'
 
 const spareSlots = new Spares<Slot[]>()
+
+/** What the attempts of a batch have in common. The times are 0 for one-way sends. */
+export interface Terms {
+  /** Of the master. */
+  readonly address: string
+  /** Of the whole send. */
+  readonly timeoutMs: number
+  /** Of this attempt. */
+  readonly requestMs: number
+  readonly isBulk: boolean
+}
 
 /**
  * The attempts that leave for one broker together, to any topics and queues. It has their bytes, their start and their
  * deadline, so that a send is only one of its slots. One whose attempt fails becomes a {@link Send}.
  */
 export class Batch implements RequestWaiter, AbortListener {
+  readonly address: string
+  readonly timeoutMs: number
+  readonly requestMs: number
+  readonly isPatient: boolean
+  readonly window: Window
   count = 0
   /** Whether the addon has to compress any of its bodies. */
   needsCompression = false
@@ -47,18 +64,24 @@ export class Batch implements RequestWaiter, AbortListener {
   #onewayBytes = 0
   #startMs: number | undefined
   #isShared = false
+  /** Of its request, unless that has lists. */
+  #token: number | undefined
+  #transfer: Transfer | undefined
+  #outcome: TransferOutcome = 'lost'
 
-  /** `timeoutMs` and `requestMs` are those of {@link Outlet.write}, and 0 for one-way sends. */
   constructor(
     sender: Sender,
     outlet: Outlet,
-    readonly address: string,
-    readonly timeoutMs: number,
-    readonly requestMs: number,
+    terms: Terms,
     slabs: Slabs,
     firstBytes: number,
     readonly lists?: AutoLists
   ) {
+    this.address = terms.address
+    this.timeoutMs = terms.timeoutMs
+    this.requestMs = terms.requestMs
+    this.isPatient = terms.isBulk
+    this.window = sender.instance.windows.of(terms.address)
     this.#sender = sender
     this.#outlet = outlet
     this.#slabs = slabs
@@ -76,9 +99,9 @@ export class Batch implements RequestWaiter, AbortListener {
   }
 
   /** Whether an attempt has the same broker and limits, and finds room. */
-  takes(address: string, timeoutMs: number, requestMs: number, bytes: number): boolean {
+  takes({ address, timeoutMs, requestMs, isBulk }: Terms, bytes: number): boolean {
     const isAlike = address === this.address && timeoutMs === this.timeoutMs && requestMs === this.requestMs
-    return isAlike && this.#slab!.hasRoom(bytes)
+    return isAlike && isBulk === this.isPatient && this.#slab!.hasRoom(bytes)
   }
 
   /** @param topic its name on the wire */
@@ -89,7 +112,7 @@ export class Batch implements RequestWaiter, AbortListener {
     const entry = this.count++
     const slot = (this.#slots[entry] ??= new Slot(mq))
     slot.list = this.lists?.add(entry, mq, mayMove, content, series, slab.payloadBytes(start))
-    slot.fill(slot.list?.mq ?? mq, content, series, start)
+    slot.fill(slot.list?.mq ?? mq, content, start)
     this.needsCompression ||= content.compress
     return slot
   }
@@ -124,7 +147,9 @@ export class Batch implements RequestWaiter, AbortListener {
     this.#startMs = timers.now() - heldMs
     // The send that opened it may have failed while it was written, as with a body that was transferred meanwhile.
     if (this.count === 0) return this.#finish()
+    this.#transfer = this.window.begin(end - this.#start)
     this.#transmit(slab, this.requestMs - heldMs)
+    if (this.#signals?.some(({ aborted }) => aborted) === true) this.handleAbort()
     if (this.#keptBytes > 0 || this.#slab === undefined) return
     // Unless an RPC hook has sent meanwhile, the next batch can use its memory.
     if (slab.used === end) slab.used = this.#start
@@ -151,17 +176,27 @@ export class Batch implements RequestWaiter, AbortListener {
     return this.#slots[entry]!
   }
 
-  /** One of its signals has fired. The request may still be stored, so those sends stay in their slots. */
+  /** One of its signals has fired. The request may have left, so those sends stay in their slots. */
   handleAbort(): void {
+    const { instance } = this.#sender
     for (let entry = 0; entry < this.count; entry++) {
       const slot = this.#slots[entry]
-      if (slot?.signal?.aborted === true && !isSend(slot.recipient)) this.#sendOf(slot).handleAbort()
+      if (slot?.signal?.aborted !== true) continue
+      if (!isSend(slot.recipient)) this.#sendOf(slot).handleAbort()
+      if (this.#token === undefined) continue
+      slot.signal = undefined
+      instance.remoting.withdraw(instance.sendAddress(this.address), this.#token, entry)
     }
+  }
+
+  onCompressed(wireBytes: number): void {
+    this.window.resize(this.#transfer!, wireBytes)
   }
 
   onSent(entry: number, sent: Sent): void {
     const { mq, idHead, idCount, msgIds, bodyBytes } = this.#slots[entry]!
     const id = uniqueId(idHead, idCount)
+    this.#outlet.quotas.note(mq.topic, sent.userWaitMs, sent.topicWaitMs)
     this.onStored(entry, resultOf(sent, mq, msgIds ?? id, id), sent.bodyBytes || bodyBytes)
   }
 
@@ -170,15 +205,15 @@ export class Batch implements RequestWaiter, AbortListener {
     const sender = this.#sender
     const slot = this.#slots[entry]!
     const { recipient, mq, serial, bodyBytes, charge, observer } = slot
+    if (this.#outcome !== 'overloaded') this.#outcome = 'stored'
     const mayRetry = result.sendStatus !== SendStatus.SEND_OK && sender.settings.retryAnotherBrokerWhenNotStoreOK
     if (isSend(recipient) || mayRetry) return this.takeOut(entry).onStored(result, wireBytes)
-    const { trace, onStored } = slot
+    const { trace } = slot
     if (slot.hasDeduplicationId) noteChecked(result)
     // Before any code of the application runs, which could abort it.
     this.#end(slot)
     sender.faults?.updateFaultItem(this.#outlet.header.brokerName, this.#spentMs, false, true)
     trace?.stored(result, wireBytes)
-    onStored?.(wireBytes)
     observer?.ended(undefined, result)
     if (serial !== 0) sender.lines.of(mq).attemptEnded(serial, true)
     sender.ended(bodyBytes, charge)
@@ -186,6 +221,7 @@ export class Batch implements RequestWaiter, AbortListener {
   }
 
   onResponse(entry: number, response: RemotingCommand): void {
+    if (this.#outcome !== 'overloaded') this.#outcome = outcomeOf(response)
     if (entry !== ALL_ENTRIES) return this.takeOut(entry).onResponse(response)
     const { address } = this
     if (this.#isShared && response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
@@ -199,17 +235,15 @@ export class Batch implements RequestWaiter, AbortListener {
 
   onFailed(entry: number, error: RocketMQError): void {
     if (this.requestMs === 0) {
-      this.#sender.onewaysDropped(this.count, this.#outlet.header.brokerName, error)
-      return this.onWritten()
+      this.#sender.droppedOneways.add(this.count, this.#outlet.header.brokerName, error)
+      return this.#endOneways()
     }
     for (const open of entry === ALL_ENTRIES ? this.#openEntries() : [entry]) this.takeOut(open).onFailed(error)
   }
 
-  /** One-way sends count for back-pressure until here. */
   onWritten(): void {
-    this.#ended = this.count
-    this.#finish()
-    this.#sender.backPressure.countUnwritten(-this.count, -this.#onewayBytes)
+    this.#outcome = 'written'
+    this.#endOneways()
   }
 
   /** Removes an entry. The caller gives the returned send its outcome. */
@@ -225,6 +259,13 @@ export class Batch implements RequestWaiter, AbortListener {
     return this.#startMs === undefined ? 0 : timers.now() - this.#startMs
   }
 
+  /** They count for back-pressure until here. */
+  #endOneways(): void {
+    this.#ended = this.count
+    this.#finish()
+    this.#sender.backPressure.countUnwritten(-this.count, -this.#onewayBytes)
+  }
+
   #transmit(slab: Slab, leftMs: number): void {
     const { instance, onewayAddresses } = this.#sender
     if (this.lists !== undefined) {
@@ -238,7 +279,7 @@ export class Batch implements RequestWaiter, AbortListener {
       return instance.remoting.sendOneway(to, template, entries, this)
     }
     this.#isShared = this.#outlet.sharesFrames(this.address)
-    instance.remoting.send(to, template, entries, leftMs, this.#isShared, this)
+    this.#token = instance.remoting.send(to, template, entries, leftMs, this.#isShared, this)
   }
 
   #openEntries(): number[] {
@@ -249,11 +290,11 @@ export class Batch implements RequestWaiter, AbortListener {
 
   /** Gives the send of a slot state of its own, if it has none yet. */
   #sendOf(slot: Slot): Send {
-    const { recipient, series, signal, observer, trace, onStored } = slot
+    const { recipient, signal, observer, trace, bulk } = slot
     if (isSend(recipient)) return recipient
-    const plan = { timeoutMs: this.timeoutMs, series: series || undefined, signal, observer, trace, onStored }
+    const plan = { timeoutMs: this.timeoutMs, signal, observer, trace, bulk }
     const content = slot.content ?? this.#readBack(slot)
-    return (slot.recipient = Send.inFlight(this.#sender, content, plan, slot, recipient!, this.#spentMs))
+    return (slot.recipient = Send.inFlight(this.#sender, content, plan, slot, recipient!, this.address, this.#spentMs))
   }
 
   #readBack(slot: Slot): SendContent {
@@ -269,6 +310,7 @@ export class Batch implements RequestWaiter, AbortListener {
   }
 
   #finish(): void {
+    if (this.#transfer !== undefined) this.window.end(this.#transfer, this.#outcome)
     this.#releaseSlab()
     for (const signal of this.#signals ?? []) stopListening(signal, this)
     if (this.#movedEntries === undefined) spareSlots.add(this.#slots)

@@ -67,6 +67,12 @@ export class Deadline {
     this.#timer = timers.setTimeout(check, Math.max(0, endMs - this.spentMs))
   }
 
+  /** Its time begins again. */
+  renew(startMs = timers.now()): void {
+    this.#startMs = Math.max(this.#startMs, startMs)
+    this.countAllTime()
+  }
+
   unwatch(): void {
     if (this.#timer === undefined) return
     timers.clearTimeout(this.#timer)

@@ -1,6 +1,7 @@
 import type { RocketMQError } from '../../errors.js'
 import { BrokerError, ConnectionError, TimeoutError } from '../../errors.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import type { Features } from '../broker-features.js'
 
 /** The response codes of a send to a slave, or to a master with too few replicas. */
 const NOT_WRITABLE = new Set<number>([ResponseCode.SYSTEM_BUSY, ResponseCode.SERVICE_NOT_AVAILABLE])
@@ -33,11 +34,19 @@ export function isUnconfirmed(error: RocketMQError): boolean {
 }
 
 /**
- * Whether a failed attempt was stored before any later send that was acknowledged, so that a retry only finds its message. A master
- * serves a connection in order and refuses at once, so that holds for one whose response is late too.
+ * Whether a failed attempt was stored before any later send that was acknowledged, so that a retry only finds its
+ * message. A broker that checks the order promises that. A released one serves a connection in order and refuses at
+ * once, so there it holds for an attempt whose response is late. Apache's would store the retry in any case.
+ *
+ * @param then the broker of that attempt, and `now` that of the retry
  */
-export function precedesLaterSends(error: RocketMQError): boolean {
-  return unconfirmed.has(error) || (error instanceof TimeoutError && !error.outage)
+export function precedesLaterSends(
+  error: RocketMQError,
+  then: Features | undefined,
+  now: Features | undefined
+): boolean {
+  if (now?.checksOrder === true && then?.checksOrder !== false) return true
+  return unconfirmed.has(error) || (error instanceof TimeoutError && !error.outage && now?.isOwn === true)
 }
 
 /** Whether a send waits for the broker after this error, until its timeout and without using up its retries. */

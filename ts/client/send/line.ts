@@ -1,8 +1,9 @@
-import type { RocketMQError } from '../../errors.js'
+import { type RocketMQError, hasCause } from '../../errors.js'
 import { Heap } from '../../heap.js'
 import { waitsForBroker } from './failover.js'
 import { Flight, sharesKey } from './flight.js'
 import type { Pulse } from './pulse.js'
+import { Sequence } from './sequence.js'
 
 /** A send with state of its own, as its line sees it. */
 export interface LineSend {
@@ -11,6 +12,8 @@ export interface LineSend {
   readonly isEnded: boolean
   /** Whether it stays in this line through failures. Other sends are retried elsewhere, and only wait for their turn here. */
   readonly keepsPlace: boolean
+  /** Whether it was attempted before. */
+  readonly isRepeated: boolean
   /** Where it would go now, if that is known. */
   readonly address: string | undefined
   /** Its lite topic or ordering key. */
@@ -40,13 +43,14 @@ type State = 'flowing' | 'paused' | 'probing' | 'resuming'
 /**
  * Owns the order of the sends to one queue. They share a connection, and our broker stores them in that order, so
  * normally all are in flight together and the line only counts them. It holds those that have to wait: for their own
- * compression, for earlier sends, or for the broker.
+ * compression, for earlier sends, for the window or a quota, or for the broker.
  *
  * Sends that have no queue yet wait in a line of their topic, by the same rules.
  */
 export class Line {
   /** Why the line does not flow. */
   cause: RocketMQError | undefined = undefined
+  readonly sequence = new Sequence()
   readonly #pulse: Pulse
   #state: State = 'flowing'
   /** Those that end while they wait stay in here until they are first. */
@@ -65,9 +69,13 @@ export class Line {
     return this.#flight.isEmpty && this.#first() === undefined
   }
 
+  get hasAttemptInFlight(): boolean {
+    return !this.#flight.isEmpty
+  }
+
   /** Whether a new send may leave without entering the line. */
   lets(address: string, keepsPlace: boolean): boolean {
-    if (this.#state !== 'flowing') return !keepsPlace
+    if (this.#isRecovering) return !keepsPlace
     if (this.#isAdvancing || this.#waiting.first !== undefined || this.#turns !== undefined) return false
     return !keepsPlace || this.#mayUse(address)
   }
@@ -93,7 +101,7 @@ export class Line {
 
   /** Adds a send at its position, and lets it go if nothing holds it. */
   enter(send: LineSend): void {
-    if (this.#state !== 'flowing' && !send.keepsPlace) return send.leaveLine()
+    if (this.#isRecovering && !send.keepsPlace) return send.leaveLine()
     this.#waiting.push(send)
     // What the sends lack is fetched for all at once, and not for each when it is first.
     if (this.#state === 'flowing' && this.#waiting.first !== send) send.prepare()
@@ -104,7 +112,8 @@ export class Line {
   takeBack(send: LineSend, error: RocketMQError): void {
     if (this.#flight.isOvertaken(send.serial)) send.isOvertaken = true
     const wasFlowing = this.#state === 'flowing'
-    this.cause = error
+    // That only follows from the failure of an earlier send, which says more.
+    if (wasFlowing || !hasCause(error, 'outOfSequence')) this.cause = error
     if (waitsForBroker(error)) {
       this.#state = 'paused'
       this.#pulse.atNextBeat(this.#probe)
@@ -126,7 +135,9 @@ export class Line {
       this.#state = 'resuming'
       this.#overtake(serial, key)
     }
-    if (this.#flight.isEmpty) this.advance()
+    if (!this.#flight.isEmpty) return
+    this.sequence.restart()
+    this.advance()
   }
 
   /** A send has succeeded or failed for good. */
@@ -153,6 +164,11 @@ export class Line {
       send.go(this.#state === 'probing')
     }
     this.#isAdvancing = false
+  }
+
+  /** Sends that may go to any queue do not wait for repeated ones, which can take long under a quota. */
+  get #isRecovering(): boolean {
+    return this.#state !== 'flowing' || this.#waiting.first?.isRepeated === true
   }
 
   /** Removes the first send if it may go. */

@@ -40,6 +40,10 @@ export class ListRequests implements RequestWaiter {
     return this.#batch.isEnded
   }
 
+  get isPatient(): boolean {
+    return this.#batch.isPatient
+  }
+
   submit(slab: EntryBuffer, requestMs: number): void {
     const { instance, table } = this.#sender
     const to = instance.sendAddress(this.#batch.address)
@@ -63,6 +67,7 @@ export class ListRequests implements RequestWaiter {
 
   onSent(index: number, sent: Sent): void {
     const list = this.#lists[index]!
+    this.#outlet.quotas.note(list.mq.topic, sent.userWaitMs, sent.topicWaitMs)
     this.#stored(list, resultOf(sent, list.mq, '', this.#ids[index]!))
   }
 
@@ -72,6 +77,7 @@ export class ListRequests implements RequestWaiter {
     const { code, remark, extFields } = response
     const sendStatus = sendStatusOf(code)
     if (sendStatus !== undefined) {
+      this.#outlet.quotas.noteResponse(list.mq.topic, response)
       const result = readSendResult(extFields, sendStatus, list.mq, '')
       return result instanceof ProtocolError ? this.onFailed(index, result) : this.#stored(list, result)
     }
@@ -100,6 +106,7 @@ export class ListRequests implements RequestWaiter {
       const request = sendRequest(header, table.wireQueue(list.mq), contents[index]!, more)
       const waiter: RequestWaiter = {
         isEnded: true,
+        isPatient: this.isPatient,
         onResponse: (_entry, response) => this.onResponse(index, response),
         onFailed: (_entry, error) => this.onFailed(index, error)
       }

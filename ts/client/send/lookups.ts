@@ -11,21 +11,23 @@ const BACKGROUND_TIMEOUT_MS = 3_000
  * do. Undefined if nothing is missing. Concurrent lookups of one thing share their request.
  *
  * @param mq undefined while it has no queue
+ * @param guardsOrder whether it has to know how the broker keeps the order
  */
 export function findMissing(
   { table, instance, settings }: Sender,
   content: SendContent,
   mq: MessageQueue | undefined,
+  guardsOrder: boolean,
   timeoutMs: () => number
 ): (() => Promise<unknown>) | undefined {
   if (mq === undefined) return table.get(content.topic) === undefined ? () => table.find(content.topic) : undefined
   const address = instance.routes.masterAddress(table.brokerNameOf(mq))
   if (address === undefined) return () => table.useMaster(mq)
-  const mayBeList = content.batch || content.labels !== undefined
-  if (!mayBeList && !content.timer && content.liteTopic === undefined) return undefined
+  const needsFeatures = guardsOrder || content.batch || content.labels !== undefined || content.timer
+  if (!needsFeatures && content.liteTopic === undefined) return undefined
   const { features } = instance
   const known = features.of(address)
-  const needsVersion = known === undefined && (mayBeList || content.timer)
+  const needsVersion = known === undefined && needsFeatures
   const needsKind = known?.isOwn === undefined && content.liteTopic !== undefined
   if (needsVersion || (needsKind && isLiteHalf(content))) {
     return () => features.learnMore(address, settings.producerGroup, timeoutMs())

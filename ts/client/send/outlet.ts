@@ -1,9 +1,11 @@
+import { randomBytes } from 'node:crypto'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { entryBytesAtMost } from '../../remoting/send-entries.js'
 import type { SendTemplate, SendTemplateFields } from '../../remoting/types.js'
 import { SOON, afterMicrotasks, timers } from '../../timers.js'
 import { AutoLists } from './auto-lists.js'
-import { Batch } from './batch.js'
+import { Batch, type Terms } from './batch.js'
+import { QuotaWaits } from './quota-waits.js'
 import type { Sender } from './sender.js'
 import { Slabs } from './slab.js'
 import type { Slot } from './slot.js'
@@ -23,6 +25,7 @@ const HOLD_FROM_IN_FLIGHT = 4
 export class Outlet {
   readonly header: SendTemplateFields
   readonly template: SendTemplate
+  readonly quotas = new QuotaWaits()
   readonly #sender: Sender
   /**
    * Two batches can be open, each at the end of its own slab: one of single entries, and one with the lists of
@@ -43,33 +46,32 @@ export class Outlet {
   constructor(sender: Sender, brokerName: string) {
     const { producerGroup, createTopicKey: defaultTopic, defaultTopicQueueNums, unitMode } = sender.settings
     this.#sender = sender
-    this.header = { producerGroup, defaultTopic, defaultTopicQueueNums, brokerName, unitMode }
+    const producerId = randomBytes(8).toString('hex')
+    this.header = { producerGroup, defaultTopic, defaultTopicQueueNums, brokerName, unitMode, producerId }
     this.template = sender.instance.remoting.sendTemplate(this.header, sender.compressor)
   }
 
   /**
-   * Writes an attempt into the open batch, or into a new one if that is full or has other limits. Give the slot its
+   * Writes an attempt into the open batch, or into a new one if that is full or has other terms. Give the slot its
    * recipient, and then {@link commit} it.
    *
-   * @param timeoutMs of the whole send, and `requestMs` of this attempt
    * @param mayMove whether any queue of this broker will do
    */
-  write(
-    address: string,
-    timeoutMs: number,
-    requestMs: number,
-    mq: MessageQueue,
-    mayMove: boolean,
-    content: SendContent,
-    series: number | undefined
-  ): Slot {
+  write(terms: Terms, mq: MessageQueue, mayMove: boolean, content: SendContent): Slot {
+    const { address, isBulk } = terms
     const topic = this.#sender.table.wireTopic(mq.topic)
     const bytes = entryBytesAtMost(topic, content)
     const batch =
       content.labels === undefined || this.sharesFrames(address)
-        ? this.#batchFor(mq, address, timeoutMs, requestMs, bytes)
-        : this.#listsFor(address, timeoutMs, requestMs, bytes)
-    return batch.write(topic, mq, mayMove, content, series ?? 0)
+        ? this.#batchFor(mq, terms, bytes)
+        : this.#listsFor(terms, bytes)
+    if (mayMove) return batch.write(topic, mq, mayMove, content, 0)
+    const { lines, instance } = this.#sender
+    const { sequence } = lines.of(mq)
+    const slot = batch.write(topic, mq, mayMove, content, sequence.next(instance.features.of(address), isBulk))
+    // A list has one number for all its messages.
+    if (slot.list === undefined || slot.list.entries.length === 1) sequence.advance()
+    return slot
   }
 
   commit(slot: Slot): void {
@@ -80,7 +82,8 @@ export class Outlet {
 
   writeOneway(address: string, mq: MessageQueue, content: SendContent): void {
     const topic = this.#sender.table.wireTopic(mq.topic)
-    const batch = this.#batchFor(mq, address, 0, 0, entryBytesAtMost(topic, content))
+    const terms = { address, timeoutMs: 0, requestMs: 0, isBulk: false }
+    const batch = this.#batchFor(mq, terms, entryBytesAtMost(topic, content))
     batch.writeOneway(topic, mq, content)
     this.#submitIfFull(batch)
   }
@@ -137,25 +140,25 @@ export class Outlet {
     }
   }
 
-  #batchFor(mq: MessageQueue, address: string, timeoutMs: number, requestMs: number, bytes: number): Batch {
+  #batchFor(mq: MessageQueue, terms: Terms, bytes: number): Batch {
     this.submitListsFor(mq)
-    if (this.#open?.takes(address, timeoutMs, requestMs, bytes) === true) return this.#open
+    if (this.#open?.takes(terms, bytes) === true) return this.#open
     this.flush()
     const { instance } = this.#sender
-    instance.remoting.flushSoon(instance.sendAddress(address), this, requestMs === 0)
-    return (this.#open = new Batch(this.#sender, this, address, timeoutMs, requestMs, this.#slabs, bytes))
+    instance.remoting.flushSoon(instance.sendAddress(terms.address), this, terms.requestMs === 0)
+    return (this.#open = new Batch(this.#sender, this, terms, this.#slabs, bytes))
   }
 
-  #listsFor(address: string, timeoutMs: number, requestMs: number, bytes: number): Batch {
+  #listsFor(terms: Terms, bytes: number): Batch {
     // An RPC hook may send while lists are submitted, which opens further ones.
     while (this.#openLists !== undefined) {
-      if (this.#openLists.takes(address, timeoutMs, requestMs, bytes)) return this.#openLists
+      if (this.#openLists.takes(terms, bytes)) return this.#openLists
       this.submitAll()
     }
     const sender = this.#sender
     const lists = new AutoLists(sender.autoBatch!, sender.table)
     afterMicrotasks(this.#submitOrHoldLists)
-    return (this.#openLists = new Batch(sender, this, address, timeoutMs, requestMs, this.#listSlabs, bytes, lists))
+    return (this.#openLists = new Batch(sender, this, terms, this.#listSlabs, bytes, lists))
   }
 
   readonly #submitOrHoldLists = (): void => {
@@ -167,8 +170,8 @@ export class Outlet {
     this.#hold ??= { timer: timers.setTimeout(() => this.submitAll(), maxMs), startMs: timers.now(), maxMs }
   }
 
-  #submitIfFull({ lists, count, bytes }: Batch): void {
-    const isLarge = bytes >= MAX_BATCH_BYTES
+  #submitIfFull({ lists, count, bytes, isPatient, window }: Batch): void {
+    const isLarge = bytes >= MAX_BATCH_BYTES || (isPatient && bytes >= window.batchBytes)
     if (lists === undefined) {
       if (isLarge || count >= (this.#inFlight === 0 ? FIRST_BATCH_ENTRIES : MAX_BATCH_ENTRIES)) this.flush()
       return

@@ -7,8 +7,7 @@ import type { SendContent, SendPlan } from './types.js'
 
 /**
  * What a send cannot leave: its `queue` if the caller or a key chose that, or its `broker` if only that one would
- * recognize
- * a duplicate.
+ * recognize a duplicate or check its order.
  */
 export type Binding = 'queue' | 'broker' | 'none'
 
@@ -61,7 +60,7 @@ export class Placement {
     const { deduplicationIds, priority } = content
     const home = deduplicationIds === undefined ? undefined : brokerOfIds(info, deduplicationIds)
     this.#info = info
-    this.binding = home === undefined ? 'none' : 'broker'
+    this.binding = home === undefined && plan.keepsFirstQueue !== true ? 'none' : 'broker'
     const preferred = plan.chooseFirst?.(info)
     if (preferred !== undefined && (home === undefined || preferred.brokerName === home)) return preferred
     return byPriority(info, home === undefined ? nextQueue(this.#sender.faults, info) : info.selectOn(home), priority)

@@ -114,13 +114,6 @@ export class PublishTable implements ProducerInner {
     return isLogical(brokerName) ? this.#instance.routes.brokerNameOf(this.wireQueue(mq)) : brokerName
   }
 
-  /** Whether another replica may take over a queue. */
-  hasReplicas(mq: MessageQueue): boolean {
-    return (
-      this.#instance.masters.hasReplicas(this.brokerNameOf(mq)) || this.get(mq.topic)?.homes.has(mq.brokerName) === true
-    )
-  }
-
   /** The master of a queue that the application chose. The producer uses its topic from now on. */
   masterAddress(mq: MessageQueue): Promise<string> {
     const wireQueue = this.wireQueue(mq)

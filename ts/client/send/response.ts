@@ -1,12 +1,14 @@
 import Long from 'long'
+import { causeOf } from '../../causes.js'
 import { BrokerError, ProtocolError, type RocketMQError, shortened } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
-import { ResponseCode, sendCodeOf } from '../../remoting/request-code.js'
+import { RequestCode, ResponseCode, sendCodeOf } from '../../remoting/request-code.js'
 import type { RemotingCommand, Sent } from '../../remoting/types.js'
 import { noteUnconfirmed } from './failover.js'
 import { noDeduplicationError } from './failure.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { SendContent } from './types.js'
+import type { TransferOutcome } from './window.js'
 
 /** The region of a broker that reports none (`MixAll#DEFAULT_TRACE_REGION_ID`). */
 const DEFAULT_REGION = 'DefaultRegion'
@@ -30,6 +32,13 @@ export function resultOf(sent: Sent, mq: MessageQueue, msgId: string, uniqueId: 
 /** The result of a send with a deduplication id always says whether it was a duplicate. */
 export function noteChecked(result: { duplicate?: boolean }): void {
   result.duplicate ??= false
+}
+
+/** What a response means for its connection's window. */
+export function outcomeOf({ code, remark = '', extFields: fields }: RemotingCommand): TransferOutcome {
+  if (sendStatusOf(code) !== undefined) return 'stored'
+  const cause = causeOf({ responseCode: code, requestCode: RequestCode.SEND_MESSAGE_V2, remark, fields })
+  return cause === 'overloaded' ? cause : 'refused'
 }
 
 /** The error for a response that refuses a send, and whether no other attempt could succeed. */

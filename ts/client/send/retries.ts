@@ -1,6 +1,6 @@
 import { isRetryable } from '../retry-rule.js'
 import type { RocketMQError, SendAttempt } from '../../errors.js'
-import { NotSupportedError, isOverRate } from '../../errors.js'
+import { BrokerError, NotSupportedError, TimeoutError, hasCause, isOverRate } from '../../errors.js'
 import type { SendSettings } from './types.js'
 import { waitsForBroker } from './failover.js'
 
@@ -21,23 +21,47 @@ export type SendMode = 'promise' | 'callback' | 'oneway'
 /** What the decision needs to know about a send. */
 export interface RetryState {
   readonly mode: SendMode
-  /** Whether the caller or a key chose its queue, and it has no deduplication id. With a promise it gets one attempt, as in Java. */
+  /** Whether its queue is fixed, and a retry could be stored twice. With a promise it gets one attempt, as in Java. */
   readonly isPinned: boolean
   /** Whether the caller or a key chose its queue. */
   readonly hasQueue: boolean
+  /** Whether it is repeated however often a rate refuses it. */
+  readonly waitsForQuota: boolean
   readonly attempts: readonly SendAttempt[] | undefined
 }
+
+type RetryCount = Pick<RetryState, 'mode' | 'isPinned' | 'attempts'>
 
 /** Whether a send that has time left is attempted again after this error, which is among its attempts. */
 export function mayRetry(config: SendSettings, send: RetryState, error: RocketMQError, leftMs: number): boolean {
   if (waitsForBroker(error)) return send.mode !== 'oneway'
   if (isOverRate(error)) {
-    // The broker paces these attempts. A later send to the same queue may have been accepted, and must not come first.
+    if (send.waitsForQuota) return true
+    // A later send to the same queue may have been accepted, and must not come first.
     return !send.hasQueue && configuredRetries(config, send.mode) > 0 && leftMs > QUOTA_ATTEMPT_MS
   }
   if (retriesLeft(config, send) < 0) return false
   // During a rolling upgrade another broker of the topic may have timers.
   return error instanceof NotSupportedError || isRetryable(error, config.retryResponseCodes, send.mode === 'callback')
+}
+
+/**
+ * Whether the timeout of a bulk send begins again after this error. Its attempts can take any time on a slow link, so
+ * the timeout limits only how long its broker may be unavailable.
+ *
+ * @param send its attempts are those before this one
+ * @param isOwnBroker whether the broker recognizes a retry
+ */
+export function renewsTimeout(send: RetryState, error: RocketMQError, isOwnBroker: boolean): boolean {
+  // The connection was silent for a whole timeout, as after a NAT has dropped it. A new one may work.
+  if (error instanceof TimeoutError && !isOwnBroker) return false
+  const previous = send.attempts?.at(-1)?.error
+  return previous === undefined || !waitsForBroker(previous) || !waitsForBroker(error)
+}
+
+/** Whether the error is of the whole broker, so that any send which it stores shows that this is over. */
+export function concernsAllSends(error: RocketMQError): boolean {
+  return !(error instanceof BrokerError) || hasCause(error, 'overloaded')
 }
 
 /** Whether a message that may have been stored is sent to the next master. A producer that has turned retries off gets the error. */
@@ -46,16 +70,16 @@ export function followsFailover(config: SendSettings, { mode }: RetryState): boo
 }
 
 /** The timeout of the next attempt, which leaves time for a retry if one may follow. */
-export function attemptTimeoutMs(config: SendSettings, send: Omit<RetryState, 'hasQueue'>, leftMs: number): number {
+export function attemptTimeoutMs(config: SendSettings, send: RetryCount, leftMs: number): number {
   const { sendMsgMaxTimeoutPerRequest: maxMs } = config
   return maxMs >= 0 && retriesLeft(config, send) > 0 ? Math.min(leftMs, Math.max(1, maxMs)) : leftMs
 }
 
 /** How many attempts may follow the next one. */
-function retriesLeft(config: SendSettings, { mode, isPinned, attempts }: Omit<RetryState, 'hasQueue'>): number {
+function retriesLeft(config: SendSettings, { mode, isPinned, attempts }: RetryCount): number {
   const getsOneAttempt = mode === 'promise' && isPinned && config.retriesFixedQueues !== true
   const allowed = mode === 'oneway' || getsOneAttempt ? 0 : configuredRetries(config, mode)
-  return allowed - (attempts?.filter(({ error }) => !waitsForBroker(error)).length ?? 0)
+  return allowed - (attempts?.filter(({ error }) => !waitsForBroker(error) && !isOverRate(error)).length ?? 0)
 }
 
 function configuredRetries(config: SendSettings, mode: SendMode): number {

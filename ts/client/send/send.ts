@@ -7,6 +7,7 @@ import {
   ConnectionError,
   ProtocolError,
   asRocketMQError,
+  hasCause,
   isOverRate
 } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -17,7 +18,9 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import { timers } from '../../timers.js'
+import type { Features } from '../broker-features.js'
 import { mayHaveArrived } from '../retry-rule.js'
+import { Admission } from './admission.js'
 import { transmit } from './attempt.js'
 import type { AutoList } from './auto-lists.js'
 import type { Charge } from './back-pressure.js'
@@ -30,10 +33,11 @@ import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
 import { findMissing } from './lookups.js'
 import { Placement } from './placement.js'
+import type { QuotaWaits } from './quota-waits.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { RetryState, SendMode } from './retries.js'
-import { attemptTimeoutMs, followsFailover, mayRetry } from './retries.js'
+import { attemptTimeoutMs, concernsAllSends, followsFailover, mayRetry, renewsTimeout } from './retries.js'
 import type { Sender } from './sender.js'
 import type { Slot } from './slot.js'
 import type { SendContent, SendPlan } from './types.js'
@@ -41,6 +45,8 @@ import { type Waiter, fulfil, reject, rejectSoon } from './waiter.js'
 
 /** The longest time that a retry is assumed to be in flight. The broker reads so much more of its log to find the original. */
 const MAX_TRANSIT_MS = 10_000
+/** A bulk send has no deadline. This is enough for the largest message at 1 Mbit/s. */
+const MAX_BULK_TRANSIT_MS = 40_000
 /** After a long outage the first send of a line is always about to time out. Its request must still find the broker. */
 const MIN_PROBE_MS = 1_000
 
@@ -69,6 +75,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   readonly #plan: SendPlan
   readonly #waiter: Waiter
   readonly #deadline: Deadline
+  readonly #admission: Admission
   readonly #place: Placement
   #content: SendContent
   /** What back-pressure counts for it, once it is admitted. */
@@ -83,6 +90,13 @@ export class Send implements LineSend, RetryState, AbortListener {
   /** The request for what it lacks, or why the last one failed. */
   #lookup: 'pending' | RocketMQError | undefined
   #attemptStartMs = timers.now()
+  #firstAttemptMs: number | undefined
+  /** Where its last attempt went. */
+  #attemptAddress = ''
+  /** What was known of that broker when the attempt failed. */
+  #failedBroker: Features | undefined
+  /** Why its line did not flow when its timeout first ran out. */
+  #probedCause: RocketMQError | undefined
   #dropsPriority = false
   #isProbe = false
   #mayHaveArrived = false
@@ -108,6 +122,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#place = place
     this.#chargedBytes = content.bodyBytes
     this.#deadline = new Deadline(sender.pulse, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
+    this.#admission = new Admission(content.topic, mode, plan.bulk, this.#deadline, () => this.#continue())
   }
 
   /** Takes over from a slot, whose first attempt is in flight. */
@@ -117,6 +132,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     plan: SendPlan,
     slot: Slot,
     waiter: Waiter,
+    address: string,
     spentMs: number
   ): Send {
     const { mq, binding, serial } = slot
@@ -126,6 +142,9 @@ export class Send implements LineSend, RetryState, AbortListener {
     send.#charge = slot.charge
     send.#stage = 'inFlight'
     send.#attemptStartMs -= spentMs
+    send.#firstAttemptMs = send.#attemptStartMs
+    send.#attemptAddress = address
+    send.#admission.window = sender.instance.windows.of(address)
     send.#deadline.beginAttempt()
     if (serial !== 0) send.#countedBy = sender.lines.of(mq)
     if (plan.signal !== undefined) listenToAbort(plan.signal, send)
@@ -139,6 +158,10 @@ export class Send implements LineSend, RetryState, AbortListener {
   get keepsPlace(): boolean {
     if (this.#stage === 'route' || this.#stage === 'anyBroker') return true
     return this.mode !== 'oneway' && !this.#place.mayMove
+  }
+
+  get isRepeated(): boolean {
+    return this.#firstAttemptMs !== undefined
   }
 
   get address(): string | undefined {
@@ -161,13 +184,20 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   get isPinned(): boolean {
+    if (this.#plan.bulk !== undefined && this.#failedBroker?.isOwn === true) return false
     return this.hasQueue && this.#content.deduplicationIds === undefined
+  }
+
+  get waitsForQuota(): boolean {
+    const { bulk } = this.#plan
+    return bulk?.isAbandoned === false && (bulk.outlastsShutdown || !this.#sender.isClosing)
   }
 
   begin(): void {
     const { backPressure } = this.#sender
     const { signal } = this.#plan
     this.#isBeginning = true
+    this.#admission.begin(this.#content)
     if (signal !== undefined) listenToAbort(signal, this)
     if (this.#sender.compressesFirst(this.#content, this.#plan, this.mode)) this.#compress()
     if (signal?.aborted === true) this.handleAbort()
@@ -192,10 +222,14 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (this.#stage === 'anyBroker') return true
     if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
-    const missing = findMissing(this.#sender, this.#content, this.#place.mq, () => this.#lookupMs)
-    if (missing === undefined) this.#lookup = undefined
+    const guardsOrder = this.isOvertaken || (this.#plan.bulk !== undefined && this.keepsPlace)
+    const missing = findMissing(this.#sender, this.#content, this.#place.mq, guardsOrder, () => this.#lookupMs)
+    if (missing === undefined) {
+      this.#lookup = undefined
+      return this.#stage === 'route' || this.#isAdmitted()
+    }
     // After a failed lookup it goes, to fail with that.
-    if (missing === undefined || this.#lookup !== undefined) return true
+    if (this.#lookup !== undefined) return true
     this.#lookup = 'pending'
     missing().then(
       () => this.#lookedUp(undefined),
@@ -258,7 +292,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     const { settings } = this.#sender
     this.#noteLatency()
     this.#plan.trace?.stored(result, wireBytes)
-    this.#plan.onStored?.(wireBytes)
+    this.#admission.attemptEnded(true)
     if (this.#content.deduplicationIds !== undefined) noteChecked(result)
     const mayStoreElsewhere = settings.retryAnotherBrokerWhenNotStoreOK && this.mode === 'promise' && !this.hasQueue
     if (result.sendStatus === SendStatus.SEND_OK || !mayStoreElsewhere) {
@@ -274,6 +308,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   onResponse(response: RemotingCommand): void {
+    this.#quotas.noteResponse(this.#content.topic, response)
     const sendStatus = sendStatusOf(response.code)
     if (sendStatus !== undefined) {
       const result = readSendResult(response.extFields, sendStatus, this.#place.mq!, msgIdOf(this.#content))
@@ -282,12 +317,14 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (response.code === ResponseCode.GO_AWAY) return this.#onGoAway()
     const { error, isFinal } = readRefusal(response, this.#content, this.#place.brokerName, this.address)
     if (isFinal) this.endAttemptWith(error)
+    else if (hasCause(error, 'outOfSequence')) this.#onOutOfSequence(error)
     else this.onFailed(error)
   }
 
   onFailed(error: RocketMQError): void {
     if (this.isEnded) return this.#uncount(false)
-    const { faults, table } = this.#sender
+    const { faults, table, instance } = this.#sender
+    this.#failedBroker = instance.features.latest(this.#attemptAddress || (this.address ?? ''))
     if (faults !== undefined) {
       noteFailure(faults, this.#place.brokerName, timers.now() - this.#attemptStartMs, error, this.mode === 'callback')
     }
@@ -297,7 +334,44 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (suggestsFailover(error)) this.#findMaster(error)
     // Such retries are a request each, so those of many batches can exceed what the client lets be in flight.
     if (this.#mayHaveArrived && error instanceof BusyError) awaitFailover(error)
+    if (this.#plan.bulk !== undefined) this.#bulkFailed(error)
     this.#attemptFailed(error)
+  }
+
+  get #quotas(): QuotaWaits {
+    return this.#sender.outletOf(this.#place.brokerName).quotas
+  }
+
+  /** One that will not be attempted goes at once, to fail. */
+  #isAdmitted(): boolean {
+    if (this.#plan.bulk?.hasFailedBefore(this.serial) === true || this.#isGivenUp) return true
+    return this.#admission.ask(this.#sender.instance.windows.of(this.address!), this.#quotas)
+  }
+
+  /** Whether the retry that it has waited for must not be made after all. */
+  get #isGivenUp(): boolean {
+    const error = this.attempts?.at(-1)?.error
+    if (error === undefined) return false
+    if (this.#plan.bulk !== undefined && isOverRate(error) && !this.waitsForQuota) return true
+    if (!this.isOvertaken) return false
+    return !precedesLaterSends(error, this.#failedBroker, this.#sender.instance.features.of(this.address!))
+  }
+
+  #bulkFailed(error: RocketMQError): void {
+    const { window } = this.#admission
+    if (hasCause(error, 'overloaded')) awaitFailover(error)
+    if (isOverRate(error)) {
+      this.#quotas.refused(this.#content.topic)
+      window!.servedAtMs = timers.now()
+    }
+    if (renewsTimeout(this, error, this.#failedBroker?.isOwn === true)) this.#deadline.renew()
+    else if (waitsForBroker(error) && concernsAllSends(error)) this.#deadline.renew(window?.servedAtMs ?? 0)
+  }
+
+  /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
+  #onOutOfSequence(error: RocketMQError): void {
+    if (this.isEnded || !this.keepsPlace) return this.onFailed(error)
+    this.#attemptAgain(this.#place.mq!, error)
   }
 
   /** A lookup leaves time for another broker. */
@@ -401,9 +475,9 @@ export class Send implements LineSend, RetryState, AbortListener {
     const mq = this.#place.mq!
     const address = this.address!
     const features = sender.instance.features.of(address)
-    const lastError = this.attempts?.at(-1)?.error
-    const isOvertaken = this.isOvertaken && sender.table.hasReplicas(mq)
-    if (isOvertaken && lastError !== undefined && !precedesLaterSends(lastError)) return this.#giveUp()
+    const { bulk } = this.#plan
+    if (bulk?.hasFailedBefore(this.serial) === true) return this.#fail(bulk.failure!)
+    if (this.#isGivenUp) return this.#giveUp()
     if (timer && features?.isBefore5 === true) return this.#attemptFailed(noTimersError(this.#place.brokerName, topic))
     // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
     if (isLiteHalf(this.#content) && features?.isOwn !== true) {
@@ -411,10 +485,12 @@ export class Send implements LineSend, RetryState, AbortListener {
     }
     // As in Java, the trace times each attempt of a send with a promise.
     if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
+    const { isPatient } = this.#admission
+    if (isPatient && this.attempts === undefined) this.#deadline.renew()
     const leftMs = this.#deadline.beginAttempt()
-    if (leftMs <= 0) return this.#onTimeout()
+    if (leftMs <= 0 && !isPatient) return this.#onTimeout()
     try {
-      this.#transmit(mq, address, leftMs)
+      this.#transmit(mq, address, isPatient ? this.#deadline.timeoutMs : leftMs)
     } catch (error) {
       this.endAttemptWith(asRocketMQError(error))
     }
@@ -422,26 +498,31 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   #transmit(mq: MessageQueue, address: string, leftMs: number): void {
     const sender = this.#sender
-    const { observer, unusualFields } = this.#plan
+    const { observer, unusualFields, bulk, signal } = this.#plan
     const observed = observer?.attempt(mq, sender.instance.sendAddress(address), this.#content) ?? this.#content
     // A hook may have aborted it.
     if (this.isEnded) return
     const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
-    const outlivesSend = this.#isProbe && leftMs < MIN_PROBE_MS
+    const outlivesSend = this.#isProbe && bulk === undefined && leftMs < MIN_PROBE_MS
     const requestMs = attemptTimeoutMs(sender.settings, this, outlivesSend ? MIN_PROBE_MS : leftMs)
     const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
-    const ageMs = Math.ceil(earlierAgeMs + this.#deadline.spentMs + Math.min(requestMs, MAX_TRANSIT_MS))
+    const transitMs = bulk === undefined ? Math.min(requestMs, MAX_TRANSIT_MS) : MAX_BULK_TRANSIT_MS
+    this.#attemptStartMs = timers.now()
+    this.#firstAttemptMs ??= this.#attemptStartMs
+    const ageMs = Math.ceil(earlierAgeMs + this.#attemptStartMs - this.#firstAttemptMs + transitMs)
     const unusual = this.#mayHaveArrived ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
     const isOneway = this.mode === 'oneway'
     if (!outlivesSend) this.#deadline.unwatch()
     this.#isProbe = false
     this.#stage = 'inFlight'
-    this.#attemptStartMs = timers.now()
+    this.#attemptAddress = address
+    this.#admission.attemptBegan(this.#quotas)
     transmit(sender, isOneway ? undefined : this, {
       mq,
       address,
       content,
-      series: this.#plan.series,
+      isBulk: bulk !== undefined,
+      signal,
       unusual,
       requestMs,
       mayMove: this.#place.mayMove
@@ -483,6 +564,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     const sender = this.#sender
     // It is no longer in flight, so its line stops counting it if it ends here.
     this.#stage = 'queued'
+    this.#admission.attemptEnded(false)
     this.#plan.observer?.attemptEnded(error, undefined)
     if (this.isEnded) return
     this.#addAttempt(error)
@@ -503,6 +585,7 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   #attemptAgain(mq: MessageQueue, error: RocketMQError): void {
     this.#stage = 'queued'
+    this.#admission.attemptEnded(false)
     if (this.keepsPlace) return this.#returnTo(this.#sender.lines.of(mq), error)
     this.#enter(mq)
   }
@@ -532,7 +615,31 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   #watch(): void {
     const couldHaveLeft = (): boolean => this.#line?.cause === undefined
-    this.#deadline.watch(() => this.#onTimeout(), couldHaveLeft, this.#sender.settings.maxWaitMs)
+    this.#deadline.watch(() => this.#onWaitOver(), couldHaveLeft, this.#sender.settings.maxWaitMs)
+  }
+
+  /** The timeout of a bulk or one-way send does not run while it only waits for its turn. */
+  #onWaitOver(): void {
+    const { isPatient, window = this.#plan.bulk?.window } = this.#admission
+    if (!isPatient || this.#stage === 'type' || this.#stage === 'route') return this.#onTimeout()
+    if (this.#waitsForTurn()) this.#deadline.renew()
+    else if (this.#plan.bulk !== undefined) this.#deadline.renew(window?.servedAtMs ?? 0)
+    if (this.#deadline.leftMs <= 0) return this.#onTimeout()
+    this.#watch()
+    // The window may have stalled.
+    this.#continue()
+  }
+
+  #waitsForTurn(): boolean {
+    if (this.#stage === 'room') return this.mode !== 'oneway'
+    const cause = this.#line?.cause
+    if (cause === undefined || !waitsForBroker(cause)) {
+      this.#probedCause = undefined
+      return this.address !== undefined
+    }
+    // A probe may take long on a slow link, so it waits for the end of one. If that fails, the line has a new cause.
+    this.#probedCause ??= cause
+    return this.#line!.hasAttemptInFlight && cause === this.#probedCause
   }
 
   #onTimeout(): void {
@@ -564,12 +671,15 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   #end(error: RocketMQError | undefined, result: SendResult | undefined): void {
     if (this.isEnded) return
-    const { observer, signal } = this.#plan
+    const { observer, signal, bulk } = this.#plan
     // Its request may still be stored, so the line goes on counting that until it has ended too.
     const isInFlight = this.#stage === 'inFlight'
     if (this.#stage === 'room') this.#sender.backPressure.forget(this)
     this.#stage = 'ended'
     this.#deadline.unwatch()
+    this.#admission.stopWaiting()
+    this.#admission.attemptEnded(false)
+    if (error !== undefined) bulk?.fail(this.serial || this.#sender.nextSerial(), error)
     observer?.ended(error, result)
     if (signal !== undefined) stopListening(signal, this)
     this.#sender.ended(this.#chargedBytes, this.#charge)

@@ -1,11 +1,13 @@
-import { AbortedError, ConnectionError, type RocketMQError, asRocketMQError } from '../../errors.js'
+import { AbortedError, asRocketMQError } from '../../errors.js'
 import { Compressor, isShortBacklog } from '../../message/compressor.js'
 import type { MQFaultStrategy } from '../../route/fault-strategy.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
 import type { ClientInstance } from '../client-instance.js'
+import { isAdmitted } from './admission.js'
 import { needsOwnRequest } from './attempt.js'
 import type { BackPressure, Charge } from './back-pressure.js'
 import { keyOf, toKeep } from './content.js'
+import { DroppedOneways } from './dropped-oneways.js'
 import { Lines } from './lines.js'
 import { Outlet } from './outlet.js'
 import { Placement } from './placement.js'
@@ -30,6 +32,7 @@ export class Sender {
   readonly compressor: Compressor
   /** The brokers that have got one-way sends. */
   readonly onewayAddresses = new Set<string>()
+  readonly droppedOneways = new DroppedOneways(this)
   /** From now on no send waits for an unavailable broker. */
   isClosing = false
   readonly #outlets = new Map<string, Outlet>()
@@ -120,16 +123,6 @@ export class Sender {
     this.#leave()
   }
 
-  /** Their promises have resolved, so this is all that their caller can learn. */
-  onewaysDropped(count: number, brokerName: string, cause: RocketMQError): void {
-    const address = this.instance.routes.masterAddress(brokerName) ?? ''
-    const sends = count === 1 ? 'a one-way send' : `${count} one-way sends`
-    const text = `${sends} to broker ${brokerName} may not have left this process: ${cause.message}; use send() for messages that must not be lost`
-    const error = new ConnectionError(text, address, { cause })
-    if (this.table.status === undefined) this.instance.report(error, 'sending one-way')
-    else this.table.status.report(error, 'sending one-way')
-  }
-
   /** Makes {@link drained} wait for work that sends one request after another. */
   during<T>(work: Promise<T>): Promise<T> {
     this.#unfinished++
@@ -160,6 +153,12 @@ export class Sender {
     place.mq = place.first(info, plan, content)
     const address = this.instance.routes.masterAddress(place.brokerName)
     if (address === undefined || !this.#takesAsItIs(address, content)) return undefined
+    const { features, windows } = this.instance
+    const { bulk } = plan
+    if (bulk !== undefined && !place.mayMove && features.of(address) === undefined) return undefined
+    const window = bulk !== undefined || mode === 'oneway' ? windows.of(address) : undefined
+    if (bulk !== undefined) bulk.window = window
+    if (!isAdmitted(window, this.outletOf(place.brokerName).quotas, content.topic, mode)) return undefined
     return this.lines.of(place.mq).lets(address, mode !== 'oneway' && !place.mayMove) ? address : undefined
   }
 
@@ -199,7 +198,8 @@ export class Sender {
     const timeoutMs = plan.timeoutMs ?? this.settings.sendMsgTimeout
     const isPinned = place.hasQueue && content.deduplicationIds === undefined
     const requestMs = attemptTimeoutMs(this.settings, { mode, isPinned, attempts: undefined }, timeoutMs)
-    const slot = outlet.write(address, timeoutMs, requestMs, mq, place.mayMove, content, plan.series)
+    const terms = { address, timeoutMs, requestMs, isBulk: plan.bulk !== undefined }
+    const slot = outlet.write(terms, mq, place.mayMove, content)
     slot.follow(waiter, plan)
     slot.binding = place.binding
     slot.charge = this.backPressure.admit(content.bodyBytes, content.labels !== undefined)

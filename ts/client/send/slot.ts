@@ -18,7 +18,6 @@ export class Slot implements Followers {
   /** The size of its entry while a retry would be read from that, and otherwise 0. */
   keptBytes = 0
   bodyBytes = 0
-  series = 0
   idHead = ''
   idCount = 0
   msgIds: string | undefined = undefined
@@ -36,12 +35,11 @@ export class Slot implements Followers {
   signal: Followers['signal'] = undefined
   observer: Followers['observer'] = undefined
   trace: Followers['trace'] = undefined
-  onStored: Followers['onStored'] = undefined
+  bulk: Followers['bulk'] = undefined
 
   constructor(public mq: MessageQueue) {}
 
-  fill(mq: MessageQueue, content: SendContent, series: number, start: number): void {
-    this.series = series
+  fill(mq: MessageQueue, content: SendContent, start: number): void {
     this.mq = mq
     this.start = start
     this.bodyBytes = content.bodyBytes
@@ -51,12 +49,12 @@ export class Slot implements Followers {
     this.hasDeduplicationId = content.deduplicationIds !== undefined
   }
 
-  follow(waiter: Waiter, { signal, observer, trace, onStored }: Followers): void {
+  follow(waiter: Waiter, { signal, observer, trace, bulk }: Followers): void {
     this.recipient = waiter
     this.signal = signal
     this.observer = observer
     this.trace = trace
-    this.onStored = onStored
+    this.bulk = bulk
   }
 
   clear(): void {
@@ -68,6 +66,6 @@ export class Slot implements Followers {
     this.signal = undefined
     this.observer = undefined
     this.trace = undefined
-    this.onStored = undefined
+    this.bulk = undefined
   }
 }

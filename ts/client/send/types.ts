@@ -3,6 +3,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { UnusualFields } from '../../remoting/send-header.js'
 import type { SendFields } from '../../remoting/types.js'
 import type { TopicPublishInfo } from '../../route/topic-publish-info.js'
+import type { Bulk } from './bulk.js'
 import type { SendResult } from './result.js'
 
 /** The options of a producer that its sends follow. `ProducerOptions` describes them. */
@@ -90,8 +91,8 @@ export interface Followers {
   readonly signal?: AbortSignal | undefined
   readonly observer?: AttemptObserver | undefined
   readonly trace?: SendTrace | undefined
-  /** Gets the size of its body on the wire, once it is stored. */
-  readonly onStored?: ((bodyBytes: number) => void) | undefined
+  /** The stream, list, import or restore that it belongs to. */
+  readonly bulk?: Bulk | undefined
 }
 
 /** What a caller decides about one send. */
@@ -101,14 +102,14 @@ export interface SendPlan extends Followers {
   /** Chooses its queue, in place of a key or round-robin. */
   readonly choose?: ChooseQueue | undefined
   readonly timeoutMs?: number | undefined
-  /** Once a quota has refused a send with this number, the broker refuses the others too, so that they cannot overtake it. */
-  readonly series?: number | undefined
   /** Whether the body's memory may be reused as soon as the call returns. */
   readonly isBodyBorrowed?: boolean | undefined
   /** Resolves to whether it keeps its priority, once its topic's type is known. It waits for that. */
   readonly keepsPriority?: Promise<boolean> | undefined
   /** Chooses the queue of its first attempt, if no key does. Retries may go elsewhere. */
   readonly chooseFirst?: ((info: TopicPublishInfo) => MessageQueue | undefined) | undefined
+  /** Whether it stays in that queue, in order with the sends before it. */
+  readonly keepsFirstQueue?: boolean | undefined
   readonly unusualFields?: UnusualFields | undefined
 }
 

@@ -2,16 +2,19 @@ import { checkedSignal } from '../../abort-listeners.js'
 import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { MAX_TIMER_MS, suggestion } from '../../options.js'
+import type { Bulk } from '../../client/send/bulk.js'
 import type { ResultListener } from '../../client/send/types.js'
 import { isLoneSelector } from '../lone-selector.js'
 import type { MessageQueueSelector, SendOptions } from '../types.js'
 import type { SendResult } from '../../client/send/result.js'
 
-/** The option by which a stream passes its {@link StreamArguments}. Users cannot set it. */
-export const OF_STREAM = Symbol('stream')
+/** The option by which a stream or an import passes its {@link Bulk}. Users cannot set it. */
+const BULK = Symbol('bulk')
 
-/** What only a stream says about a send. */
-export type StreamArguments = Pick<SendArguments, 'series' | 'onStored'>
+/** The options of a send that belongs to `bulk`. */
+export function inBulk(bulk: Bulk, options?: SendOptions): SendOptions {
+  return { ...options, [BULK]: bulk } as SendOptions
+}
 
 /** The parsed arguments after the message. */
 export interface SendArguments {
@@ -24,12 +27,10 @@ export interface SendArguments {
   timeoutMs?: number
   signal?: AbortSignal
   callback?: ResultListener<SendResult>
-  /** Once a quota has refused a send with this number, the broker refuses the others too, so that they cannot overtake it. */
-  series?: number
-  /** Gets the size of its body on the wire, once it is stored. */
-  onStored?: (bytes: number) => void
+  bulk?: Bulk
   /** The queue of the first attempt, unless something else decides that. */
   chooseFirst?: () => MessageQueue
+  keepsFirstQueue?: boolean
 }
 
 /** Those of most sends. */
@@ -52,7 +53,6 @@ export function hasCallback(args: readonly unknown[]): boolean {
  */
 export function readSendArguments(args: readonly unknown[], count: number, into: SendArguments): void {
   const [first, arg] = args
-  if (typeof first === 'object' && first !== null && OF_STREAM in first) Object.assign(into, first[OF_STREAM])
   let next = 0
   if (first instanceof MessageQueue) {
     into.mq = first
@@ -92,7 +92,7 @@ function isLimits(given: unknown): boolean {
  *
  * @throws InvalidArgumentError when it is neither, or one of the options is unknown or invalid
  */
-export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs' | 'signal'>): void {
+export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs' | 'signal' | 'bulk'>): void {
   if (given === undefined) return
   const options: SendOptions = typeof given === 'number' ? { timeoutMs: given } : (given as SendOptions)
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
@@ -120,4 +120,5 @@ export function readLimits(given: unknown, into: Pick<SendArguments, 'timeoutMs'
     into.timeoutMs = Math.min(Math.ceil(timeoutMs), MAX_TIMER_MS)
   }
   if (signal !== undefined) into.signal = signal
+  if (BULK in options) into.bulk = options[BULK] as Bulk
 }

@@ -160,16 +160,16 @@ export class Sending<Body> {
       mq: this.#queueOf(args, content.topic),
       choose: undefined,
       chooseFirst: args.chooseFirst,
+      keepsFirstQueue: args.keepsFirstQueue,
       keepsPriority: undefined,
       timeoutMs: args.timeoutMs,
-      series: args.series,
       isBodyBorrowed: false,
       signal: args.signal,
       observer: isObserved
         ? new SendObserver(hooks, hookOwner, COMMUNICATION_MODES[mode], message, content, event)
         : undefined,
       trace: mode === 'oneway' ? undefined : tracer?.begin(message, content.bornTimestampMs),
-      onStored: args.onStored
+      bulk: args.bulk
     }
   }
 

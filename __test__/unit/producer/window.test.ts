@@ -1,0 +1,197 @@
+/** Bulk and one-way sends on a link and a broker that run on the test's clock. */
+import assert from 'node:assert/strict'
+import { pipeline } from 'node:stream/promises'
+import { type TestContext, describe, it } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { ConnectionError } from '../../../ts/errors.js'
+import { MessageQueue } from '../../../ts/message/message-queue.js'
+import { Producer } from '../../../ts/producer/producer.js'
+import { RequestCode } from '../../../ts/remoting/request-code.js'
+import { ALL_ENTRIES, type RequestWaiter } from '../../../ts/remoting/types.js'
+import { timers } from '../../../ts/timers.js'
+import { FakeRemoting, type FakeSend, registryOf, settle } from '../../support/fakes/fake-remoting.js'
+import { mockTimers } from '../helpers/mock-timers.js'
+
+const OURS = { sharedSends: 'true', checksOrder: 'true' }
+const rows = (count: number, more = {}) =>
+  Array.from({ length: count }, (_, flag) => ({ topic: 'T', flag, body: 'x'.repeat(3_000), ...more }))
+
+function respond({ pending }: FakeSend, code: number, remark?: string, fields = {}): void {
+  const stored = code === 0 && { msgId: 'ID', queueId: '0', queueOffset: '0' }
+  pending.onResponse({ code, version: 0, remark, extFields: { ...stored, ...fields }, body: Buffer.alloc(0) })
+}
+
+async function setUp(t: TestContext, heartbeat: Record<string, string> = OURS) {
+  mockTimers(t)
+  timers.elapsed = () => Date.now()
+  const remoting = new FakeRemoting()
+  remoting.route({ T: { a: 4 }, U: { a: 4 } })
+  remoting.answers.set(RequestCode.HEART_BEAT, () => ({ extFields: heartbeat }))
+  const reports: string[] = []
+  const onError = ({ message }: Error): void => void reports.push(message)
+  const options = { namesrvAddr: '127.0.0.1:9876', producerGroup: 'pg', topics: ['T', 'U'], onError }
+  const producer = new Producer(options, registryOf(remoting))
+  await producer.start()
+  await settle()
+  t.after(() => producer.shutdown({ signal: AbortSignal.abort() }))
+  /** Runs the clock until the work has ended, and returns its milliseconds. */
+  const time = async (work: Promise<unknown>): Promise<number> => {
+    const startMs = Date.now()
+    const state = { isDone: false }
+    void Promise.allSettled([work]).then(() => (state.isDone = true))
+    for (await nextTurn(); !state.isDone; await nextTurn()) {
+      assert.ok(Date.now() - startMs < 120_000, 'it never ends')
+      t.mock.timers.tick(5)
+    }
+    await work
+    return Date.now() - startMs
+  }
+  return { remoting, producer, time, reports }
+}
+
+/** `waitsMs` has the time that each send has queued. */
+function shape(remoting: FakeRemoting, bytesPerMs: number, roundTripMs: number) {
+  const link = { bytesPerMs, roundTripMs, waitsMs: [] as number[] }
+  let freeAtMs = 0
+  remoting.onSend = send => {
+    link.waitsMs.push(Math.max(0, freeAtMs - Date.now()))
+    freeAtMs = Math.max(freeAtMs, Date.now()) + send.fields.body.length / link.bytesPerMs
+    timers.setTimeout(() => respond(send, 0), freeAtMs + link.roundTripMs - Date.now())
+  }
+  return link
+}
+
+describe('the window of a connection', () => {
+  for (const [bytesPerMs, roundTripMs] of [
+    [250, 1],
+    [250, 200],
+    [2_500, 200]
+  ] as const) {
+    it(`lets a stream and a list fill ${bytesPerMs / 125} Mbit/s at ${roundTripMs} ms`, async t => {
+      const { remoting, producer, time } = await setUp(t)
+      shape(remoting, bytesPerMs, roundTripMs)
+      const tenSeconds = rows(Math.floor((10 * bytesPerMs) / 3))
+      const times = [
+        await time(pipeline(tenSeconds, producer.asWritable())),
+        await time(producer.sendBatch(tenSeconds))
+      ]
+      assert.ok(Math.max(...times) < 11_500, `${times}`)
+    })
+  }
+
+  it('keeps the queue short for 20 streams, also after the link has slowed down', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const link = shape(remoting, 2_500, 10)
+    timers.setTimeout(() => (link.bytesPerMs = 250), 1_000)
+    await time(Promise.all(Array.from({ length: 20 }, () => pipeline(rows(100), producer.asWritable()))))
+    const longestMs = Math.max(...link.waitsMs.slice(-500))
+    assert.ok(longestMs < 500, `${longestMs} ms`)
+  })
+
+  it('fills the link again after its round trip has grown', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const link = shape(remoting, 2_500, 1)
+    timers.setTimeout(() => (link.roundTripMs = 300), 1_000)
+    const ms = await time(pipeline(rows(8_000), producer.asWritable()))
+    assert.ok(ms < 13_000, `${ms} ms`)
+  })
+
+  it('gives lists their whole timeout however long they have waited, and does not hold a single send', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    shape(remoting, 250, 10)
+    const lists = Promise.all(Array.from({ length: 30 }, () => producer.sendBatch(rows(30))))
+    assert.ok((await time(producer.send({ topic: 'U', body: 'small' }))) < 1_000)
+    assert.ok((await time(lists)) > 9_000)
+    assert.deepEqual(new Set(remoting.sends.map(({ timeoutMs }) => timeoutMs)), new Set([3_000]))
+  })
+
+  it('does not make lists fail one after another if their broker is gone', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    remoting.onSend = ({ pending }) => pending.onFailed(new ConnectionError('refused', 'a:10911', { outage: true }))
+    const lists = Array.from({ length: 30 }, (_, n) => producer.sendBatch(rows(30, n % 2 ? { orderingKey: 'k' } : {})))
+    const ms = await time(Promise.all(lists.map(list => assert.rejects(list, /refused/))))
+    assert.ok(ms < 7_000, `${ms} ms`)
+  })
+
+  it("shrinks to what Apache's broker takes when that is busy", async t => {
+    const { remoting, producer, time } = await setUp(t, {})
+    let queued = 0
+    remoting.onSend = send => {
+      if (queued === 5) return respond(send, 2, '[OVERLOAD]system busy, start flow control for a while')
+      timers.setTimeout(() => (queued--, respond(send, 0)), 5 * ++queued)
+    }
+    await time(pipeline(rows(1_000), producer.asWritable()))
+    assert.ok(remoting.sends.length < 1_200, `${remoting.sends.length} attempts`)
+  })
+
+  it('holds one-way sends until it has stalled for their timeout, and few reports cover all dropped ones', async t => {
+    const { remoting, producer, time, reports } = await setUp(t)
+    const unwritten: RequestWaiter[] = []
+    remoting.onOneways = waiter => unwritten.push(waiter)
+    const sendAll = async (): Promise<void> => {
+      for (const row of rows(300)) await producer.sendOneway(row)
+    }
+    const ms = await time(sendAll())
+    assert.ok(ms >= 3_000 && ms < 3_500, `${ms} ms`)
+    for (const waiter of unwritten) {
+      waiter.onFailed(ALL_ENTRIES, new ConnectionError('lost', 'a:10911'))
+      await nextTurn()
+    }
+    await producer.shutdown()
+    assert.deepEqual(
+      reports.map(text => text.split(' ')[0]),
+      ['a', '299']
+    )
+  })
+})
+
+describe('the wait that a quota asks for', () => {
+  for (const [field, otherMs] of [
+    ['topicWaitMs', 0],
+    ['userWaitMs', 800]
+  ] as const) {
+    it(`in ${field} holds the next sends, and not the acknowledgement`, async t => {
+      const { remoting, producer, time } = await setUp(t)
+      remoting.onSend = send => respond(send, 0, undefined, remoting.sends.length === 1 && { [field]: '800' })
+      const send = (topic: string) => time(producer.send({ topic, body: 'b' }))
+      assert.deepEqual([await send('T'), await send('U'), await send('T')], [0, otherMs, 800 - otherMs])
+    })
+  }
+
+  it('leaves a single send a third of its time', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    remoting.onSend = send => respond(send, 0, undefined, { topicWaitMs: '2000' })
+    await producer.send({ topic: 'T', body: 'b' })
+    const ms = await time(producer.send({ topic: 'T', body: 'b' }, 900))
+    assert.ok(ms >= 600 && ms <= 605, `${ms} ms`)
+  })
+
+  it('is repeated for a list however long it is refused, and for a stream until that is destroyed', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const untilMs = Date.now() + 20_000
+    remoting.onSend = send =>
+      Date.now() < untilMs ? respond(send, 2, '[QUOTA sendBytesPerSecond]', { topicWaitMs: '2000' }) : respond(send, 0)
+    const stream = producer.asWritable()
+    for (const row of rows(20, { topic: 'U', orderingKey: 'k' })) stream.write(row)
+    timers.setTimeout(() => stream.destroy(), 9_000)
+    await time(producer.sendBatch(rows(2)))
+    await time(producer.shutdown())
+    assert.equal(stream.acknowledged, 0)
+    assert.ok(remoting.sends.length < 40, `${remoting.sends.length} attempts`)
+  })
+})
+
+describe('the overlapping requests of a list', () => {
+  it('are not repeated behind one that has failed for good', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const list = producer.sendBatch(rows(4), { maxBytes: 4_000, messageQueue: new MessageQueue('T', 'a', 0) })
+    await settle()
+    const [stored, refused, ...later] = remoting.sends.splice(0)
+    assert.equal(later.length, 2)
+    respond(stored!, 0)
+    respond(refused!, 13, 'illegal')
+    for (const send of later) respond(send, 2, 'out of sequence', { cause: 'outOfSequence' })
+    await assert.rejects(time(list), { stored: [0], responseCode: 13 })
+    assert.deepEqual(remoting.sends, [])
+  })
+})

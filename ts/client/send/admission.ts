@@ -1,0 +1,133 @@
+import { timers } from '../../timers.js'
+import { MESSAGE_OVERHEAD_BYTES } from './back-pressure.js'
+import type { Bulk } from './bulk.js'
+import type { Deadline } from './deadline.js'
+import type { Gate } from './gate.js'
+import type { Allowance, QuotaWaits } from './quota-waits.js'
+import type { SendMode } from './retries.js'
+import type { SendContent } from './types.js'
+import type { Window } from './window.js'
+
+/** A single send waits for a quota for at most this share of its time. Then it leaves, and the broker decides. */
+const QUOTA_SHARE = 2 / 3
+
+/**
+ * Whether a new send may leave without an {@link Admission}.
+ *
+ * @param window undefined for a single send, which does not wait for it
+ */
+export function isAdmitted(window: Window | undefined, quotas: QuotaWaits, topic: string, mode: SendMode): boolean {
+  if (window?.gate.isOpen === false) return false
+  if (mode === 'oneway') return true
+  return quotas.waitMs(topic) === 0 && (window === undefined || quotas.allowanceOf(topic) === undefined)
+}
+
+/** The wait of one send for its connection's window and for the quotas of its broker. */
+export class Admission {
+  /** The one that it has last asked for. */
+  window: Window | undefined = undefined
+  readonly #topic: string
+  readonly #mode: SendMode
+  readonly #bulk: Bulk | undefined
+  readonly #deadline: Deadline
+  readonly #wake: () => void
+  /** What its bulk counts for it until the first attempt. */
+  #unsentBytes = 0
+  /** How much of its time had passed when its last attempt ended. */
+  #spentBeforeMs = 0
+  #blockedAtMs: number | undefined
+  #gate: Gate | undefined
+  #timer: NodeJS.Timeout | undefined
+  #counted: { readonly quotas: QuotaWaits; readonly allowance: Allowance } | undefined
+
+  /** @param wake is called when it should ask again */
+  constructor(topic: string, mode: SendMode, bulk: Bulk | undefined, deadline: Deadline, wake: () => void) {
+    this.#topic = topic
+    this.#mode = mode
+    this.#bulk = bulk
+    this.#deadline = deadline
+    this.#wake = wake
+  }
+
+  /** Whether it waits for the window, so that its timeout begins only when it is admitted. */
+  get isPatient(): boolean {
+    return this.#bulk !== undefined || this.#mode === 'oneway'
+  }
+
+  /** The send could not leave during its call. */
+  begin({ bodyBytes }: SendContent): void {
+    this.#unsentBytes = bodyBytes + MESSAGE_OVERHEAD_BYTES
+    this.#bulk?.countUnsent(1, this.#unsentBytes)
+  }
+
+  /** Returns whether it may leave now. Otherwise it is woken. */
+  ask(window: Window, quotas: QuotaWaits): boolean {
+    this.window = window
+    if (this.#bulk !== undefined) this.#bulk.window = window
+    const waitMs = this.#quotaWaitMs(quotas)
+    const gate = waitMs > 0 ? undefined : this.#closedGate(window, quotas)
+    this.#waitAt(gate)
+    if (waitMs <= 0 && gate === undefined) return true
+    if (waitMs > 0) this.#timer ??= timers.setTimeout(() => this.#waited(), waitMs)
+    if (this.#blockedAtMs === undefined) this.#bulk?.countBlocked(1)
+    this.#blockedAtMs ??= timers.now()
+    return false
+  }
+
+  attemptBegan(quotas: QuotaWaits): void {
+    this.stopWaiting()
+    const allowance = this.#bulk && quotas.allowanceOf(this.#topic)
+    if (allowance === undefined) return
+    allowance.inFlight++
+    this.#counted = { quotas, allowance }
+  }
+
+  attemptEnded(isStored: boolean): void {
+    if (!isStored) this.#spentBeforeMs = this.#deadline.spentMs
+    this.#counted?.quotas.release(this.#topic, this.#counted.allowance, isStored)
+    this.#counted = undefined
+  }
+
+  stopWaiting(): void {
+    this.#waitAt(undefined)
+    timers.clearTimeout(this.#timer)
+    if (this.#blockedAtMs !== undefined) this.#bulk?.countBlocked(-1)
+    if (this.#unsentBytes > 0) this.#bulk?.countUnsent(-1, this.#unsentBytes)
+    this.#timer = this.#blockedAtMs = undefined
+    this.#unsentBytes = 0
+  }
+
+  #quotaWaitMs(quotas: QuotaWaits): number {
+    // The broker slows one-way sends by not reading them.
+    const waitMs = this.#mode === 'oneway' ? 0 : quotas.waitMs(this.#topic)
+    if (waitMs === 0 || this.#bulk !== undefined) return waitMs
+    const { timeoutMs, leftMs } = this.#deadline
+    return Math.min(waitMs, Math.ceil(leftMs - (timeoutMs - this.#spentBeforeMs) * (1 - QUOTA_SHARE)))
+  }
+
+  #closedGate(window: Window, quotas: QuotaWaits): Gate | undefined {
+    const allowance = this.#bulk && quotas.allowanceOf(this.#topic)
+    if (allowance?.gate.isOpen === false) return allowance.gate
+    return !this.isPatient || window.gate.isOpen || this.#isStalled(window) ? undefined : window.gate
+  }
+
+  /**
+   * A window that has not moved for a whole timeout says nothing about the link. Bulk sends that have waited so long
+   * leave, and fail together if the broker is gone. One-way sends queue in the connection, up to back-pressure.
+   */
+  #isStalled({ movedAtMs }: Window): boolean {
+    const sinceMs = this.#bulk === undefined ? movedAtMs : Math.max(movedAtMs, this.#blockedAtMs ?? Infinity)
+    return timers.now() - sinceMs >= this.#deadline.timeoutMs
+  }
+
+  #waitAt(gate: Gate | undefined): void {
+    if (gate !== this.#gate) this.#gate?.forget(this.#wake)
+    this.#gate = gate
+    gate?.wait(this.#wake)
+  }
+
+  #waited(): void {
+    this.#timer = undefined
+    this.#wake()
+  }
+}

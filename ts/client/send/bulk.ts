@@ -1,0 +1,61 @@
+import type { RocketMQError } from '../../errors.js'
+import { SOON } from '../../timers.js'
+import { FIRST_WINDOW_BYTES, type Window } from './window.js'
+
+/**
+ * What the sends of one stream, list, import or restore share. Such sends wait for their connection's window and for
+ * quotas as long as that takes, and their source waits with them.
+ */
+export class Bulk {
+  /** Whether the producer's shutdown waits while a quota slows it. */
+  readonly outlastsShutdown: boolean
+  /** That of its latest send. */
+  window: Window | undefined = undefined
+  /** The error of its earliest failed send. No later one is attempted, or a key would go on after a gap. */
+  failure: RocketMQError | undefined = undefined
+  /** Set once nobody waits for its results. What a quota refuses is then not repeated. */
+  isAbandoned = false
+  /** Called when {@link hasRoom} may have become true. */
+  onRoom: () => void = () => undefined
+  #failedSerial = Infinity
+  #blockedSends = 0
+  #unsentSends = 0
+  #unsentBytes = 0
+
+  constructor({ outlastsShutdown = true } = {}) {
+    this.outlastsShutdown = outlastsShutdown
+  }
+
+  /** Whether its source may go on. It may be somewhat ahead of sends that wait for a route or for compression. */
+  get hasRoom(): boolean {
+    if (this.#blockedSends > 0) return false
+    return this.#unsentSends < 2 || this.#unsentBytes < Math.max(FIRST_WINDOW_BYTES, (this.window?.bytes ?? 0) / 2)
+  }
+
+  /** Counts a send that the window or a quota holds, or stops counting it. */
+  countBlocked(sign: 1 | -1): void {
+    this.#blockedSends += sign
+    if (sign < 0) this.#checkRoom()
+  }
+
+  /** The same for a send before its first attempt. */
+  countUnsent(sign: 1 | -1, bytes: number): void {
+    this.#unsentSends += sign
+    this.#unsentBytes += sign * bytes
+    if (sign < 0) this.#checkRoom()
+  }
+
+  fail(serial: number, error: RocketMQError): void {
+    if (serial >= this.#failedSerial) return
+    this.#failedSerial = serial
+    this.failure = error
+  }
+
+  hasFailedBefore(serial: number): boolean {
+    return this.#failedSerial < serial
+  }
+
+  #checkRoom(): void {
+    if (this.hasRoom) void SOON.then(this.onRoom)
+  }
+}

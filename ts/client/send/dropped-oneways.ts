@@ -1,0 +1,46 @@
+import { ConnectionError, type RocketMQError } from '../../errors.js'
+import { SOON, timers } from '../../timers.js'
+import type { Sender } from './sender.js'
+
+const REPORT_INTERVAL_MS = 1_000
+
+/** Reports one-way sends that were dropped. Their promises have resolved, so this is all that their caller learns. */
+export class DroppedOneways {
+  readonly #sender: Sender
+  readonly #byBroker = new Map<string, { count: number; readonly cause: RocketMQError }>()
+  #reportedAtMs = -Infinity
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(sender: Sender) {
+    this.#sender = sender
+  }
+
+  add(count: number, brokerName: string, cause: RocketMQError): void {
+    if (this.#byBroker.size === 0) this.#schedule()
+    const known = this.#byBroker.get(brokerName)
+    if (known === undefined) this.#byBroker.set(brokerName, { count, cause })
+    else known.count += count
+  }
+
+  /** Reports what has not been reported yet. */
+  flush(): void {
+    const { instance, table } = this.#sender
+    const dropped = [...this.#byBroker]
+    this.#byBroker.clear()
+    timers.clearTimeout(this.#timer)
+    this.#reportedAtMs = timers.now()
+    for (const [brokerName, { count, cause }] of dropped) {
+      const sends = count === 1 ? 'a one-way send' : `${count} one-way sends`
+      const text = `${sends} to broker ${brokerName} may not have left this process: ${cause.message}; use send() for messages that must not be lost`
+      const error = new ConnectionError(text, instance.routes.masterAddress(brokerName) ?? '', { cause })
+      const reporter = table.status ?? instance
+      reporter.report(error, 'sending one-way')
+    }
+  }
+
+  #schedule(): void {
+    const waitMs = this.#reportedAtMs + REPORT_INTERVAL_MS - timers.now()
+    if (waitMs > 0) this.#timer = timers.setTimeout(() => this.flush(), waitMs)
+    else void SOON.then(() => this.flush())
+  }
+}

@@ -1,0 +1,124 @@
+import { timers } from '../../timers.js'
+import { Gate } from './gate.js'
+
+/** What may be in flight before anything is known about the link. It takes a second at 1 Mbit/s. */
+export const FIRST_WINDOW_BYTES = 128 * 1024
+const MIN_BYTES = 32 * 1024
+const MAX_BYTES = 32 * 1024 * 1024
+/** How long bytes may queue on the way. Apache's broker refuses a send that has waited twice as long. */
+const QUEUE_MS = 100
+/** A further round trip of bytes lets the window find a faster rate. A small send waits behind them, hence the limit. */
+const MAX_PROBE_MS = 250
+/** For each round trip. A link that passes a burst at once would otherwise seem endlessly fast. */
+const MAX_GROWTH = 3
+/** After a busy broker has halved the window, it grows by this share in each round trip. */
+const RECOVERY = 1 / 16
+/** A window is sent in this many batches, so that the link is not idle while the first is acknowledged. */
+const BATCHES = 4
+
+/** A request with sends, as a window counts it. */
+export interface Transfer {
+  bytes: number
+  readonly startMs: number
+  /** What the connection had delivered at its start. */
+  readonly deliveredBefore: number
+  /** Whether so little was ahead of it that its time is the link's round trip. */
+  readonly isUnqueued: boolean
+}
+
+/** How a request has ended. One-way sends are only `written`: the socket takes them at the pace of the link. */
+export type TransferOutcome = 'stored' | 'refused' | 'overloaded' | 'written' | 'lost'
+
+/**
+ * How many bytes of sends one connection should have in flight: what it delivers in two round trips and a little more.
+ * All sends count in it, but only bulk and one-way sends wait for it.
+ */
+export class Window {
+  readonly gate = new Gate(() => this.#inFlight < this.bytes)
+  /** The shortest time to a response, since one was last measured without a queue. */
+  roundTripMs = 0
+  bytesPerMs = 0
+  /** When it last delivered anything, or began to be used. */
+  movedAtMs = 0
+  /** When its broker last stored a send, or had it wait for a quota. */
+  servedAtMs = 0
+  #linkBytes = FIRST_WINDOW_BYTES
+  #brokerBytes = Infinity
+  /** What it had delivered when it was last halved. Requests that were in flight together count once. */
+  #halvedAt = 0
+  #inFlight = 0
+  #delivered = 0
+
+  get bytes(): number {
+    return Math.min(this.#linkBytes, this.#brokerBytes)
+  }
+
+  /** A batch of bulk sends leaves at this size. */
+  get batchBytes(): number {
+    return this.bytes / BATCHES
+  }
+
+  begin(bytes: number): Transfer {
+    if (this.#inFlight === 0 && !this.gate.isWaking) this.movedAtMs = timers.now()
+    const isUnqueued = this.#inFlight === 0 || (this.#linkBytes === MIN_BYTES && this.#inFlight < MIN_BYTES)
+    this.#inFlight += bytes
+    return { bytes, startMs: timers.elapsed(), deliveredBefore: this.#delivered, isUnqueued }
+  }
+
+  /** It was compressed. Until then its plain size counts, so sends do not pile up in front of the compressor. */
+  resize(transfer: Transfer, bytes: number): void {
+    this.#inFlight += bytes - transfer.bytes
+    transfer.bytes = bytes
+    this.gate.check()
+  }
+
+  end(transfer: Transfer, outcome: TransferOutcome): void {
+    this.#inFlight -= transfer.bytes
+    this.gate.check()
+    if (outcome === 'lost') return
+    this.movedAtMs = timers.now()
+    this.#delivered += transfer.bytes
+    const tookMs = Math.max(1, timers.elapsed() - transfer.startMs)
+    if (outcome !== 'written' && (transfer.isUnqueued || tookMs < this.roundTripMs)) this.roundTripMs = tookMs
+    this.#fit(this.#delivered - transfer.deliveredBefore, tookMs)
+    if (outcome === 'overloaded' && transfer.deliveredBefore >= this.#halvedAt) this.#halve()
+    if (outcome !== 'stored') return
+    this.servedAtMs = this.movedAtMs
+    this.#brokerBytes += transfer.bytes * RECOVERY
+  }
+
+  /** The next connection may take a slower way. */
+  restart(): void {
+    this.#linkBytes = Math.min(this.#linkBytes, FIRST_WINDOW_BYTES)
+  }
+
+  #halve(): void {
+    this.#halvedAt = this.#delivered
+    this.#brokerBytes = Math.max(1, this.bytes / 2)
+  }
+
+  #fit(deliveredBytes: number, tookMs: number): void {
+    this.bytesPerMs = deliveredBytes / tookMs
+    const targetMs = this.roundTripMs + Math.min(this.roundTripMs, MAX_PROBE_MS) + QUEUE_MS
+    const bytes = deliveredBytes * Math.min(MAX_GROWTH, targetMs / tookMs)
+    // A quick response with little in flight shows the application's rate, not the link's.
+    if (tookMs <= targetMs && bytes < this.#linkBytes) return
+
+    this.#linkBytes = Math.min(MAX_BYTES, Math.max(MIN_BYTES, bytes))
+  }
+}
+
+/** The windows of a client instance, whose producers share its connections. */
+export class Windows {
+  readonly #byAddress = new Map<string, Window>()
+
+  of(address: string): Window {
+    let window = this.#byAddress.get(address)
+    if (window === undefined) this.#byAddress.set(address, (window = new Window()))
+    return window
+  }
+
+  closed(address: string): void {
+    this.#byAddress.get(address)?.restart()
+  }
+}

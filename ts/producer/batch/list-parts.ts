@@ -1,0 +1,143 @@
+import type { Bulk } from '../../client/send/bulk.js'
+import { partOf } from '../../client/send/response.js'
+import type { SendResult } from '../../client/send/result.js'
+import { FIRST_WINDOW_BYTES } from '../../client/send/window.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
+import { batchedBytesOf } from '../../message/batch.js'
+import type { Message } from '../../message/message.js'
+import type { MessageQueue } from '../../message/message-queue.js'
+import { timers } from '../../timers.js'
+import type { SendArguments } from '../send/arguments.js'
+import type { Sending } from '../send/sending.js'
+
+/** A list of this size is one request on any link. */
+const MIN_PART_BYTES = FIRST_WINDOW_BYTES
+const MAX_OVERLAPPING_PART_BYTES = 256 * 1024
+/** A part that is in flight alone takes about this long, so that the wait for its response costs little. */
+const LONE_PART_MS = 1_000
+/** A change of the queue leaves the link idle for two round trips, so overlapping parts stay for at least so many. */
+const ROUND_TRIPS_PER_QUEUE = 40
+
+/**
+ * Sends messages in order, in requests of at most `maxBytes`; a larger message is sent alone (as by the `ListSplitter`
+ * of Apache's batch example). Requests are smaller if the connection's window is, and go to one queue until that has
+ * got `maxBytes`. Several are in flight only if the broker stores none behind a failed one.
+ */
+export class ListParts<Body> {
+  readonly #sending: Sending<Body>
+  readonly #args: SendArguments & { readonly bulk: Bulk }
+  readonly #maxBytes: number
+  readonly #onStored: (index: number, result: SendResult) => void
+  /** Resolves once all requests so far have ended. */
+  #ended: Promise<void> = Promise.resolve()
+  #failure: { readonly error: unknown } | undefined
+  /** Where the next request goes, unless it is the first of its queue. */
+  #queue: MessageQueue | undefined
+  #queueBytes = 0
+  #queueSinceMs = timers.now()
+  #isOverlapping = false
+
+  /** @param onStored is called in order, up to the first failure */
+  constructor(
+    sending: Sending<Body>,
+    args: SendArguments & { readonly bulk: Bulk },
+    maxBytes: number,
+    onStored: (index: number, result: SendResult) => void
+  ) {
+    this.#sending = sending
+    this.#args = args
+    this.#maxBytes = maxBytes
+    this.#onStored = onStored
+  }
+
+  /** @throws the error of the first request that failed */
+  async send(messages: readonly Message[]): Promise<void> {
+    const [sent] = await Promise.allSettled([this.#sendParts(messages)])
+    await this.#ended
+    if (this.#failure !== undefined) throw this.#failure.error
+    if (sent.status === 'rejected') throw sent.reason
+  }
+
+  async #sendParts(messages: readonly Message[]): Promise<void> {
+    const { bulk } = this.#args
+    const sizes = messages.map(batchedBytesOf)
+    for (let start = 0, end = 0; start < messages.length; start = end) {
+      if (this.#queueBytes > 0 && this.#queueBytes + sizes[start]! > this.#maxBytes) await this.#changeQueue()
+      if ((bulk.failure ?? this.#failure) !== undefined) return
+      const mayOverlap = this.#mayOverlap()
+      const limit = Math.min(this.#maxBytes - this.#queueBytes, this.#partBytes(mayOverlap))
+      let bytes = sizes[end++]!
+      while (end < messages.length && bytes + sizes[end]! <= limit) bytes += sizes[end++]!
+      this.#queueBytes += bytes
+      if (this.#isOverlapping && !mayOverlap) await this.#ended
+      if (this.#failure !== undefined) return
+      this.#isOverlapping = mayOverlap
+      this.#sendPart(messages.slice(start, end), start)
+      await (mayOverlap ? this.#room() : this.#ended)
+    }
+  }
+
+  #sendPart(part: readonly Message[], start: number): void {
+    const queue = this.#queue
+    const args = queue && { ...this.#args, chooseFirst: () => queue, keepsFirstQueue: this.#isOverlapping }
+    // A single message is sent without the batch envelope, which lets it be larger.
+    const sent = this.#sending.send(part.length === 1 ? part[0]! : part, args ?? this.#args)!
+    const isAlone = !this.#isOverlapping
+    this.#ended = Promise.allSettled([sent, this.#ended]).then(([outcome]) => {
+      if (outcome.status === 'rejected') this.#failure ??= { error: outcome.reason }
+      if (outcome.status === 'rejected' || this.#failure !== undefined) return
+      if (isAlone) this.#queue = outcome.value.messageQueue
+      splitSendResult(outcome.value, part.length).forEach((result, at) => this.#onStored(start + at, result))
+    })
+  }
+
+  async #changeQueue(): Promise<void> {
+    const { mq, bulk } = this.#args
+    const isEarly = timers.now() - this.#queueSinceMs < ROUND_TRIPS_PER_QUEUE * (bulk.window?.roundTripMs ?? 0)
+    this.#queueBytes = 0
+    if (mq !== undefined || (this.#isOverlapping && isEarly)) return
+    await this.#ended
+    this.#queue = undefined
+    this.#queueSinceMs = timers.now()
+  }
+
+  /** Overlapping parts cannot leave their queue, so a list that another broker could take over has none. */
+  #mayOverlap(): boolean {
+    const { table, instance, config } = this.#sending.context
+    const given = this.#args.mq
+    const mq = given === undefined ? this.#queue : table.userQueue(given)
+    // A part must not fail because the list's own earlier ones have filled the producer.
+    if (mq === undefined || config.onBackPressure === 'fail') return false
+    const brokerName = table.brokerNameOf(mq)
+    if (instance.features.of(instance.routes.masterAddress(brokerName) ?? '')?.checksOrder !== true) return false
+    return (
+      given !== undefined || table.get(mq.topic)?.messageQueues.every(each => each.brokerName === brokerName) === true
+    )
+  }
+
+  #partBytes(mayOverlap: boolean): number {
+    const { window } = this.#args.bulk
+    if (window === undefined) return MIN_PART_BYTES
+    const bytes = mayOverlap
+      ? Math.min(window.batchBytes, MAX_OVERLAPPING_PART_BYTES)
+      : Math.min(window.bytes, window.bytesPerMs * LONE_PART_MS)
+    return Math.max(MIN_PART_BYTES, bytes)
+  }
+
+  async #room(): Promise<void> {
+    const { bulk } = this.#args
+    while (!bulk.hasRoom) await new Promise<void>(resolve => (bulk.onRoom = resolve))
+    if (mustYield()) await ownTurn()
+  }
+}
+
+/**
+ * Splits a batch's result (`client/producer/ProduceAccumulator.java#splitSendResults`) into ids and queue offsets per
+ * message. In inner-batch queues the messages share one position, and all get the same result.
+ */
+function splitSendResult(result: SendResult, count: number): SendResult[] {
+  const msgIds = result.msgId.split(',')
+  const offsetMsgIds = result.offsetMsgId.split(',')
+  if (msgIds.length !== count || offsetMsgIds.length !== count) return Array.from({ length: count }, () => result)
+  return msgIds.map((msgId, index) => partOf(result, index, msgId, offsetMsgIds[index]!))
+}
