@@ -49,11 +49,6 @@ export class Admission {
     this.#wake = wake
   }
 
-  /** Whether it waits for the window, so that its timeout begins only when it is admitted. */
-  get isPatient(): boolean {
-    return this.#bulk !== undefined || this.#mode === 'oneway'
-  }
-
   /** The send could not leave during its call. */
   begin({ bodyBytes }: SendContent): void {
     this.#unsentBytes = bodyBytes + MESSAGE_OVERHEAD_BYTES
@@ -108,7 +103,8 @@ export class Admission {
   #closedGate(window: Window, quotas: QuotaWaits): Gate | undefined {
     const allowance = this.#bulk && quotas.allowanceOf(this.#topic)
     if (allowance?.gate.isOpen === false) return allowance.gate
-    return !this.isPatient || window.gate.isOpen || this.#isStalled(window) ? undefined : window.gate
+    if (this.#bulk === undefined && this.#mode !== 'oneway') return undefined
+    return window.gate.isOpen || this.#isStalled(window) ? undefined : window.gate
   }
 
   /**

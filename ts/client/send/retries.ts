@@ -1,6 +1,6 @@
 import { isRetryable } from '../retry-rule.js'
 import type { RocketMQError, SendAttempt } from '../../errors.js'
-import { BrokerError, NotSupportedError, TimeoutError, hasCause, isOverRate } from '../../errors.js'
+import { NotSupportedError, isOverRate } from '../../errors.js'
 import type { SendSettings } from './types.js'
 import { waitsForBroker } from './failover.js'
 
@@ -43,25 +43,6 @@ export function mayRetry(config: SendSettings, send: RetryState, error: RocketMQ
   if (retriesLeft(config, send) < 0) return false
   // During a rolling upgrade another broker of the topic may have timers.
   return error instanceof NotSupportedError || isRetryable(error, config.retryResponseCodes, send.mode === 'callback')
-}
-
-/**
- * Whether the timeout of a bulk send begins again after this error. Its attempts can take any time on a slow link, so
- * the timeout limits only how long its broker may be unavailable.
- *
- * @param send its attempts are those before this one
- * @param isOwnBroker whether the broker recognizes a retry
- */
-export function renewsTimeout(send: RetryState, error: RocketMQError, isOwnBroker: boolean): boolean {
-  // The connection was silent for a whole timeout, as after a NAT has dropped it. A new one may work.
-  if (error instanceof TimeoutError && !isOwnBroker) return false
-  const previous = send.attempts?.at(-1)?.error
-  return previous === undefined || !waitsForBroker(previous) || !waitsForBroker(error)
-}
-
-/** Whether the error is of the whole broker, so that any send which it stores shows that this is over. */
-export function concernsAllSends(error: RocketMQError): boolean {
-  return !(error instanceof BrokerError) || hasCause(error, 'overloaded')
 }
 
 /** Whether a message that may have been stored is sent to the next master. A producer that has turned retries off gets the error. */

@@ -32,12 +32,13 @@ import { sendError, unknownTypeError, unsentError } from './failure.js'
 import { noteFailure } from './fault-tolerance.js'
 import type { Line, LineSend } from './line.js'
 import { findMissing } from './lookups.js'
+import { Patience } from './patience.js'
 import { Placement } from './placement.js'
 import type { QuotaWaits } from './quota-waits.js'
 import { noteChecked, readRefusal, readSendResult } from './response.js'
 import { type SendResult, SendStatus, sendStatusOf } from './result.js'
 import type { RetryState, SendMode } from './retries.js'
-import { attemptTimeoutMs, concernsAllSends, followsFailover, mayRetry, renewsTimeout } from './retries.js'
+import { attemptTimeoutMs, followsFailover, mayRetry } from './retries.js'
 import type { Sender } from './sender.js'
 import type { Slot } from './slot.js'
 import type { SendContent, SendPlan } from './types.js'
@@ -76,6 +77,8 @@ export class Send implements LineSend, RetryState, AbortListener {
   readonly #waiter: Waiter
   readonly #deadline: Deadline
   readonly #admission: Admission
+  /** Undefined for a single send, whose timeout is a deadline. */
+  readonly #patience: Patience | undefined
   readonly #place: Placement
   #content: SendContent
   /** What back-pressure counts for it, once it is admitted. */
@@ -95,8 +98,6 @@ export class Send implements LineSend, RetryState, AbortListener {
   #attemptAddress = ''
   /** What was known of that broker when the attempt failed. */
   #failedBroker: Features | undefined
-  /** Why its line did not flow when its timeout first ran out. */
-  #probedCause: RocketMQError | undefined
   #dropsPriority = false
   #isProbe = false
   #mayHaveArrived = false
@@ -123,6 +124,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#chargedBytes = content.bodyBytes
     this.#deadline = new Deadline(sender.pulse, plan.timeoutMs ?? sender.settings.sendMsgTimeout, spentMs)
     this.#admission = new Admission(content.topic, mode, plan.bulk, this.#deadline, () => this.#continue())
+    if (plan.bulk !== undefined || mode === 'oneway') this.#patience = new Patience(this.#deadline)
   }
 
   /** Takes over from a slot, whose first attempt is in flight. */
@@ -364,8 +366,7 @@ export class Send implements LineSend, RetryState, AbortListener {
       this.#quotas.refused(this.#content.topic)
       window!.servedAtMs = timers.now()
     }
-    if (renewsTimeout(this, error, this.#failedBroker?.isOwn === true)) this.#deadline.renew()
-    else if (waitsForBroker(error) && concernsAllSends(error)) this.#deadline.renew(window?.servedAtMs ?? 0)
+    this.#patience!.attemptFailed(error, this.#failedBroker?.isOwn === true, window)
   }
 
   /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
@@ -485,8 +486,8 @@ export class Send implements LineSend, RetryState, AbortListener {
     }
     // As in Java, the trace times each attempt of a send with a promise.
     if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
-    const { isPatient } = this.#admission
-    if (isPatient && this.attempts === undefined) this.#deadline.renew()
+    const isPatient = this.#patience !== undefined
+    this.#patience?.attemptBegins()
     const leftMs = this.#deadline.beginAttempt()
     if (leftMs <= 0 && !isPatient) return this.#onTimeout()
     try {
@@ -618,28 +619,16 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#deadline.watch(() => this.#onWaitOver(), couldHaveLeft, this.#sender.settings.maxWaitMs)
   }
 
-  /** The timeout of a bulk or one-way send does not run while it only waits for its turn. */
   #onWaitOver(): void {
-    const { isPatient, window = this.#plan.bulk?.window } = this.#admission
-    if (!isPatient || this.#stage === 'type' || this.#stage === 'route') return this.#onTimeout()
-    if (this.#waitsForTurn()) this.#deadline.renew()
-    else if (this.#plan.bulk !== undefined) this.#deadline.renew(window?.servedAtMs ?? 0)
+    if (this.#patience === undefined || this.#stage === 'type' || this.#stage === 'route') return this.#onTimeout()
+    const { bulk } = this.#plan
+    const window = this.#admission.window ?? bulk?.window
+    if (this.#stage !== 'room') this.#patience.waitEnded(this.#line, this.address !== undefined, window)
+    else if (bulk !== undefined) this.#deadline.renew()
     if (this.#deadline.leftMs <= 0) return this.#onTimeout()
     this.#watch()
     // The window may have stalled.
     this.#continue()
-  }
-
-  #waitsForTurn(): boolean {
-    if (this.#stage === 'room') return this.mode !== 'oneway'
-    const cause = this.#line?.cause
-    if (cause === undefined || !waitsForBroker(cause)) {
-      this.#probedCause = undefined
-      return this.address !== undefined
-    }
-    // A probe may take long on a slow link, so it waits for the end of one. If that fails, the line has a new cause.
-    this.#probedCause ??= cause
-    return this.#line!.hasAttemptInFlight && cause === this.#probedCause
   }
 
   #onTimeout(): void {

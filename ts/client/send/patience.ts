@@ -1,0 +1,55 @@
+import { BrokerError, type RocketMQError, TimeoutError, hasCause } from '../../errors.js'
+import type { Deadline } from './deadline.js'
+import { waitsForBroker } from './failover.js'
+import type { Line } from './line.js'
+import type { Window } from './window.js'
+
+/**
+ * Renews the timeout of a bulk or one-way send. Its waits and attempts can take any time on a slow link, so the timeout
+ * limits only how long its broker may be unavailable.
+ */
+export class Patience {
+  readonly #deadline: Deadline
+  #lastError: RocketMQError | undefined
+  /** Why its line did not flow when its time first ran out. */
+  #probedCause: RocketMQError | undefined
+
+  constructor(deadline: Deadline) {
+    this.#deadline = deadline
+  }
+
+  attemptBegins(): void {
+    if (this.#lastError === undefined) this.#deadline.renew()
+  }
+
+  /** @param isOwnBroker whether the broker recognizes a retry */
+  attemptFailed(error: RocketMQError, isOwnBroker: boolean, window: Window | undefined): void {
+    const isSameOutage = this.#lastError !== undefined && waitsForBroker(this.#lastError) && waitsForBroker(error)
+    this.#lastError = error
+    // After a timeout, as when a NAT has dropped the connection, a new one may work. That is tried only if it is safe.
+    if (error instanceof TimeoutError && !isOwnBroker) return
+    if (!isSameOutage) this.#deadline.renew()
+    else if (concernsAllSends(error)) this.#deadline.renew(window?.servedAtMs ?? 0)
+  }
+
+  /** Its time has run out while it waited. @param hasMaster whether its broker's address is known */
+  waitEnded(line: Line | undefined, hasMaster: boolean, window: Window | undefined): void {
+    if (this.#waitsForTurn(line, hasMaster)) this.#deadline.renew()
+    else this.#deadline.renew(window?.servedAtMs ?? 0)
+  }
+
+  #waitsForTurn(line: Line | undefined, hasMaster: boolean): boolean {
+    if (line?.cause === undefined || !waitsForBroker(line.cause)) {
+      this.#probedCause = undefined
+      return hasMaster
+    }
+    // A probe may take long on a slow link, so it waits for the end of one. If that fails, the line has a new cause.
+    this.#probedCause ??= line.cause
+    return line.hasAttemptInFlight && line.cause === this.#probedCause
+  }
+}
+
+/** Whether the error is of the whole broker, so that any send which it stores shows that this is over. */
+function concernsAllSends(error: RocketMQError): boolean {
+  return !(error instanceof BrokerError) || hasCause(error, 'overloaded')
+}
