@@ -82,13 +82,17 @@ export class ListParts<Body> {
     const args = queue && { ...this.#args, chooseFirst: () => queue, keepsFirstQueue: this.#isOverlapping }
     // A single message is sent without the batch envelope, which lets it be larger.
     const sent = this.#sending.send(part.length === 1 ? part[0]! : part, args ?? this.#args)!
+    this.#ended = this.#collect(sent, start, part.length)
+  }
+
+  /** Takes the outcome of a request after those of all earlier ones. */
+  async #collect(sent: Promise<SendResult>, start: number, count: number): Promise<void> {
     const isAlone = !this.#isOverlapping
-    this.#ended = Promise.allSettled([sent, this.#ended]).then(([outcome]) => {
-      if (outcome.status === 'rejected') this.#failure ??= { error: outcome.reason }
-      if (outcome.status === 'rejected' || this.#failure !== undefined) return
-      if (isAlone) this.#queue = outcome.value.messageQueue
-      splitSendResult(outcome.value, part.length).forEach((result, at) => this.#onStored(start + at, result))
-    })
+    const [outcome] = await Promise.allSettled([sent, this.#ended])
+    if (outcome.status === 'rejected') this.#failure ??= { error: outcome.reason }
+    if (outcome.status === 'rejected' || this.#failure !== undefined) return
+    if (isAlone) this.#queue = outcome.value.messageQueue
+    splitSendResult(outcome.value, count).forEach((result, at) => this.#onStored(start + at, result))
   }
 
   async #changeQueue(): Promise<void> {

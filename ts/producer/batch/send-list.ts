@@ -37,7 +37,7 @@ export async function sendList<Body>(
   const info = needsRoute ? (table.get(topic) ?? (await table.find(topic))) : undefined
   const groups = groupBy(list, isLite ? liteTopicOf : message => info && destinationOf(message, info))
   const bulk = new Bulk()
-  const results = new Array<SendResult>(list.length)
+  const results: SendResult[] = []
   const errors: unknown[] = []
 
   const sendGroup = async (to: Destination, indexes: readonly number[]): Promise<void> => {
