@@ -187,12 +187,16 @@ test('requests of the server are answered by the handler, with its error when it
 test('a send is told of its storing in numbers and of everything else as a response', async () => {
   const codes = [0, 10, 1]
   const series: unknown[] = []
+  const waits = { userWaitMs: '99999', topicWaitMs: '1234' }
   await using server = await FakeServer.start((request, socket) => {
     assert.equal(request.code, RequestCode.SEND_MESSAGE_V2)
+    assert.equal(request.extFields['producerId'], HEADER.producerId)
     series.push(request.extFields['series'])
     const code = codes.shift() ?? 0
     const extFields = { msgId: 'ID', queueId: '3', queueOffset: '4294967298', TRACE_ON: 'false', MSG_REGION: 'R' }
-    socket.write(reply(request, code === 1 ? { code, remark: 'broken' } : { code, extFields }))
+    socket.write(
+      reply(request, code === 1 ? { code, remark: 'broken' } : { code, extFields: { ...extFields, ...waits } })
+    )
   })
   await using client = new Client()
   const [stored, late, broken] = await sendEntries(client, server.address, false, [{}, {}, { series: 7 }])
@@ -204,7 +208,9 @@ test('a send is told of its storing in numbers and of everything else as a respo
     traceOn: false,
     regionId: 'R',
     recallHandle: undefined,
-    bodyBytes: 0
+    bodyBytes: 0,
+    userWaitMs: 2000,
+    topicWaitMs: 1234
   }
   assert.deepEqual(
     [stored, late],

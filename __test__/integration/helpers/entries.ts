@@ -9,7 +9,8 @@ export const HEADER = {
   defaultTopic: 'TBW102',
   defaultTopicQueueNums: 4,
   brokerName: 'broker-a',
-  unitMode: false
+  unitMode: false,
+  producerId: '0123456789abcdef'
 }
 
 export const FIELDS: SendFields = {

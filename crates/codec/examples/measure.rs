@@ -52,6 +52,7 @@ fn send_request(out: &mut Vec<u8>, serialize_type: SerializeType, signer: Option
         copy_id: None,
         series: None,
         timeout: None,
+        producer_id: None,
     };
     let mut writer = FrameWriter::begin(out, serialize_type, Head::request(310, 77));
     if let Some(signer) = signer {

@@ -19,6 +19,7 @@ pub mod json;
 pub mod message;
 pub mod properties;
 mod refusal;
+mod waits;
 
 pub use bytes::{i32_at, i64_at};
 pub use codes::{language_code, request_code, response_code};
@@ -29,3 +30,4 @@ pub use frame::{
 };
 pub use header::{EncodeHeader, Header, HeaderError};
 pub use refusal::{Cause, Refusal};
+pub use waits::Waits;

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::{FrameWriter, Head, SerializeType, response_code, with_excerpts};
+use crate::{FrameWriter, Head, SerializeType, Waits, response_code, with_excerpts};
 
 /// Why a request was refused, where code has to decide by that and the response code does not tell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub enum Cause {
     NotFound,
     /// No message begins at the position that the request names.
     NoMessage,
+    /// A numbered attempt would overtake one that is not stored, or be stored behind a later one.
+    OutOfSequence,
 }
 
 impl Cause {
@@ -34,6 +36,7 @@ impl Cause {
             Self::Exists => "exists",
             Self::NotFound => "notFound",
             Self::NoMessage => "noMessage",
+            Self::OutOfSequence => "outOfSequence",
         }
     }
 }
@@ -50,12 +53,14 @@ pub struct Refusal {
     pub cause: Option<Cause>,
     /// Why a pull is forbidden (`ForbiddenType.java`).
     pub forbidden_type: Option<i32>,
+    /// What the rate that has refused a send asks of a client that obeys waits.
+    pub waits: Waits,
 }
 
 impl Refusal {
     /// A refusal with that code and remark. The remark keeps only [the beginning](with_excerpts) of a large input.
     pub fn new(code: i32, remark: impl Into<String>) -> Self {
-        Self { code, remark: with_excerpts(remark.into()), cause: None, forbidden_type: None }
+        Self { code, remark: with_excerpts(remark.into()), cause: None, forbidden_type: None, waits: Waits::default() }
     }
 
     /// The same refusal with a cause.
@@ -96,5 +101,6 @@ impl Refusal {
         if let Some(forbidden_type) = self.forbidden_type {
             frame.ext_i32("forbiddenType", forbidden_type);
         }
+        self.waits.write(frame);
     }
 }

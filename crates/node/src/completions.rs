@@ -3,8 +3,9 @@
 //!
 //! ```text
 //! every record  u32 kind | u32 record bytes | u32 token | u32 entry of a batch of sends, or NONE for all that are open | ...
-//! 1 SENT        i32 code | i32 queueId | i64 queueOffset | u32 flags (1 traceOn, 2 region given, 4 handle given) | u32 msgId len
+//! 1 SENT        i32 code | i32 queueId | i64 queueOffset | u32 flags | u32 msgId len
 //!               u32 region len | u32 body bytes | msgId | region | if given: u32 recall handle len | recall handle
+//!               flags: 1 traceOn, 2 region given, 4 handle given, bits 8-19 userWaitMs, bits 20-31 topicWaitMs
 //! 2 RESPONSE    i32 code | i32 version | u32 remark len or NONE | u32 ext count | u32 body index or NONE | remark | ext*
 //! 3 PULLED      i32 code | i32 suggestWhichBrokerId | i64 nextBegin | i64 min | i64 max | i64 offsetDelta | u32 message count
 //!               u32 body index or NONE | u32 remark len or NONE | u32 unreadable len or NONE | u32 inline body len
@@ -21,8 +22,8 @@
 
 use std::collections::HashMap;
 
-use rocketmq_codec::Command;
 use rocketmq_codec::header::PullMessageResponseHeader;
+use rocketmq_codec::{Command, Waits};
 use rocketmq_remoting::{Awaited, Failure, FailureKind};
 
 use crate::submission::NONE;
@@ -68,6 +69,7 @@ pub struct Sent<'a> {
     pub trace_on: bool,
     /// The size on the wire of a body that was to be compressed, and otherwise 0.
     pub body_bytes: u32,
+    pub waits: Waits,
 }
 
 /// The messages of a pull's answer.
@@ -206,9 +208,13 @@ impl Completions {
             region,
             trace_on,
             body_bytes,
+            waits,
         } = *sent;
-        let flags =
-            u32::from(trace_on) | (u32::from(!region.is_empty()) << 1) | (u32::from(recall_handle.is_some()) << 2);
+        let flags = u32::from(trace_on)
+            | (u32::from(!region.is_empty()) << 1)
+            | (u32::from(recall_handle.is_some()) << 2)
+            | (u32::from(waits.user_ms) << 8)
+            | (u32::from(waits.topic_ms) << 20);
         let mut record = RecordWriter::begin(&mut self.bytes, 1, target);
         record.i32(code).i32(queue_id).i64(queue_offset).u32(flags);
         record.u32(length(id_start.len() + id_end.len())).u32(length(region.len())).u32(body_bytes);

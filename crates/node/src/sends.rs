@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rocketmq_codec::header::{SendMessageResponseHeader, SendMessagesRequestHeader};
 use rocketmq_codec::message::sends::{ENTRY_FIELD, Entries, Entry, ID_PREFIX_FIELD, Stored};
 use rocketmq_codec::{
-    Command, EncodeHeader, FLAG_ONEWAY, FrameError, FrameWriter, Head, SerializeType, Signer, language_code,
+    Command, EncodeHeader, FLAG_ONEWAY, FrameError, FrameWriter, Head, SerializeType, Signer, Waits, language_code,
     request_code, response_code,
 };
 use rocketmq_remoting::ChannelBinding;
@@ -25,6 +25,7 @@ pub struct NativeSendTemplate {
     pub default_topic_queue_nums: i32,
     pub broker_name: String,
     pub unit_mode: bool,
+    pub producer_id: String,
     /// Apache's namespace of the second kind: a field of every request (`NamespaceRpcHook.java`).
     pub namespace_v2: Option<String>,
 }
@@ -54,6 +55,7 @@ impl<'a> Framer<'a> {
             unit_mode: template.unit_mode,
             broker_name: Some(template.broker_name.as_str().into()),
             timeout: timeout.filter(|timeout| *timeout < AMPLE_TIMEOUT).map(|timeout| timeout.as_millis() as i64),
+            producer_id: timeout.map(|_| template.producer_id.as_str().into()),
         };
         Self { common, namespace: template.namespace_v2.as_deref(), serialize_type, signer, binding: None }
     }
@@ -227,6 +229,7 @@ fn common_fields<'a>(response: &'a Command<'_>) -> Sent<'a> {
         code: response.code,
         region: response.ext.get("MSG_REGION").filter(|region| *region != "DefaultRegion").unwrap_or_default(),
         trace_on: response.ext.get("TRACE_ON").is_none_or(|on| on != "false"),
+        waits: Waits::of(response),
         ..Sent::default()
     }
 }

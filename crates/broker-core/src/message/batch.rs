@@ -113,6 +113,8 @@ pub(crate) struct Batch {
     pub(crate) puts: Puts,
     /// One of its topics is a parent of lite topics.
     pub(crate) has_lite: bool,
+    /// The term in which the numbers of its attempts were checked, if it has any.
+    pub(crate) sequence_term: Option<u32>,
     pub(crate) checks: Checks,
     /// What deduplication needs from its files.
     pub(crate) lookups: Lookups,
@@ -207,6 +209,7 @@ impl Batch {
         }
         self.puts.clear();
         self.has_lite = false;
+        self.sequence_term = None;
         self.checks = Checks::default();
         self.lookups = Lookups::default();
         self.duplicates = Vec::new();

@@ -8,4 +8,5 @@ mod inherited_ends;
 pub(crate) mod latest_ends;
 mod lite_log;
 pub(crate) mod routing;
+pub(crate) mod sequences;
 pub mod writer;

@@ -10,13 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use rocketmq_codec::message::MessageRecord;
-use rocketmq_codec::{Refusal, response_code};
+use rocketmq_codec::{Cause, Refusal, response_code};
 use rocketmq_env::{Clock, Clocks};
 use rocketmq_log::with_causes;
 use rocketmq_store::{FlushDiskType, MessageStore, PutError, StoreError};
 
 use super::inherited_ends::InheritedEnds;
 use super::latest_ends::LatestEnds;
+use super::sequences::Sequences;
 use crate::acks::{OnAck, PendingAcks};
 use crate::deduplication::Deduplication;
 use crate::event::BrokerEvent;
@@ -89,6 +90,7 @@ pub struct Writer {
     pub(crate) acks: PendingAcks,
     pub(crate) deduplication: Deduplication,
     pub(crate) lite: Arc<Lite>,
+    pub(crate) sequences: Arc<Sequences>,
     pub(crate) latest_ends: LatestEnds,
     pub(crate) inherited_ends: InheritedEnds,
     pub(crate) store_times: StoreTimes,
@@ -121,6 +123,7 @@ impl Writer {
         let replicas =
             Arc::new(Replicas::new(&meta.config(), connection_clock.clone(), store.clone(), waiters.clone()));
         let doubts = Doubts::new(cluster_clock, store.clone(), meta.journal.clone());
+        let sequences = Arc::new(Sequences::new(connection_clock.clone()));
         Self {
             clock,
             connection_clock,
@@ -132,6 +135,7 @@ impl Writer {
             acks,
             deduplication,
             lite,
+            sequences,
             latest_ends: LatestEnds::default(),
             inherited_ends: InheritedEnds::default(),
             store_times: StoreTimes::default(),
@@ -155,6 +159,7 @@ impl Writer {
             *self.writable.write() = true;
         } else {
             *self.writable.write() = false;
+            self.sequences.end_term();
             self.deduplication.set_writer(false);
             self.lite.set_writer(false);
             self.doubts.resigned();
@@ -197,9 +202,10 @@ impl Writer {
     fn store_new(&self, batch: &mut Batch) -> Result<Ticket, Refusal> {
         let began_ms = self.clock.now_ms();
         let writable = self.writable.read();
-        if !*writable {
-            let remark = format!("broker {} is read-only now", self.meta.config().broker_name);
-            return Err(Refusal::not_master(remark));
+        // A batch may wait in a lane while the broker resigns, truncates the attempts that those of the batch follow,
+        // and is elected again.
+        if !*writable || batch.sequence_term.is_some_and(|term| term != self.sequences.term()) {
+            return Err(self.read_only());
         }
         // A send that could not be confirmed is refused before it is stored, or each of its retries would leave a copy.
         if batch.puts.has_sends() {
@@ -342,6 +348,22 @@ impl Writer {
         } else {
             await_flush(Ok(()));
         }
+    }
+
+    fn read_only(&self) -> Refusal {
+        Refusal::not_master(format!("broker {} is read-only now", self.meta.config().broker_name))
+    }
+
+    /// The refusal for an attempt that is out of sequence. What its append would have been refused for comes first.
+    pub(crate) fn out_of_sequence(&self) -> Refusal {
+        if !*self.writable.read() {
+            return self.read_only();
+        }
+        if let Err(refusal) = self.check_confirmable() {
+            return refusal;
+        }
+        let remark = "this attempt would be stored out of order; send it again after the earlier ones";
+        Refusal::new(response_code::SYSTEM_BUSY, remark).because(Cause::OutOfSequence)
     }
 
     /// The refusal for a failed put. The first of a series is also an event.

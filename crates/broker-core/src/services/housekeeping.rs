@@ -40,6 +40,7 @@ pub(crate) fn time_out(writer: Arc<Writer>, clients: Arc<Clients>) -> impl FnMut
             {
                 channel.close("no heartbeat for too long");
             }
+            writer.sequences.forget_idle();
         }
         writer.stats.health.report_hanging();
         Ok(writer.acks.expire(now).min(SECOND))

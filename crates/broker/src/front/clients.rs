@@ -29,7 +29,12 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     let sub_change = Some(ops::clients::heartbeat::register(core, &client, &heartbeat)?);
     // A whitelist that lets an unsigned client send has the codes of Apache's requests.
     let shared_sends = Some(user.is_some() || !front.access.config().authentication_enabled);
-    let response = HeartbeatResponseHeader { support_heartbeat_v2: Some(true), sub_change, shared_sends };
+    let response = HeartbeatResponseHeader {
+        support_heartbeat_v2: Some(true),
+        sub_change,
+        shared_sends,
+        checks_order: Some(true),
+    };
     let binding = user.and(call.connection.channel_binding()).copied();
     acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| {
         frame.header(&response);

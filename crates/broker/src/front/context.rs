@@ -11,7 +11,7 @@ use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::offload::Lane;
 use rocketmq_broker_core::ops::send::{AddedSend, SendBatch};
 use rocketmq_broker_core::ops::traffic::Served;
-use rocketmq_codec::{Command, SerializeType, request_code};
+use rocketmq_codec::{Command, SerializeType, Waits, request_code};
 use rocketmq_remoting::{Client, Connection};
 use tokio::sync::{Notify, Semaphore};
 
@@ -183,6 +183,8 @@ pub(super) struct PendingSend {
     pub(super) added: AddedSend,
     /// When a rate allows the response.
     pub(super) due: Option<Duration>,
+    /// What a client that obeys waits gets instead of a delay.
+    pub(super) waits: Waits,
 }
 
 /// The request that a response is for.

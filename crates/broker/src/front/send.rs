@@ -9,14 +9,14 @@ use rocketmq_broker_core::ops::quotas::sends::{Amounts, SendQuotas, Sender, dela
 use rocketmq_broker_core::ops::send::back::send_back;
 use rocketmq_broker_core::ops::send::recall::{RecallRequest, recall_timer};
 use rocketmq_broker_core::ops::send::transaction::{EndRequest, Resolution};
-use rocketmq_broker_core::ops::send::{SendOptions, SendRequest, prepare_retry};
+use rocketmq_broker_core::ops::send::{Numbered, SendOptions, SendRequest, prepare_retry};
 use rocketmq_broker_core::ops::tickets::Ticket;
 use rocketmq_codec::header::{
     ConsumerSendMsgBackRequestHeader, EndTransactionRequestHeader, RecallMessageRequestHeader,
     RecallMessageResponseHeader, SendMessageRequestHeader, SendMessageRequestHeaderV2,
 };
-use rocketmq_codec::message::sys_flag;
-use rocketmq_codec::{Command, FrameWriter, Head, Refusal, request_code};
+use rocketmq_codec::message::{Sequence, sys_flag};
+use rocketmq_codec::{Command, FrameWriter, Head, Refusal, Waits, request_code};
 use rocketmq_remoting::Connection;
 use rocketmq_remoting::reply::{Handled, Responder, answer, field, header};
 
@@ -90,13 +90,22 @@ pub(super) fn add_send(
     send.options.skips_committed = code == request_code::SEND_MESSAGE_ONCE;
     send.options.is_ordinary_user =
         front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super());
-    let time_left = header.timeout.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs()));
     let is_oneway = request.is_oneway();
+    // A one-way sender would learn neither of a wait nor of a refusal.
+    let producer_id = header.producer_id.as_deref().filter(|_| !is_oneway);
+    let obeys_waits = producer_id.is_some();
+    if let (Some(producer_id), Some(sequence)) = (producer_id, header.series.and_then(Sequence::of_series)) {
+        send.options.numbered = Some(Numbered { user: user.map(|user| user.name()), producer_id, sequence });
+    }
+    // The timeout only limits the delay of a response.
+    let timeout = header.timeout.filter(|_| !obeys_waits);
+    let time_left = timeout.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs()));
     let sender =
         Sender { account: session.quotas.account.as_ref(), peer: send.peer, group: &header.producer_group, is_oneway };
     let quotas = SendQuotas::of(core, &sender, send.topic, time_left);
     if !is_oneway {
-        session.quotas.admit_send(core, quotas.as_ref(), &send, header.series)?;
+        let series = header.series.filter(|_| send.options.numbered.is_none());
+        session.quotas.admit_send(core, quotas.as_ref(), &send, series, obeys_waits)?;
     } else if let Some(quotas) = &quotas
         && !session.quotas.admit_oneway(core, quotas, &send, &front.slowed_oneways)?
     {
@@ -104,8 +113,12 @@ pub(super) fn add_send(
     }
     send.options.account = session.quotas.account.as_ref();
     let added = session.batch.add(core, &send)?;
-    let due = quotas.and_then(|quotas| quotas.charge(amounts_of(&send)));
-    session.pending_sends.push(PendingSend { to, is_oneway, added, due });
+    let (due, waits) = match quotas {
+        Some(quotas) if obeys_waits => (None, quotas.charge_with_waits(amounts_of(&send))),
+        Some(quotas) => (quotas.charge(amounts_of(&send)), Waits::default()),
+        None => (None, Waits::default()),
+    };
+    session.pending_sends.push(PendingSend { to, is_oneway, added, due, waits });
     Ok(())
 }
 

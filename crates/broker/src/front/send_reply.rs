@@ -9,7 +9,7 @@ use rocketmq_broker_core::ops::send::{AddedSend, Duplicate, Receipt, SendBatch};
 use rocketmq_codec::header::SendMessageResponseHeader;
 use rocketmq_codec::message::message_id::offset_id;
 use rocketmq_codec::message::sends::{ENTRY_FIELD, ID_OFFSET_DIGITS, ID_PREFIX_FIELD, Stored};
-use rocketmq_codec::{FLAG_PARTIAL, FrameWriter, Head, Refusal, response_code};
+use rocketmq_codec::{FLAG_PARTIAL, FrameWriter, Head, Refusal, Waits, response_code};
 use rocketmq_remoting::Connection;
 use serde_json::Value;
 
@@ -19,8 +19,9 @@ use super::context::{PendingSend, ReplyTo, Session};
 #[derive(Debug, Default)]
 pub(super) struct Replies {
     frames: Vec<u8>,
-    /// The request whose compact response is being collected, and the body of that.
+    /// The request whose compact response is being collected, and the waits and the body of that.
     open: Option<ReplyTo>,
+    waits: Waits,
     records: Vec<u8>,
 }
 
@@ -31,17 +32,20 @@ impl Replies {
     }
 
     pub(super) fn stored(&mut self, core: &Core, config: &BrokerConfig, batch: &SendBatch, send: &PendingSend) {
-        let PendingSend { to, added, .. } = send;
+        let PendingSend { to, added, waits, .. } = send;
         let has_duplicate = batch.has_duplicates() && batch.fates(added).any(|(_, duplicate)| duplicate.is_some());
         let is_compact = added.message_count() == 1 && !has_duplicate;
         let (Some(entry), Some(outcome), true) = (to.entry, batch.outcomes(added).next(), is_compact) else {
             self.close(core, config);
             return write_send_reply(core, config, batch, send, has_duplicate, &mut self.frames);
         };
-        if self.open.is_none_or(|open| open.opaque != to.opaque) {
+        // A response's wait for the topic applies to each of its entries, whose topics may differ.
+        if self.open.is_none_or(|open| open.opaque != to.opaque) || waits.topic_ms != self.waits.topic_ms {
             self.close(core, config);
             self.open = Some(ReplyTo { entry: None, ..*to });
+            self.waits = *waits;
         }
+        self.waits.user_ms = self.waits.user_ms.max(waits.user_ms);
         let Receipt { queue_id, recall_handle, .. } = batch.receipt(core, added);
         let stored = Stored {
             entry,
@@ -69,6 +73,7 @@ impl Replies {
         let mut frame = FrameWriter::begin(&mut self.frames, to.serialize_type, head);
         let id = offset_id(&core.advertised().store_host, 0);
         frame.ext_str(ID_PREFIX_FIELD, &id[..id.len() - ID_OFFSET_DIGITS]);
+        self.waits.write(&mut frame);
         write_broker_fields(config, &mut frame);
         frame.begin_body().append(&mut self.records);
         // The number of entries keeps it far below the frame limit, so this cannot fail.
@@ -123,6 +128,7 @@ fn write_send_reply(
         recall_handle,
         positions: has_duplicate.then(|| positions(batch, &send.added).into()),
     });
+    send.waits.write(&mut frame);
     write_broker_fields(config, &mut frame);
     if let Err(error) = frame.finish() {
         // The ids of a batch of about 500,000 messages overflow the frame. It is stored, but its offsets cannot be

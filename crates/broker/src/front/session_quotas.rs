@@ -45,13 +45,18 @@ impl SessionQuotas {
         quotas: Option<&SendQuotas>,
         send: &SendRequest<'_>,
         series: Option<i32>,
+        obeys_waits: bool,
     ) -> Result<(), Refusal> {
-        let check = || quotas.map_or(Ok(()), |quotas| quotas.check(core, Some(amounts_of(send))));
+        let check = || match quotas {
+            Some(quotas) if obeys_waits => quotas.check_with_waits(core, amounts_of(send)),
+            Some(quotas) => quotas.check(core, Some(amounts_of(send))),
+            None => Ok(()),
+        };
         let checked = match series {
             Some(series) => self.check_in_series(series, check),
             None => check(),
         };
-        checked.inspect_err(|_| self.refusal_due = quotas.map(SendQuotas::refusal_due))
+        checked.inspect_err(|_| self.refusal_due = quotas.filter(|_| !obeys_waits).map(SendQuotas::refusal_due))
     }
 
     fn check_in_series(&self, series: i32, check: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> {

@@ -36,5 +36,7 @@ headers! {
         sub_change: Option<bool> = "IS_SUB_CHANGE",
         /// An extension, which marks this package's broker: whether this client may use SEND_MESSAGES.
         shared_sends: Option<bool> = "sharedSends",
+        /// An extension: whether the broker checks the [`Sequence`](crate::message::Sequence) of a send.
+        checks_order: Option<bool> = "checksOrder",
     }
 }

@@ -70,10 +70,13 @@ headers! {
         retry_age: Option<i64> = "retryAge",
         /// An extension: the same in all requests for one retry or dead letter.
         copy_id: Option<Cow<'a, str>> = "copyId",
-        /// An extension: once a quota has refused a send, the later ones on the connection with the same number are refused too.
+        /// An extension: once a quota has refused a send, the later ones on the connection with the same number are
+        /// refused too. With `producer_id`, a negative value is a [`Sequence`](crate::message::Sequence) instead.
         series: Option<i32> = "series",
         /// An extension: how many milliseconds the client waits for the response. A quota delays that by less.
         timeout: Option<i64> = "timeout",
+        /// An extension: the random id of a producer that obeys [`Waits`](crate::Waits), and may number its attempts.
+        producer_id: Option<Cow<'a, str>> = "producerId",
     }
 
     /// Request header of SEND_MESSAGES, which has the fields that its [entries](crate::message::sends) share.
@@ -90,6 +93,8 @@ headers! {
         broker_name: Option<Cow<'a, str>> = "n",
         /// As in [`SendMessageRequestHeaderV2`].
         timeout: Option<i64> = "timeout",
+        /// As in [`SendMessageRequestHeaderV2`].
+        producer_id: Option<Cow<'a, str>> = "producerId",
     }
 
     /// Response header of 10, 310 and 320, `SendMessageResponseHeader.java`. The Java client also reads the ext fields `MSG_REGION`
@@ -175,6 +180,7 @@ impl<'a> From<SendMessageRequestHeader<'a>> for SendMessageRequestHeaderV2<'a> {
             copy_id: None,
             series: None,
             timeout: None,
+            producer_id: None,
         }
     }
 }

@@ -9,6 +9,7 @@ mod pulled;
 mod receipt_handle;
 mod record;
 pub mod sends;
+mod sequence;
 pub mod sys_flag;
 
 pub use host::HostAddr;
@@ -19,3 +20,4 @@ pub use record::{
     BLANK_MAGIC, MAGIC_V1, MAGIC_V2, MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, MessageRecord, RecordError, RecordFields,
     RecordLayout, RecordParts, body_crc, decode_record, encode_record, patch_record,
 };
+pub use sequence::Sequence;

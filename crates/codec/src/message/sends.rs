@@ -101,6 +101,7 @@ impl Entry<'_> {
             copy_id: None,
             series: self.series,
             timeout: common.timeout,
+            producer_id: common.producer_id.as_deref().map(Cow::Borrowed),
         }
     }
 

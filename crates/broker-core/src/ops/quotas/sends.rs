@@ -1,14 +1,15 @@
 //! The quotas of a send: the rates of its user and its topic, and the topic's size.
 //!
 //! A send over a rate is stored at once, and its response is delayed. That keeps the order, holds no body in memory, and lets the
-//! acknowledgements on the same connection pass. Times are uptimes of the connection clock.
+//! acknowledgements on the same connection pass. A client that obeys [`Waits`] gets those instead of the delay. Times
+//! are uptimes of the connection clock.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rocketmq_codec::Refusal;
+use rocketmq_codec::{Refusal, Waits};
 
 use super::{is_of_group, refuse, refuse_for};
 use crate::context::Core;
@@ -136,12 +137,31 @@ impl SendQuotas {
     /// Refuses a send whose response would come too late, or whose topic is full. Its amounts may be unknown.
     pub fn check(&self, core: &Core, amounts: Option<Amounts>) -> Result<(), Refusal> {
         self.check_size(core)?;
-        for (account, rate, payer) in self.rates() {
-            if !account.meter(rate).admits(payer, amounts.map(|it| it.of(rate)), self.patience, self.now) {
-                return Err(refuse_for(core, account, rate, payer.purpose));
-            }
-        }
-        Ok(())
+        let Some((account, rate, payer)) = self.exceeded_rate(amounts) else { return Ok(()) };
+        Err(refuse_for(core, account, rate, payer.purpose))
+    }
+
+    /// As [`check`](Self::check), for a client that obeys waits. The refusal by a rate has one.
+    pub fn check_with_waits(&self, core: &Core, amounts: Amounts) -> Result<(), Refusal> {
+        self.check_size(core)?;
+        let Some((account, rate, payer)) = self.exceeded_rate(Some(amounts)) else { return Ok(()) };
+        let wait = account.meter(rate).until_turn(payer, Some(amounts.of(rate)), self.patience, self.now);
+        let mut refusal = refuse_for(core, account, rate, payer.purpose);
+        self.extend_wait(&mut refusal.waits, account, wait.max(STEP));
+        Err(refusal)
+    }
+
+    fn exceeded_rate(&self, amounts: Option<Amounts>) -> Option<(&Account, Limit, Payer)> {
+        self.rates().find(|&(account, rate, payer)| {
+            !account.meter(rate).admits(payer, amounts.map(|it| it.of(rate)), self.patience, self.now)
+        })
+    }
+
+    /// Makes the wait for one of the two accounts at least this long.
+    fn extend_wait(&self, waits: &mut Waits, account: &Account, wait: Duration) {
+        let is_user = self.user.as_deref().is_some_and(|user| std::ptr::eq(user, account));
+        let ms = if is_user { &mut waits.user_ms } else { &mut waits.topic_ms };
+        *ms = (*ms).max(round_up(wait, STEP).as_millis().min(Waits::MAX_MS.into()) as u16);
     }
 
     /// Refuses a send whose topic is full.
@@ -164,17 +184,32 @@ impl SendQuotas {
 
     /// Counts an accepted send. If that is over a rate, returns when to respond.
     pub fn charge(&self, amounts: Amounts) -> Option<Duration> {
+        let wait = self.charge_rates(amounts, |_, _| {})?;
+        Some(round_up(self.now + wait, STEP).min(self.now + self.patience))
+    }
+
+    /// As [`charge`](Self::charge), for a client that obeys waits.
+    pub fn charge_with_waits(&self, amounts: Amounts) -> Waits {
+        let mut waits = Waits::default();
+        self.charge_rates(amounts, |account, wait| self.extend_wait(&mut waits, account, wait));
+        waits
+    }
+
+    /// Shows `visit` the wait for each rate, and returns the longest unless that is zero.
+    fn charge_rates(&self, amounts: Amounts, mut visit: impl FnMut(&Account, Duration)) -> Option<Duration> {
         let Amounts { messages, bytes } = amounts;
         if let Some(topic) = &self.topic {
             let stored = bytes + messages * (RECORD_OVERHEAD_BYTES + topic.name().len());
             topic.size.fetch_add(stored as u64, Ordering::Relaxed);
         }
         let waits = self.rates().map(|(account, rate, payer)| {
-            (account.meter(rate).charge(payer, amounts.of(rate), self.now), account, rate)
+            let wait = account.meter(rate).charge(payer, amounts.of(rate), self.now);
+            visit(account, wait);
+            (wait, account, rate)
         });
         let (wait, account, rate) = waits.max_by_key(|(wait, ..)| *wait).filter(|(wait, ..)| !wait.is_zero())?;
         account.note(rate, Effect::Slowed, 1, self.now);
-        Some(round_up(self.now + wait, STEP).min(self.now + self.patience))
+        Some(wait)
     }
 }
 

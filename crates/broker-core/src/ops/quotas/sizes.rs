@@ -55,16 +55,22 @@ fn names_of(accounts: &[Arc<Account>]) -> Vec<&str> {
     accounts.iter().map(|account| account.name()).collect()
 }
 
-/// Counts a send of about so many bytes that is going to wait. Nothing drops waiting messages, so it is refused if
-/// those alone fill the topic's quota.
-pub(crate) fn admit_waiting(core: &Core, topic: &str, bytes: usize) -> Result<(), Refusal> {
+/// Checks a send that is going to wait. Nothing drops waiting messages, so it is refused if those alone fill the topic's
+/// quota.
+pub(crate) fn check_waiting(core: &Core, topic: &str) -> Result<(), Refusal> {
     let Some(account) = core.meta.quotas.topic(topic) else { return Ok(()) };
     let Some(max) = max_bytes(&account) else { return Ok(()) };
     if account.waiting.load(Ordering::Relaxed) >= max {
         return Err(refuse(core, &account, Limit::MaxBytes));
     }
-    account.waiting.fetch_add(bytes as u64, Ordering::Relaxed);
     Ok(())
+}
+
+/// Counts an accepted send of about so many bytes that is going to wait.
+pub(crate) fn charge_waiting(core: &Core, topic: &str, bytes: usize) {
+    if let Some(account) = core.meta.quotas.topic(topic).filter(|it| max_bytes(it).is_some()) {
+        account.waiting.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
 }
 
 /// After messages were removed, so that their sender finds room at once. The service repeats and reports a failure.

@@ -34,6 +34,8 @@ use crate::message::stored_properties::StoredProperties;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::ops::quotas::sizes;
+use crate::pipeline::sequences::Claims;
+pub use crate::pipeline::sequences::Numbered;
 use crate::pipeline::writer::Ticket;
 use crate::services::firing_log::Firing;
 
@@ -45,6 +47,8 @@ const MAX_BATCH_BYTES: usize = 4 * 1024 * 1024;
 pub struct SendBatch {
     batch: Batch,
     requests: usize,
+    /// From the first numbered send on.
+    claims: Option<Claims>,
     /// Unique ids of the added sends.
     uniq_keys: String,
     /// The topic of the last send, with the topic table's generation before it was looked up.
@@ -107,13 +111,18 @@ impl SendBatch {
             return Err(core.writer.message_illegal());
         }
         let added = if request.options.is_batch {
-            self.add_batch(core, request, &topic, queue_id)?
+            self.add_batch(core, request, &topic, queue_id)
         } else {
-            self.add_single(core, request, &topic, queue_id)?
+            self.add_single(core, request, &topic, queue_id)
         };
         self.topic = Some((generation, topic));
-        self.requests += 1;
-        Ok(added)
+        if added.is_ok() {
+            self.requests += 1;
+        } else if self.batch.records.is_empty() {
+            // Nobody stores and clears an empty batch, so the ids and checks of refused sends would pile up in it.
+            self.clear();
+        }
+        added
     }
 
     /// Whether it should be stored before more is added.
@@ -130,8 +139,12 @@ impl SendBatch {
 
     /// As [`store`](Self::store), for a caller that responds first and then calls [`wake_consumers`] once for all its batches.
     pub fn store_without_waking(&mut self, core: &Core) -> Result<Ticket, Refusal> {
+        self.batch.sequence_term = self.claims.as_ref().and_then(Claims::term);
         let stored = core.writer.append(&mut self.batch);
-        if stored.is_err() && !would_block(&stored) {
+        if stored.is_ok() {
+            self.claims.iter_mut().for_each(Claims::commit);
+        } else if !would_block(&stored) {
+            self.claims = None;
             core.stats.refused(self.requests);
         }
         stored
@@ -185,6 +198,7 @@ impl SendBatch {
 
     /// Forgets the sends.
     pub fn clear(&mut self) {
+        debug_assert!(self.claims.as_ref().and_then(Claims::term).is_none(), "storing a batch ends its claims");
         self.batch.clear();
         self.uniq_keys.clear();
         self.requests = 0;
@@ -373,7 +387,7 @@ impl SendBatch {
         let properties = self.properties.text_mut();
         let waits_in = queue_of_sent(core, parsed, request, topic.name(), queue_id, properties)?;
         if waits_in.is_some() {
-            sizes::admit_waiting(core, topic.name(), request.body.len() + properties.len())?;
+            sizes::check_waiting(core, topic.name())?;
         }
         if request.options.retry_age_ms.is_some() {
             // The first attempt had no mark of a retry, and may be stored. The mark must not get this one refused as
@@ -388,6 +402,10 @@ impl SendBatch {
         let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
         let bytes_before = self.batch.records.byte_len();
         let index = self.batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+        self.check_sequence(core, request).inspect_err(|_| self.batch.records.truncate(index))?;
+        if waits_in.is_some() {
+            sizes::charge_waiting(core, topic.name(), request.body.len() + self.properties.as_str().len());
+        }
 
         let bytes = self.batch.records.byte_len() - bytes_before;
         let waiting_topic = waits_in.and_then(|(name, _)| core.meta.topics.select(name));
@@ -395,6 +413,19 @@ impl SendBatch {
         self.batch.puts.add(waiting_topic.as_deref().unwrap_or(topic).stats(), &queue, 1, bytes);
         self.batch.puts.sent_to(topic.name(), queue_id, is_half);
         Ok(index)
+    }
+
+    /// The last check of a send. After any later one, a refused number would count. And a client learns of all its bad
+    /// messages in one round, although those behind the first are out of sequence too.
+    #[inline]
+    fn check_sequence(&mut self, core: &Core, request: &SendRequest<'_>) -> Result<(), Refusal> {
+        let Some(numbered) = request.options.numbered else { return Ok(()) };
+        let claims = self.claims.get_or_insert_with(|| Claims::new(&core.writer.sequences));
+        if claims.accept(numbered, request.topic, request.queue_id) {
+            Ok(())
+        } else {
+            Err(core.writer.out_of_sequence())
+        }
     }
 
     /// `SendMessageProcessor#sendBatchMessage`: the broker adds no properties to its messages.
@@ -431,7 +462,8 @@ impl SendBatch {
         let queue = topic.queue(&core.store, queue_id).map_err(|error| core.writer.queue_refused(error))?;
         let first = self.batch.records.len();
         let bytes_before = self.batch.records.byte_len();
-        if let Err(refusal) = self.push_elements(core, request, topic, &queue, sender) {
+        let pushed = self.push_elements(core, request, topic, &queue, sender);
+        if let Err(refusal) = pushed.and_then(|()| self.check_sequence(core, request)) {
             // The other sends of this batch are still stored, and must not take a part of the refused one along.
             self.batch.records.truncate(first);
             debug_assert_eq!(self.batch.records.byte_len(), bytes_before, "a refused send leaves no record behind");

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::pipeline::sequences::Numbered;
 use crate::quota::Account;
 
 /// A message, or a batch of them, as a producer sent it.
@@ -45,6 +46,8 @@ pub struct SendOptions<'a> {
     pub unit_mode: bool,
     /// An earlier attempt may have arrived, at most this long before.
     pub retry_age_ms: Option<u64>,
+    /// Its place in its producer's order.
+    pub numbered: Option<Numbered<'a>>,
     /// What all requests for one retry or dead letter have in common.
     pub copy_id: Option<&'a str>,
     /// Whether the sender runs no local transaction when a half message turns out to be a duplicate.
