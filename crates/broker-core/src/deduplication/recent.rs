@@ -2,6 +2,7 @@
 //!
 //! What was read is kept for a while, because a failure makes many sends retry.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -31,6 +32,9 @@ pub(super) struct Recent {
     sampled_at: Duration,
     /// The store time at the oldest sample, while that is the one from the start.
     opened_after_ms: i64,
+    /// The positions that lie so many milliseconds before that time, at most one for each sample. Finding one takes a
+    /// search of the log, which is too slow for each retry of a burst.
+    before_start: BTreeMap<i64, i64>,
     /// By the position at which they start.
     chunks: BTreeMap<i64, Chunk>,
     /// What lies before was given up to stay within [`MAX_ENTRIES`].
@@ -68,7 +72,14 @@ impl Chunk {
 impl Recent {
     pub(super) fn new(store: &MessageStore, now: Duration) -> Self {
         let (ends, opened_after_ms) = ([store.max_physical_offset()].into(), store.last_store_timestamp());
-        Self { ends, sampled_at: now, opened_after_ms, chunks: BTreeMap::new(), floor: 0 }
+        Self {
+            ends,
+            sampled_at: now,
+            opened_after_ms,
+            before_start: BTreeMap::new(),
+            chunks: BTreeMap::new(),
+            floor: 0,
+        }
     }
 
     /// Samples the end of the log if that is due, and frees what no retry has needed for a while.
@@ -85,14 +96,17 @@ impl Recent {
     }
 
     /// A position after which lies whatever was stored within the last `age_ms`.
-    pub(super) fn start_of(&self, store: &MessageStore, age_ms: u64) -> Result<i64, StoreError> {
+    pub(super) fn start_of(&mut self, store: &MessageStore, age_ms: u64) -> Result<i64, StoreError> {
         let samples = usize::try_from(age_ms.div_ceil(1_000)).unwrap_or(MAX_SAMPLES);
         let samples = samples.saturating_add(MARGIN_SAMPLES).min(MAX_SAMPLES);
         if let Some(end) = self.ends.get(samples) {
             return Ok(*end);
         }
         let before_start_ms = (samples + 1 - self.ends.len()) as i64 * 1_000;
-        let position = store.position_at_time(self.opened_after_ms - before_start_ms)?;
+        let position = match self.before_start.entry(before_start_ms) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(unknown) => *unknown.insert(store.position_at_time(self.opened_after_ms - before_start_ms)?),
+        };
         Ok(self.ends.back().map_or(position, |oldest| position.min(*oldest)))
     }
 
