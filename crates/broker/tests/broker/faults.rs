@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::numbered::{OUT_OF_SEQUENCE, STORED, first, follows};
 use crate::support::{TestBroker, until};
 use parking_lot::{Condvar, Mutex};
 use rocketmq_broker::{BrokerEvent, EventSink};
@@ -377,4 +378,17 @@ impl File for GatedFile {
     fn map(&self) -> io::Result<Option<Map>> {
         self.inner.map()
     }
+}
+
+#[test]
+fn the_number_of_an_attempt_whose_append_fails_does_not_count() {
+    let faults = FaultFs::new();
+    let (server, _) = start_on(&faults, false);
+    let (mut peer, mut other) = (server.connect(), server.connect());
+    assert_eq!(peer.attempt(first(1)), STORED);
+    faults.set_free_bytes(Some(0));
+    assert_eq!(peer.attempt_with(follows(2), &[], &[7; 200_000]).code, response_code::SERVICE_NOT_AVAILABLE);
+    faults.set_free_bytes(None);
+    until("there is room again", || other.send("T", 0, b"x", "").code == response_code::SUCCESS);
+    assert_eq!([peer.attempt(follows(3)), other.attempt(first(4))], [OUT_OF_SEQUENCE, STORED]);
 }

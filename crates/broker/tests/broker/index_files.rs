@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use rocketmq_codec::message::sends::Entry;
 use rocketmq_codec::request_code::*;
 use rocketmq_codec::response_code::SUCCESS;
 use rocketmq_env::{OsFs, SystemClock};
 use serde_json::json;
 
+use crate::numbered::{STORED, entry, first, follows, outcome};
 use crate::support::{Peer, Received, TestBroker, send_fields};
 
 #[track_caller]
@@ -89,4 +91,12 @@ fn a_subscription_finds_its_start_in_the_files_of_lite_topics() {
     let how = [("maxMsgNum", "32"), ("invisibleTime", "60000"), ("pollTime", "0"), ("attemptId", "")];
     let popped = succeeded(peer.call(POP_LITE_MESSAGE, &[who, how].concat(), &[]));
     assert_eq!(popped.records().iter().map(|record| record.store_timestamp).collect::<Vec<_>>(), [stored_ms]);
+}
+
+#[test]
+fn the_numbers_of_a_batch_that_is_repeated_in_a_lane_count_once() {
+    let (_server, mut peer) = with_files("deduplication", |peer| drop(succeeded(peer.send("T", 0, b"a", &id("a")))));
+    let repeat = Entry { properties: id("a").into(), is_once: true, ..entry("T", follows(2)) };
+    assert_eq!(peer.attempt_all(&[entry("T", first(1)), repeat, entry("T", follows(3))], outcome), [STORED; 3]);
+    assert_eq!(peer.attempt_with(follows(4), &[], b"x").number("queueOffset"), 3);
 }

@@ -125,8 +125,11 @@ pub struct Received {
 
 impl Received {
     pub fn field(&self, name: &str) -> &str {
-        let found = self.ext.iter().find(|(key, _)| key == name);
-        found.unwrap_or_else(|| panic!("no field {name} in {self:?}")).1.as_str()
+        self.optional(name).unwrap_or_else(|| panic!("no field {name} in {self:?}"))
+    }
+
+    pub fn optional(&self, name: &str) -> Option<&str> {
+        self.ext.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     pub fn number(&self, name: &str) -> i64 {

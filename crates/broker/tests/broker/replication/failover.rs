@@ -2,6 +2,7 @@
 
 use super::scripted_controller::Controller;
 use super::*;
+use crate::numbered::{OUT_OF_SEQUENCE, STORED, first, follows};
 
 /// Replica 1 as master, and 2 in sync.
 pub(super) fn pair(settings: &str) -> (Controller, Replica, Replica) {
@@ -138,4 +139,18 @@ fn a_notification_is_only_a_reason_to_ask_the_controller() {
     controller.elect(2, &b);
     a.call(NOTIFY_BROKER_ROLE_CHANGED, &[("masterBrokerId", "1"), ("masterEpoch", "9")]);
     a.until_says("is a slave in epoch 2");
+}
+
+#[test]
+fn after_a_new_election_no_attempt_follows_an_old_one_and_old_numbers_stay_fenced() {
+    let (controller, a, b) = pair("");
+    assert_eq!(a.peer().attempt(first(5)), STORED);
+    controller.elect(2, &b);
+    a.until_says("is a slave in epoch 2");
+    controller.until_in_sync(&[1, 2]);
+    controller.elect(1, &a);
+    a.until_says("is the master in epoch 3");
+    controller.until_in_sync(&[1, 2]);
+    let outcomes = [follows(6), first(4), first(7), follows(8)].map(|series| a.peer().attempt(series));
+    assert_eq!(outcomes, [OUT_OF_SEQUENCE, OUT_OF_SEQUENCE, STORED, STORED]);
 }

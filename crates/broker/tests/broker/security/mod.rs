@@ -1,5 +1,6 @@
 //! Users and permissions.
 
+mod producers;
 mod request_table;
 mod revealed;
 mod revocation;
