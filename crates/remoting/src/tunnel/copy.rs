@@ -58,6 +58,9 @@ pub(crate) async fn copy(
 /// Resolves when the task runs again after its process was paused. Poll it before the copies: meanwhile the client may
 /// have given up on the requests that wait in the socket, and sent later ones through another entry. Passing the old
 /// ones on would store them out of order.
+///
+/// This is only for sends whose order the broker cannot check: those of earlier releases, and one-way sends. An entry
+/// does not read what it copies, so it cannot spare the tunnels that carry none.
 pub(crate) async fn stalled(clock: &Arc<dyn Clock>) {
     let mut ran_at = clock.uptime();
     loop {
