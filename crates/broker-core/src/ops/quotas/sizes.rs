@@ -55,8 +55,8 @@ fn names_of(accounts: &[Arc<Account>]) -> Vec<&str> {
     accounts.iter().map(|account| account.name()).collect()
 }
 
-/// Checks a send that is going to wait. Nothing drops waiting messages, so it is refused if those alone fill the topic's
-/// quota.
+/// Checks a send that is going to wait. Nothing drops waiting messages, so it is refused if those alone fill the
+/// topic's quota.
 pub(crate) fn check_waiting(core: &Core, topic: &str) -> Result<(), Refusal> {
     let Some(account) = core.meta.quotas.topic(topic) else { return Ok(()) };
     let Some(max) = max_bytes(&account) else { return Ok(()) };

@@ -2,7 +2,7 @@
 //!
 //! A *line* is what one producer of one user sends to one queue. A batch *claims* a line with the first attempt that it
 //! accepts for it, and until the batch is stored or given up, the attempts of other batches are out of sequence. So the
-//! check is atomic with the append although no lock is held in between, where the batch may wait for a lane or the disk.
+//! check is atomic with the append although no lock is held in between, while the batch may wait in a lane.
 
 mod shard;
 
