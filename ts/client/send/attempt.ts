@@ -58,7 +58,8 @@ function sendAlone(sender: Sender, outlet: Outlet, send: Send | undefined, attem
   const { instance, table, lines } = sender
   const { mq, address, content, isBulk, unusual, requestMs, mayMove } = attempt
   outlet.submitListsFor(mq)
-  const sequence = send === undefined || mayMove ? undefined : lines.of(mq).sequence
+  // The broker checks no number of a one-way send or a reply.
+  const sequence = send === undefined || mayMove || content.reply ? undefined : lines.of(mq).sequence
   const series = sequence?.next(instance.features.of(address), isBulk) || undefined
   const more = { ...unusual, series, timeoutMs: send && requestMs }
   const request = sendRequest(outlet.header, table.wireQueue(mq), content, more)
