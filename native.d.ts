@@ -81,7 +81,11 @@ export declare class NativeChannels {
    * Sends the entries of a batch (`rocketmq_codec::message::sends`): in one frame if the broker takes that and they
    * are several, and otherwise in Apache's request for each. Each gets a completion with its index.
    */
-  send(channel: number, template: number, bytes: Uint8Array, token: number, timeoutMs: number, mayShare: boolean): void
+  send(channel: number, template: number, bytes: Uint8Array, token: number, timeoutMs: number, mayShare: boolean, isPatient: boolean): void
+  /** Fails an entry of the request with this token, or all of it, if that is still queued. */
+  withdraw(channel: number, token: number, entry: number): void
+  /** Sends a patient request without an effect, behind the sends with this template. */
+  probe(channel: number, template: number, token: number, timeoutMs: number): void
   /** Sends the entries of a batch one-way. Returns true if the socket has taken them, and otherwise a completion follows. */
   sendOneway(channel: number, template: number, bytes: Uint8Array, token: number): boolean
   /** As [`send_oneway`](Self::send_oneway), for the one request that `record` describes. */
@@ -297,6 +301,8 @@ export interface NativeChannelOptions {
   maxFrameBytes: number
   maxPendingRequests: number
   maxPendingBytes: number
+  /** A connection without a sign of life for this long is checked before it gets more requests. */
+  maxQuietMs?: number
   tls?: NativeTls
   credentials?: NativeCredentials
   /** Every connection goes through one of the addresses of `setTunnelEntries`. */

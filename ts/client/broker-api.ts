@@ -92,7 +92,8 @@ export class BrokerApi {
 
   /** HEART_BEAT (34) with an encoded HeartbeatData (`impl/MQClientAPIImpl.java#sendHeartbeatV2`). */
   async heartbeat(address: string, body: Buffer, options: WaitOptions): Promise<HeartbeatResponse> {
-    const response = await this.invoke(address, RequestCode.HEART_BEAT, {}, options, body)
+    const patient = { ...options, isPatient: true }
+    const response = await this.invoke(address, RequestCode.HEART_BEAT, {}, patient, body)
     const { extFields } = response
     return {
       features: featuresIn(response),
@@ -108,7 +109,9 @@ export class BrokerApi {
     group: { producerGroup?: string; consumerGroup?: string },
     options: WaitOptions
   ): Promise<void> {
-    await this.invoke(address, RequestCode.UNREGISTER_CLIENT, { clientID, ...group }, options)
+    // A producer takes the response as proof that the broker has read its one-way sends.
+    const patient = { ...options, isPatient: true, isBehindSends: group.producerGroup !== undefined }
+    await this.invoke(address, RequestCode.UNREGISTER_CLIENT, { clientID, ...group }, patient)
   }
 
   /** UPDATE_AND_CREATE_TOPIC (17). */

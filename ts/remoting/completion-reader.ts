@@ -19,8 +19,8 @@ export const enum FailureKind {
   Unsendable = 6,
   /** The time ran out before there was a connection. */
   ConnectTimedOut = 7,
-  /** The time ran out while it, or a send before it, waited for compression. */
-  CompressionTimedOut = 8
+  /** The time ran out while it waited for compression, or for the requests before it. */
+  QueueTimedOut = 8
 }
 
 /** A request that has ended without a response. */
@@ -38,6 +38,7 @@ export interface CompletionSink {
   sent(token: number, entry: number, sent: Sent): void
   responded(token: number, entry: number, response: RemotingCommand): void
   written(token: number): void
+  compressed(token: number, wireBytes: number): void
   pulled(token: number, batch: PulledBatch): void
   pulledPart(token: number, batch: PulledBatch): void
   failed(token: number, entry: number, failure: Failure): void
@@ -104,6 +105,9 @@ export class CompletionReader {
           break
         case 8:
           this.#sink.written(token)
+          break
+        case 9:
+          this.#sink.compressed(token, this.#u32(at))
           break
         default: {
           const reasonStart = at + 8 + this.#u32(at)

@@ -14,14 +14,17 @@ export class PendingPromise implements RequestWaiter, AbortListener {
   })
   readonly #what: string
   readonly #signal: AbortSignal | undefined
+  readonly #withdraw: () => void
 
   constructor(
     readonly requestCode: number,
     what: string,
-    signal: AbortSignal | undefined
+    signal: AbortSignal | undefined,
+    withdraw: () => void
   ) {
     this.#what = what
     this.#signal = signal
+    this.#withdraw = withdraw
     if (signal !== undefined) listenToAbort(signal, this)
   }
 
@@ -37,6 +40,7 @@ export class PendingPromise implements RequestWaiter, AbortListener {
 
   /** The signal fired. */
   handleAbort(): void {
+    this.#withdraw()
     this.#reject(new AbortedError(this.#what, this.#signal!))
   }
 

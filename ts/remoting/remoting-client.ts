@@ -14,6 +14,7 @@ import type { Compressor } from '../message/compressor.js'
 import { NativeChannels } from '../native.js'
 import { type CompletionSink, type Failure, CompletionReader, FailureKind } from './completion-reader.js'
 import { retryAfterGoAway } from './go-away.js'
+import { OnewayProbes, PROBE_TIMEOUT_MS, PROBE_WAITER } from './oneway-probes.js'
 import { PendingPromise } from './pending-promise.js'
 import { PendingPull } from './pending-pull.js'
 import { permissionAdvice } from './permission-advice.js'
@@ -21,7 +22,7 @@ import { RequestCode, ResponseCode } from './request-code.js'
 import { HookedSend, RPCHooks } from './rpc-hooks.js'
 import { ALL_ENTRIES } from './types.js'
 import { type SessionCredentials, credentialsVersion, revealCredentials } from './session-credentials.js'
-import { NO_TOKEN, SubmissionWriter } from './submission-writer.js'
+import { Lane, Mode, NO_TOKEN, SubmissionWriter } from './submission-writer.js'
 import type { ConnectionClosedEvent } from './remoting-events.js'
 import { connectionClosed, requestTracing, traceRequest } from './remoting-events.js'
 import { TlsRenewal } from './tls-renewal.js'
@@ -71,6 +72,7 @@ const KEEP_ALIVE_MS = 200
 /** The channel to one address. */
 class Channel {
   readonly writer = new SubmissionWriter()
+  readonly probes = new OnewayProbes()
   /** The batches of sends that are open. They come after what is in the writer. */
   collecting: Flushable[] = []
   /** The microtask that submits is queued already. */
@@ -140,6 +142,7 @@ export class RemotingClient {
           maxFrameBytes: options.maxFrameBytes ?? 16 * 1024 * 1024,
           maxPendingRequests: options.maxPendingRequests ?? 65535,
           maxPendingBytes: options.maxPendingBytes ?? 128 * 1024 * 1024,
+          maxQuietMs: options.maxQuietMs ?? 10_000,
           ...(this.#tls === undefined ? {} : { tls: this.#tls.current }),
           tunnel: options.tunnel === true,
           ...(credentials === undefined ? {} : { credentials: revealCredentials(credentials) })
@@ -206,7 +209,9 @@ export class RemotingClient {
     const channel = this.#channel(address)
     const token = this.#register(waiter)
     this.#submitWritten(channel)
-    this.#callNative(channel.index, native => native.send(channel.index, template, entries, token, timeoutMs, mayShare))
+    this.#callNative(channel.index, native =>
+      native.send(channel.index, template, entries, token, timeoutMs, mayShare, waiter.isPatient === true)
+    )
     return token
   }
 
@@ -218,6 +223,7 @@ export class RemotingClient {
     const isWritten = this.#callNative(channel.index, native =>
       native.sendOneway(channel.index, template, entries, token)
     )
+    this.#probeIfDue(channel, template, entries.length)
     if (isWritten === true) this.#take(token)?.onWritten?.()
   }
 
@@ -234,10 +240,9 @@ export class RemotingClient {
     template: SendTemplate
   ): number {
     const hooked = this.#hooks?.before(address, plain)
-    const { code, extFields, body } = hooked ?? plain
     const channel = this.#writable(address)
     const token = this.#register(hooked === undefined ? waiter : new HookedSend(waiter, this.#hooks!, address, hooked))
-    channel.writer.invoke(token, timeoutMs, code, this.#withCommon(extFields), body, undefined, template)
+    channel.writer.invoke(token, timeoutMs, modeOf(waiter), template, this.#withCommon(hooked ?? plain))
     this.#submitSoon(channel)
     return token
   }
@@ -246,7 +251,12 @@ export class RemotingClient {
    * Says that an entry without an outcome, or `ALL_ENTRIES`, was aborted. If it is still queued it is not sent, and fails
    * later as an outage.
    */
-  withdraw(_address: string, _token: number, _entry: number): void {}
+  withdraw(address: string, token: number, entry: number): void {
+    const channel = this.#channels.get(address)
+    if (channel === undefined || this.#closed) return
+    this.#submitWritten(channel)
+    this.#callNative(channel.index, native => native.withdraw(channel.index, token, entry))
+  }
 
   /**
    * Sends a request and waits for the response, whatever its code.
@@ -264,13 +274,15 @@ export class RemotingClient {
   }
 
   async #invoke(address: string, request: RemotingRequest, options: InvokeOptions): Promise<RemotingCommand> {
-    const { code, extFields, body, remark } = request
+    const { code } = request
     const { signal, timeoutMs } = options
     const what = `request ${code} to ${address}`
     if (signal?.aborted) throw new AbortedError(what, signal)
     const channel = this.#writable(address)
-    const pending = new PendingPromise(code, what, signal)
-    channel.writer.invoke(this.#register(pending), timeoutMs, code, this.#withCommon(extFields), body, remark)
+    const pending = new PendingPromise(code, what, signal, () => this.withdraw(address, token, ALL_ENTRIES))
+    const token = this.#register(pending)
+    const lane = options.isBehindSends === true ? Lane.BehindSends : Lane.BeforeSends
+    channel.writer.invoke(token, timeoutMs, modeOf(options), lane, this.#withCommon(request))
     this.#submitSoon(channel)
     this.#tunnelAdvice?.requested(address, code)
     const response = await pending.promise
@@ -280,21 +292,29 @@ export class RemotingClient {
 
   /** Sends a one-way request. A waiter learns whether the socket has taken it, possibly at once. */
   invokeOneway(address: string, request: RemotingRequest, waiter?: RequestWaiter, template?: SendTemplate): void {
-    const { code, extFields, body, remark } = this.#hooks?.before(address, request) ?? request
+    const complete = this.#withCommon(this.#hooks?.before(address, request) ?? request)
+    const lane = template ?? Lane.BeforeSends
     const channel = this.#writable(address)
     const { writer } = channel
     if (waiter === undefined) {
-      writer.invoke(NO_TOKEN, 0, code, this.#withCommon(extFields), body, remark, template)
+      writer.invoke(NO_TOKEN, 0, Mode.Oneway, lane, complete)
       this.#submitSoon(channel)
       return
     }
     this.#submitWritten(channel)
     const token = this.#register(waiter)
-    writer.invoke(token, 0, code, this.#withCommon(extFields), body, remark, template)
+    writer.invoke(token, 0, Mode.Oneway, lane, complete)
     const record = writer.bytes.subarray(0, writer.used)
     const isWritten = this.#callNative(channel.index, native => native.submitOneway(channel.index, record))
     writer.reset()
+    if (template !== undefined) this.#probeIfDue(channel, template, record.length)
     if (isWritten === true) this.#take(token)?.onWritten?.()
+  }
+
+  #probeIfDue({ probes, index }: Channel, template: SendTemplate, onewayBytes: number): void {
+    if (!probes.isDueAfter(onewayBytes)) return
+    const token = this.#register(PROBE_WAITER)
+    this.#callNative(index, native => native.probe(index, template, token, PROBE_TIMEOUT_MS))
   }
 
   /**
@@ -308,9 +328,9 @@ export class RemotingClient {
   }
 
   readonly #sendPull = (request: PullRequest, pending: PendingPull): void => {
-    const { address, extFields, tags, timeoutMs, roomBytes = DEFAULT_ROOM_BYTES } = request
+    const { address, extFields, tags, timeoutMs, roomBytes = DEFAULT_ROOM_BYTES } = this.#withCommon(request)
     const channel = this.#writable(address)
-    channel.writer.pull(this.#register(pending), timeoutMs, this.#withCommon(extFields) ?? extFields, tags, roomBytes)
+    channel.writer.pull(this.#register(pending), timeoutMs, extFields, tags, roomBytes)
     this.#submitSoon(channel)
   }
 
@@ -357,8 +377,9 @@ export class RemotingClient {
     this.#channels.clear()
   }
 
-  #withCommon(extFields: RemotingRequest['extFields']): RemotingRequest['extFields'] {
-    return this.#commonFields === undefined ? extFields : { ...extFields, ...this.#commonFields }
+  #withCommon<T extends RemotingRequest | PullRequest>(request: T): T {
+    if (this.#commonFields === undefined) return request
+    return { ...request, extFields: { ...request.extFields, ...this.#commonFields } }
   }
 
   #channel(address: string): Channel {
@@ -371,7 +392,7 @@ export class RemotingClient {
     return opened
   }
 
-  /** The channel, ready for a request that must not overtake the sends before it. */
+  /** The channel, after the sends that were collected for it have been submitted. */
   #writable(address: string): Channel {
     const channel = this.#channel(address)
     this.#flushSends(channel)
@@ -573,6 +594,7 @@ export class RemotingClient {
         this.#takeIfEnded(token, waiter)
       },
       written: token => this.#take(token)?.onWritten?.(),
+      compressed: (token, wireBytes) => this.#calls[token]?.onCompressed?.(wireBytes),
       pulled: (token, batch) => {
         const pending = this.#take(token)
         if (pending instanceof PendingPull) pending.onPulled(batch)
@@ -609,11 +631,15 @@ export class RemotingClient {
   }
 }
 
+function modeOf({ isPatient }: InvokeOptions | RequestWaiter): Mode {
+  return isPatient === true ? Mode.Patient : Mode.Deadline
+}
+
 function errorOf({ kind, waitedMs, address, message }: Failure): RocketMQError {
   switch (kind) {
     case FailureKind.TimedOut:
     case FailureKind.ConnectTimedOut:
-    case FailureKind.CompressionTimedOut:
+    case FailureKind.QueueTimedOut:
       return new TimeoutError(message, waitedMs, { outage: kind !== FailureKind.TimedOut, address })
     case FailureKind.TooManyRequests:
       return new BusyError(message)

@@ -1,8 +1,20 @@
-import type { ExtField, RemotingResponse, SendTemplate } from './types.js'
+import type { ExtField, RemotingRequest, RemotingResponse, SendTemplate } from './types.js'
 
-/** The token of a one-way request. */
+/** The token of a one-way request that nobody waits for. */
 export const NO_TOKEN = 0xffffffff
-const NO_TEMPLATE = -1
+
+/** Where a request waits that is no send. Sends have the lane of their template. */
+export const enum Lane {
+  BeforeSends = -1,
+  BehindSends = -2
+}
+
+/** How a request waits for its response. */
+export const enum Mode {
+  Deadline = 0,
+  Patient = 1,
+  Oneway = 2
+}
 
 const enum Kind {
   Invoke = 2,
@@ -51,18 +63,17 @@ export class SubmissionWriter {
     if (this.#buffer.length > KEEP_BYTES) this.#replace(INITIAL_BYTES)
   }
 
-  /** Any request; `NO_TOKEN` makes it oneway. */
+  /** Any request but a pull. */
   invoke(
     token: number,
     timeoutMs: number,
-    code: number,
-    extFields: Readonly<Record<string, ExtField>> | undefined,
-    body: Uint8Array = EMPTY,
-    remark = '',
-    template?: SendTemplate
+    mode: Mode,
+    lane: Lane | SendTemplate,
+    { code, extFields, body = EMPTY, remark = '' }: RemotingRequest
   ): void {
     const start = this.#begin(Kind.Invoke, token, timeoutMs)
-    this.#int32(template ?? NO_TEMPLATE)
+    this.#int32(lane)
+    this.#int32(mode)
     this.#int32(code)
     const counts = this.#skip(12)
     const remarkBytes = this.#text(remark)

@@ -46,6 +46,8 @@ export interface InvokeOptions {
   readonly timeoutMs: number
   /** See {@link RequestWaiter.isPatient}. */
   readonly isPatient?: boolean | undefined
+  /** It does not overtake the sends that wait for the socket, so its response shows that the broker has read them. */
+  readonly isBehindSends?: boolean | undefined
   /** Ends the wait with `RMQ_ABORTED`. The broker may still act on the request, unless that was still queued. */
   readonly signal?: AbortSignal | undefined
 }
@@ -193,6 +195,8 @@ export interface RemotingClientOptions {
    * The maximum bytes queued for a socket; further requests fail immediately with a retryable error. @default 134217728
    */
   readonly maxPendingBytes?: number
+  /** A connection without a sign of life for this long is checked before it gets more requests. @default 10000 */
+  readonly maxQuietMs?: number
   /** Reach every server through one of the addresses of `setTunnelEntries`. @default false */
   readonly tunnel?: boolean
   /** Connect with TLS. @default plain TCP */

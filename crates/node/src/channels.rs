@@ -1,36 +1,33 @@
 //! The client's channels as JavaScript drives them: submissions in, completions out, one wake-up a batch.
 
-mod outgoing;
+mod batch;
+mod encoding;
+mod handler;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use napi::bindgen_prelude::{Buffer, Function, Uint8Array};
-use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi::{Error, Result, Status};
 use napi_derive::napi;
-use parking_lot::{Mutex, RwLock};
-use rocketmq_codec::message::TagSet;
-use rocketmq_codec::{
-    Command, FLAG_ONEWAY, FLAG_RESPONSE, FrameError, FrameWriter, Head, SerializeType, Signer, language_code,
-    request_code,
-};
+use parking_lot::Mutex;
+use rocketmq_codec::message::sends::Entries;
+use rocketmq_codec::{SerializeType, Signer};
 use rocketmq_env::panics::injection_point;
 use rocketmq_remoting::{
-    Channel, ChannelHandler, ChannelOptions, Channels, Connection, Failure, Held, Limits, Submission, TlsClient,
-    TlsClientOptions, TunnelEntries, Verification,
+    Channel, ChannelOptions, Channels, Lane, Limits, Submission, Terms, TlsClient, TlsClientOptions, TunnelEntries,
+    Verification,
 };
 
-use self::outgoing::{Outgoing, Template};
-use crate::completions::{Completions, Target};
+use self::batch::{Batch, Compression, Template};
+use self::encoding::Encoding;
+use self::handler::{Handler, Kind};
 use crate::compression_threads::CompressionThreads;
 use crate::failure::invalid;
 use crate::guard::guard_finalizer;
-use crate::pulls::PendingPull;
-use crate::send_queue::SendQueue;
-use crate::sends::{NativeSendTemplate, PendingAlone, PendingShared};
-use crate::submission::{NONE, Record, Records};
+use crate::sends::NativeSendTemplate;
+use crate::submission::{Envelope, NONE};
 use crate::threads::SharedThreads;
 
 /// Limits of a client's channels, and how they connect.
@@ -41,6 +38,8 @@ pub struct NativeChannelOptions {
     pub max_frame_bytes: u32,
     pub max_pending_requests: u32,
     pub max_pending_bytes: u32,
+    /// A connection without a sign of life for this long is checked before it gets more requests.
+    pub max_quiet_ms: Option<u32>,
     pub tls: Option<NativeTls>,
     pub credentials: Option<NativeCredentials>,
     /// Every connection goes through one of the addresses of `setTunnelEntries`.
@@ -68,97 +67,6 @@ pub struct NativeCredentials {
     pub security_token: Option<String>,
 }
 
-/// A request that waits for its answer.
-enum Pending {
-    Alone(PendingAlone),
-    Shared(PendingShared),
-    /// Any other request, sends in their queue, or one-way requests that wait for the socket.
-    Invoke(u32),
-    Pull(PendingPull),
-}
-
-impl Pending {
-    fn target(&self) -> Target {
-        match self {
-            Self::Alone(send) => send.target,
-            Self::Shared(PendingShared { token, .. }) | Self::Invoke(token) | Self::Pull(PendingPull { token, .. }) => {
-                Target::all(*token)
-            }
-        }
-    }
-}
-
-type Wake = ThreadsafeFunction<(), (), (), Status, false, true>;
-
-struct Handler {
-    completions: Mutex<Completions>,
-    channels: Mutex<Vec<Arc<Channel<Handler>>>>,
-    /// Taken out when the channels are closed: as long as it is here, everything that the function knows stays in memory.
-    wake: Mutex<Option<Wake>>,
-    /// JavaScript was woken and has not fetched everything yet.
-    awake: AtomicBool,
-    /// Thrown by `fetch`, upon which JavaScript replaces the channels.
-    panic: OnceLock<String>,
-    /// Read while queued sends are submitted. `close` waits for that, or their outcome could follow the last `fetch`.
-    submitting: RwLock<()>,
-}
-
-impl ChannelHandler for Handler {
-    type Pending = Pending;
-
-    fn completed(&self, pending: Pending, response: &Command<'_>) {
-        injection_point("response");
-        match pending {
-            Pending::Alone(send) => send.complete(response, &mut self.completions.lock()),
-            Pending::Shared(sends) => sends.complete(response, &mut self.completions.lock()),
-            Pending::Invoke(token) => self.completions.lock().response(Target::all(token), response),
-            Pending::Pull(pull) => pull.complete(response, &self.completions),
-        }
-    }
-
-    fn progressed(&self, pending: &Pending, response: &Command<'_>) -> bool {
-        match pending {
-            Pending::Shared(sends) => sends.progress(response, &mut self.completions.lock()),
-            Pending::Pull(pull) => pull.progress(response, &self.completions),
-            Pending::Alone(_) | Pending::Invoke(_) => false,
-        }
-    }
-
-    fn written(&self, pending: Pending) {
-        self.completions.lock().written(pending.target());
-    }
-
-    fn failed(&self, pending: Pending, failure: Failure) {
-        self.completions.lock().failed(pending.target(), &failure);
-    }
-
-    fn requested(&self, channel: &Arc<Channel<Self>>, _: &Arc<Connection>, request: &Command<'_>) {
-        let index = self.channels.lock().iter().position(|known| Arc::ptr_eq(known, channel));
-        let index = index.and_then(|index| u32::try_from(index).ok()).unwrap_or(NONE);
-        self.completions.lock().requested(index, request);
-    }
-
-    fn closed(&self, address: &str, reason: &str) {
-        self.completions.lock().closed(address, reason);
-    }
-
-    fn panicked(&self, reason: String) {
-        self.panic.get_or_init(|| reason);
-        if let Some(wake) = &*self.wake.lock() {
-            wake.call((), ThreadsafeFunctionCallMode::NonBlocking);
-        }
-    }
-
-    fn batch_ended(&self) {
-        if !self.completions.lock().is_empty()
-            && !self.awake.swap(true, Ordering::AcqRel)
-            && let Some(wake) = &*self.wake.lock()
-        {
-            wake.call((), ThreadsafeFunctionCallMode::NonBlocking);
-        }
-    }
-}
-
 /// The channels of one client.
 #[napi(custom_finalize)]
 pub struct NativeChannels {
@@ -168,7 +76,6 @@ pub struct NativeChannels {
     /// Keeps those threads between batches, until the channels are closed.
     compression: Mutex<Option<Arc<CompressionThreads>>>,
     templates: Mutex<Vec<Arc<Template>>>,
-    encoding: Mutex<Encoding>,
     tls: Option<TlsClient>,
     tunnel: Option<Arc<TunnelEntries>>,
 }
@@ -186,13 +93,15 @@ impl NativeChannels {
         let wake = wake.build_threadsafe_function::<()>().weak::<true>().build()?;
         injection_point("constructor");
         let (loops, clock) = IO.get(1)?;
+        let serialize_type = if options.json_headers { SerializeType::Json } else { SerializeType::RocketMq };
         let handler = Arc::new(Handler {
             completions: Mutex::default(),
             channels: Mutex::default(),
             wake: Mutex::new(Some(wake)),
             awake: AtomicBool::new(false),
             panic: OnceLock::new(),
-            submitting: RwLock::default(),
+            encoding: Mutex::new(Encoding { serialize_type, signer: options.credentials.as_ref().map(signer) }),
+            name_servers: Mutex::default(),
         });
         let limits = Limits { max_frame_bytes: options.max_frame_bytes as usize, ..Limits::default() };
         let tls = options.tls.as_ref().map(|tls| TlsClient::new(tls_options(tls)));
@@ -203,15 +112,14 @@ impl NativeChannels {
             connect_timeout: Duration::from_millis(u64::from(options.connect_timeout_ms)),
             max_pending_requests: options.max_pending_requests as usize,
             max_pending_bytes: options.max_pending_bytes as usize,
+            max_quiet: options.max_quiet_ms.map(|ms| Duration::from_millis(ms.into())),
             tls: tls.clone(),
             tunnel: tunnel.clone(),
             ..ChannelOptions::default()
         };
-        let serialize_type = if options.json_headers { SerializeType::Json } else { SerializeType::RocketMq };
         let channels = Mutex::new(Some(Channels::new(Arc::clone(&handler), loops, clock, channel_options)));
-        let encoding = Mutex::new(Encoding { serialize_type, signer: options.credentials.as_ref().map(signer) });
         let compression = Mutex::new(Some(CompressionThreads::get()));
-        Ok(Self { handler, channels, compression, templates: Mutex::default(), encoding, tls, tunnel })
+        Ok(Self { handler, channels, compression, templates: Mutex::default(), tls, tunnel })
     }
 
     /// The `host:port` through which new connections go, with the option `tunnel`.
@@ -225,7 +133,7 @@ impl NativeChannels {
     /// Signs what is submitted from now on for another user, or the same with another key.
     #[napi(catch_unwind)]
     pub fn set_credentials(&self, credentials: NativeCredentials) {
-        self.encoding.lock().signer = Some(signer(&credentials));
+        self.handler.encoding.lock().signer = Some(signer(&credentials));
     }
 
     /// Uses these certificates for new connections. If it throws, the previous ones stay in use.
@@ -276,13 +184,14 @@ impl NativeChannels {
     #[napi(catch_unwind)]
     pub fn send_template(&self, template: NativeSendTemplate, level: i32, producer: u32) -> u32 {
         let mut templates = self.templates.lock();
-        templates.push(Arc::new(Template { fields: template, level, producer, queue: SendQueue::default() }));
+        templates.push(Arc::new(Template { fields: template, level, producer }));
         u32::try_from(templates.len() - 1).unwrap_or(NONE)
     }
 
     /// Sends the entries of a batch (`rocketmq_codec::message::sends`): in one frame if the broker takes that and they
     /// are several, and otherwise in Apache's request for each. Each gets a completion with its index.
     #[napi(catch_unwind)]
+    #[expect(clippy::too_many_arguments, reason = "an object would cost a call into the runtime for each field")]
     pub fn send(
         &self,
         channel: u32,
@@ -291,24 +200,52 @@ impl NativeChannels {
         token: u32,
         timeout_ms: u32,
         may_share: bool,
+        is_patient: bool,
     ) -> Result<()> {
-        let timeout = Duration::from_millis(timeout_ms.into());
-        self.outgoing(channel, template, token, Some(timeout))?.send(bytes, may_share)
+        injection_point("submit");
+        let timeout = Some(Duration::from_millis(timeout_ms.into()));
+        let terms = Terms { timeout, is_patient, key: Some(token), ..in_lane_of(template) };
+        let (channel, template) = (self.channel_at(channel)?, self.template_at(template)?);
+        let entries = Entries::submitted(bytes).map_err(|error| invalid(&error))?;
+        let request =
+            self.handler.request(token, Kind::Batch(Batch::new(Arc::clone(&template), entries.len(), may_share)));
+        if !entries.needs_compression() {
+            channel.submit(|submission| submission.add(request, terms, bytes));
+            return Ok(());
+        }
+        let Some(ticket) = channel.hold(request, terms) else { return Ok(()) };
+        Compression { handler: Arc::clone(&self.handler), channel, ticket, template }.start(bytes)
+    }
+
+    /// Fails an entry of the request with this token, or all of it, if that is still queued.
+    #[napi(catch_unwind)]
+    pub fn withdraw(&self, channel: u32, token: u32, entry: u32) -> Result<()> {
+        self.channel_at(channel)?.withdraw(token, |request, failure| self.handler.withdraw(request, entry, &failure));
+        Ok(())
+    }
+
+    /// Sends a patient request without an effect, behind the sends with this template.
+    #[napi(catch_unwind)]
+    pub fn probe(&self, channel: u32, template: u32, token: u32, timeout_ms: u32) -> Result<()> {
+        let timeout = Some(Duration::from_millis(timeout_ms.into()));
+        let terms = Terms { timeout, is_patient: true, ..in_lane_of(template) };
+        self.channel_at(channel)?
+            .submit(|submission| submission.add(self.handler.request(token, Kind::Probe), terms, &[]));
+        Ok(())
     }
 
     /// Sends the entries of a batch one-way. Returns true if the socket has taken them, and otherwise a completion follows.
     #[napi(catch_unwind)]
     pub fn send_oneway(&self, channel: u32, template: u32, bytes: &[u8], token: u32) -> Result<bool> {
-        self.outgoing(channel, template, token, None)?.send_oneway(bytes)
+        let request = self.handler.request(token, Kind::OnewayBatch(self.template_at(template)?));
+        Ok(self.channel_at(channel)?.submit_oneway(request, in_lane_of(template), bytes))
     }
 
     /// As [`send_oneway`](Self::send_oneway), for the one request that `record` describes.
     #[napi(catch_unwind)]
     pub fn submit_oneway(&self, channel: u32, record: &[u8]) -> Result<bool> {
-        if let Some(Record::Invoke { token, template: Some(template), .. }) = Records::new(record).next_record()? {
-            return self.outgoing(channel, template, token, None)?.request_oneway(record);
-        }
-        self.encoding.lock().submit_oneway(&self.channel_at(channel)?, None, record)
+        let Envelope { token, terms, bytes, .. } = Envelope::first_of(record)?;
+        Ok(self.channel_at(channel)?.submit_oneway(self.handler.request(token, Kind::Record), terms, bytes))
     }
 
     /// Sends what the first `used` bytes of `records` describe, in one write as a rule.
@@ -316,9 +253,9 @@ impl NativeChannels {
     pub fn submit(&self, channel: u32, records: &[u8], used: u32) -> Result<()> {
         let records =
             records.get(..used as usize).ok_or_else(|| Error::new(Status::InvalidArg, "used is too large"))?;
-        let mut result = Ok(());
-        self.channel_at(channel)?
-            .submit(|submission| result = self.add_all(channel, submission, Records::new(records)));
+        injection_point("submit");
+        let (channel, mut result) = (self.channel_at(channel)?, Ok(()));
+        channel.submit(|submission| result = self.add_all(channel.address(), submission, records));
         result
     }
 
@@ -353,7 +290,6 @@ impl NativeChannels {
         if let Some(channels) = self.channels.lock().take() {
             channels.close();
         }
-        drop(self.handler.submitting.write());
         self.compression.lock().take();
         self.handler.channels.lock().clear();
         self.handler.wake.lock().take();
@@ -369,79 +305,21 @@ impl NativeChannels {
         template.ok_or_else(|| Error::new(Status::InvalidArg, "unknown send template"))
     }
 
-    fn outgoing(&self, channel: u32, template: u32, token: u32, timeout: Option<Duration>) -> Result<Outgoing> {
-        let (channel, template) = (self.channel_at(channel)?, self.template_at(template)?);
-        let (handler, encoding) = (Arc::clone(&self.handler), self.encoding.lock().clone());
-        Ok(Outgoing { handler, channel, template, encoding, token, timeout, held: None })
-    }
-
-    fn add_all(&self, channel: u32, submission: &mut Submission<'_, Handler>, mut records: Records<'_>) -> Result<()> {
-        injection_point("submit");
-        let encoding = self.encoding.lock().clone();
-        while let Some(record) = records.next_record()? {
-            if let Record::Invoke { token, timeout, template: Some(template), bytes, .. } = record
-                && !self.template_at(template)?.queue.is_empty()
-            {
-                self.outgoing(channel, template, token, (token != NONE).then_some(timeout))?.enqueue_request(bytes);
-                continue;
+    fn add_all(&self, address: &str, submission: &mut Submission<'_, Handler>, mut records: &[u8]) -> Result<()> {
+        while !records.is_empty() {
+            let Envelope { token, terms, is_for_name_server, bytes } = Envelope::first_of(records)?;
+            if is_for_name_server {
+                self.handler.name_servers.lock().insert(address.to_owned());
             }
-            encoding.add(submission, record);
+            submission.add(self.handler.request(token, Kind::Record), terms, bytes);
+            records = &records[bytes.len()..];
         }
         Ok(())
     }
 }
 
-/// How requests are written. One that is queued keeps the credentials with which it was submitted.
-#[derive(Clone)]
-struct Encoding {
-    serialize_type: SerializeType,
-    signer: Option<Arc<Signer>>,
-}
-
-impl Encoding {
-    fn submit_oneway(&self, channel: &Arc<Channel<Handler>>, held: Option<Held>, record: &[u8]) -> Result<bool> {
-        let Some(Record::Invoke { token, code, remark, ext, body, .. }) = Records::new(record).next_record()? else {
-            return Err(Error::new(Status::InvalidArg, "the record is no request"));
-        };
-        Ok(channel.submit_oneways(held, Pending::Invoke(token), |out, opaque| {
-            let head = Head { flag: FLAG_ONEWAY, remark, ..head(code, opaque) };
-            write_frame(out, self.serialize_type, head, self.signer.as_deref(), &ext, body)
-        }))
-    }
-
-    fn add(&self, submission: &mut Submission<'_, Handler>, record: Record<'_>) {
-        let (serialize_type, signer) = (self.serialize_type, self.signer.as_deref());
-        match record {
-            Record::Invoke { token, timeout, code, remark, ext, body, .. } => {
-                let head = |opaque, flag| Head { flag, remark, ..head(code, opaque) };
-                if token == NONE {
-                    submission.oneway(|out, opaque| {
-                        write_frame(out, serialize_type, head(opaque, FLAG_ONEWAY), signer, &ext, body)
-                    });
-                } else {
-                    submission.request(Pending::Invoke(token), timeout, |out, opaque| {
-                        write_frame(out, serialize_type, head(opaque, 0), signer, &ext, body)
-                    });
-                }
-            }
-            Record::Respond { opaque, code, remark, ext, body } => {
-                submission.oneway(|out, _| {
-                    // Brokers forward some responses to tools, and 4.x cannot encode a language that it does not know.
-                    let head =
-                        Head { flag: FLAG_RESPONSE, remark, language: language_code::JAVA, ..head(code, opaque) };
-                    // Only requests are signed.
-                    write_frame(out, serialize_type, head, None, &ext, body)
-                });
-            }
-            Record::Pull { token, timeout, room_bytes, ext, tags } => {
-                let tags = (!tags.is_empty()).then(|| tags.iter().copied().collect::<TagSet>());
-                let pull = PendingPull::new(token, tags, room_bytes as usize);
-                submission.request(Pending::Pull(pull), timeout, |out, opaque| {
-                    write_frame(out, serialize_type, head(request_code::PULL_MESSAGE, opaque), signer, &ext, &[])
-                });
-            }
-        }
-    }
+fn in_lane_of(template: u32) -> Terms {
+    Terms { lane: Lane::Bulk(template), ..Terms::default() }
 }
 
 fn signer(credentials: &NativeCredentials) -> Arc<Signer> {
@@ -461,33 +339,4 @@ fn tls_options(tls: &NativeTls) -> TlsClientOptions<'_> {
             (false, _) => Verification::None,
         },
     }
-}
-
-fn head(code: i32, opaque: i32) -> Head<'static> {
-    // Brokers choose the body format of a reset by the language, and those that do not know ours yet throw
-    // (`AdminBrokerProcessor.java#resetOffset`).
-    let language = match code {
-        request_code::INVOKE_BROKER_TO_RESET_OFFSET => language_code::JAVA,
-        _ => language_code::NODE_JS,
-    };
-    Head { language, ..Head::request(code, opaque) }
-}
-
-fn write_frame(
-    out: &mut Vec<u8>,
-    serialize_type: SerializeType,
-    head: Head<'_>,
-    signer: Option<&Signer>,
-    ext: &[(&str, &str)],
-    body: &[u8],
-) -> std::result::Result<(), FrameError> {
-    let mut frame = FrameWriter::begin(out, serialize_type, head);
-    if let Some(signer) = signer {
-        frame.sign_with(signer);
-    }
-    for (key, value) in ext {
-        frame.ext_str(key, value);
-    }
-    frame.begin_body().extend_from_slice(body);
-    frame.finish()
 }

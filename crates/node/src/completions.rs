@@ -15,6 +15,7 @@
 //! 6 CLOSED      u32 address len | u32 reason len | address | reason                                   token: 0
 //! 7 PULLED_PART as PULLED, but the request continues
 //! 8 WRITTEN     nothing: the socket has taken the one-way requests
+//! 9 COMPRESSED  u32 bytes of the batch's entries; the request continues
 //! ext           u32 key len | u32 value len | key | value
 //! ```
 //! Records are padded to a multiple of four bytes. Bodies are fetched one by one, by their index.
@@ -249,6 +250,13 @@ impl Completions {
         RecordWriter::begin(&mut self.bytes, 8, target).end();
     }
 
+    /// A batch whose entries have this size after compression.
+    pub fn compressed(&mut self, token: u32, wire_bytes: usize) {
+        let mut record = RecordWriter::begin(&mut self.bytes, 9, Target::all(token));
+        record.u32(length(wire_bytes));
+        record.end();
+    }
+
     /// A pull's answer with its messages decoded.
     pub fn pulled(
         &mut self,
@@ -280,7 +288,7 @@ impl Completions {
             FailureKind::TimedOut => match failure.timeout.map(|timeout| timeout.awaited) {
                 Some(Awaited::Response) | None => 2,
                 Some(Awaited::Connection) => 7,
-                Some(Awaited::Compression) => 8,
+                Some(Awaited::Compression | Awaited::Turn) => 8,
             },
             FailureKind::TooManyRequests => 3,
             FailureKind::Closed => 4,

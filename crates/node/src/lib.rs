@@ -19,7 +19,6 @@ mod pulls;
 mod reader;
 mod recovery;
 mod running_time;
-mod send_queue;
 mod sends;
 mod server;
 mod store;

@@ -107,6 +107,11 @@ impl<'a> Burst<'a> {
         }));
     }
 
+    /// The bytes after the last command, which may end within a frame.
+    pub(crate) fn unserved_bytes(&self) -> usize {
+        self.bytes.len() - self.consumed
+    }
+
     /// Whether a pause left bytes unserved.
     pub(crate) fn has_backlog(&self) -> bool {
         self.is_paused && self.consumed < self.bytes.len()

@@ -4,17 +4,19 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rocketmq_codec::Command;
+use rocketmq_codec::{Command, FrameError};
 
-use crate::channel::Channel;
+use crate::channel::{Channel, Frames};
 use crate::connection::{Connection, Limits};
 use crate::resolver::Resolver;
 use crate::tls::TlsClient;
 use crate::tunnel::TunnelEntries;
 
-/// Receives the outcomes of a channel's requests. Called on event loops (or on the submitter's thread for immediate
-/// failures), so it must not block.
-pub trait ChannelHandler: Send + Sync + 'static {
+/// Frames a channel's requests and receives their outcomes. Called on event loops and on the submitter's thread, often
+/// while the channel is locked, so it must neither block nor call the channel.
+pub trait ChannelHandler: Sized + Send + Sync + 'static {
+    /// The caller's state for a request that has no frames yet.
+    type Request: Send + 'static;
     /// The caller's state for a request in flight.
     type Pending: Send + 'static;
 
@@ -22,6 +24,16 @@ pub trait ChannelHandler: Send + Sync + 'static {
     /// real time.
     const SKIPS_PAUSES: bool = false;
 
+    /// Makes the frames of a request whose turn has come, from the bytes that were submitted with it.
+    fn frame(&self, request: Self::Request, bytes: &[u8], frames: &mut Frames<'_, Self>);
+    /// A request that ended before its turn.
+    fn not_sent(&self, request: Self::Request, failure: Failure);
+    /// Returns the buffer of [`Channel::release`].
+    fn reuse(&self, _buffer: Vec<u8>) {}
+    /// Appends a request that has no effect but a response. Needed with [`ChannelOptions::max_quiet`].
+    fn probe(&self, _address: &str, _out: &mut Vec<u8>, _opaque: i32) -> Result<(), FrameError> {
+        Ok(())
+    }
     /// The response to a request.
     fn completed(&self, pending: Self::Pending, response: &Command<'_>);
     /// A partial response ([`Command::is_partial`]). The channel is locked during the call, so the request cannot
@@ -30,14 +42,12 @@ pub trait ChannelHandler: Send + Sync + 'static {
     fn progressed(&self, _pending: &Self::Pending, _response: &Command<'_>) -> bool {
         false
     }
-    /// The socket has taken the requests of [`Channel::submit_oneways`].
+    /// The socket has taken the requests of [`Frames::oneways`].
     fn written(&self, _pending: Self::Pending) {}
     /// A request that ended without a response.
     fn failed(&self, pending: Self::Pending, failure: Failure);
     /// A request from the peer.
-    fn requested(&self, channel: &Arc<Channel<Self>>, connection: &Arc<Connection>, request: &Command<'_>)
-    where
-        Self: Sized;
+    fn requested(&self, channel: &Arc<Channel<Self>>, connection: &Arc<Connection>, request: &Command<'_>);
     /// An established connection has closed.
     fn closed(&self, address: &str, reason: &str);
     /// Marks the end of a batch of completions.
@@ -50,11 +60,11 @@ pub trait ChannelHandler: Send + Sync + 'static {
 /// Why a request ended without a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
-    /// No connection could be established, or it ended while the request was held; the request was not sent.
+    /// The request was not sent: there was no connection, that ended before the request's turn, or it was withdrawn.
     ConnectFailed,
     /// The connection ended before the response arrived; the request may have been executed.
     ConnectionLost,
-    /// The deadline passed; the request may have been executed.
+    /// The deadline passed; the request may have been executed if it [awaited](Awaited) its response.
     TimedOut,
     /// Too many requests or bytes are waiting already; the request was not sent.
     TooManyRequests,
@@ -89,17 +99,23 @@ pub struct Timeout {
 /// The stages of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Awaited {
-    /// It was [held](Channel::hold), and is never sent.
+    /// It was [held](Channel::hold), or behind a request that was.
     Compression,
-    /// The channel was connecting.
+    /// The channel was connecting, or checking its connection.
     Connection,
-    /// The connection had taken it.
+    /// The socket had not taken the requests before it.
+    Turn,
+    /// The connection had taken it. In the other stages it is never sent.
     Response,
 }
 
 impl Failure {
     pub(crate) fn new(kind: FailureKind, address: &str, message: impl Into<String>) -> Self {
         Self { kind, address: address.to_owned(), timeout: None, message: message.into() }
+    }
+
+    pub(crate) fn unsendable(address: &str, error: &dyn fmt::Display) -> Self {
+        Self::new(FailureKind::Unsendable, address, format!("cannot be sent to {address}: {error}"))
     }
 
     pub(crate) fn timed_out(address: &str, timeout: Timeout) -> Self {
@@ -110,6 +126,10 @@ impl Failure {
                  send fewer messages at once, set compressType to LZ4, or raise the timeout"
             ),
             Awaited::Connection => format!("no connection to {address} within {waited_ms} ms"),
+            Awaited::Turn => format!(
+                "not sent to {address} within {waited_ms} ms, because the connection was busy with earlier requests: \
+                 send less at once, or raise the timeout"
+            ),
             Awaited::Response => format!("no response from {address} within {waited_ms} ms"),
         };
         Self { timeout: Some(timeout), ..Self::new(FailureKind::TimedOut, address, message) }
@@ -135,6 +155,8 @@ pub struct ChannelOptions {
     pub max_pending_requests: usize,
     /// Maximum bytes queued per socket. Default 128 MiB.
     pub max_pending_bytes: usize,
+    /// A connection without a sign of life for this long is checked before it gets more requests. Default: never.
+    pub max_quiet: Option<Duration>,
     /// Connect with TLS. Default: plain TCP.
     pub tls: Option<TlsClient>,
     /// Looks up host names. Default: [`Resolver::system`].
@@ -150,6 +172,7 @@ impl Default for ChannelOptions {
             connect_timeout: Duration::from_secs(3),
             max_pending_requests: 65_535,
             max_pending_bytes: 128 * 1024 * 1024,
+            max_quiet: None,
             tls: None,
             resolver: Resolver::system(),
             tunnel: None,

@@ -12,7 +12,7 @@ use rocketmq_env::{Clock, sleep};
 use tokio::sync::Notify;
 
 use crate::channel::Channel;
-use crate::channel_handler::{ChannelHandler, ChannelOptions, FailureKind};
+use crate::channel_handler::{ChannelHandler, ChannelOptions};
 use crate::event_loops::EventLoops;
 
 /// The channels of one client.
@@ -27,8 +27,8 @@ pub(crate) struct Shared<H: ChannelHandler> {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) options: ChannelOptions,
     channels: Mutex<HashMap<String, Arc<Channel<H>>>>,
-    /// Requests in flight across all channels.
-    pub(crate) pending_requests: AtomicUsize,
+    /// Requests that wait for a response, across all channels.
+    pub(crate) pending_requests: Arc<AtomicUsize>,
     pub(crate) closed: AtomicBool,
     closing: Notify,
     /// The deadline that the sweeper sleeps towards.
@@ -45,7 +45,7 @@ impl<H: ChannelHandler> Channels<H> {
             clock,
             options,
             channels: Mutex::default(),
-            pending_requests: AtomicUsize::new(0),
+            pending_requests: Arc::default(),
             closed: AtomicBool::new(false),
             closing: Notify::new(),
             sweep_at_ms: AtomicU64::new(u64::MAX),
@@ -78,7 +78,7 @@ impl<H: ChannelHandler> Channels<H> {
         self.shared.sweep_earlier.notify_one();
         let channels: Vec<_> = self.shared.channels.lock().drain().map(|(_, channel)| channel).collect();
         for channel in channels {
-            channel.end(FailureKind::Closed, "the client was shut down");
+            channel.close();
         }
     }
 }
@@ -111,6 +111,10 @@ impl<H: ChannelHandler> Shared<H> {
         }
     }
 
+    pub(crate) fn has_too_many_requests(&self) -> bool {
+        self.pending_requests.load(Ordering::Relaxed) >= self.options.max_pending_requests
+    }
+
     /// The time that the deadlines of requests refer to.
     pub(crate) fn now_ms(&self) -> u64 {
         let now = if H::SKIPS_PAUSES { self.clock.running_time() } else { self.clock.uptime() };
@@ -134,7 +138,7 @@ async fn sweep<H: ChannelHandler>(shared: Arc<Shared<H>>) {
             injection_point("timeouts");
             shared.sweep_at_ms.store(u64::MAX, Ordering::Release);
             let channels: Vec<_> = shared.channels.lock().values().cloned().collect();
-            let next = channels.iter().filter_map(|channel| channel.expire(now)).min();
+            let next = channels.iter().map(|channel| channel.expire(now)).min();
             shared.sweep_at_ms.fetch_min(next.unwrap_or(u64::MAX), Ordering::AcqRel);
             continue;
         }

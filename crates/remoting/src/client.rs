@@ -10,7 +10,7 @@ use rocketmq_codec::{
 use rocketmq_env::Clock;
 use tokio::sync::{oneshot, watch};
 
-use crate::channel::Channel;
+use crate::channel::{Channel, Frames, Terms};
 use crate::channel_handler::{ChannelHandler, ChannelOptions, Failure, FailureKind};
 use crate::channels::Channels;
 use crate::connection::Connection;
@@ -52,15 +52,54 @@ impl OwnedCommand {
 
 type Waiter = oneshot::Sender<Result<OwnedCommand, Failure>>;
 
+/// A request without its body.
+struct Request {
+    /// A frame with its code, flag and fields, which outlives the caller's header.
+    draft: Vec<u8>,
+    signer: Option<Arc<Signer>>,
+    /// `None` if it is one-way.
+    waiter: Option<Waiter>,
+}
+
+/// The fields of a decoded frame, as a header.
+struct FieldsOf<'a>(&'a Command<'a>);
+
+impl EncodeHeader for FieldsOf<'_> {
+    fn encode(&self, frame: &mut FrameWriter<'_>) {
+        for (key, value) in self.0.ext.iter() {
+            frame.ext_str(key, value);
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 struct WakeFutures {
     closings: watch::Sender<()>,
 }
 
 impl ChannelHandler for WakeFutures {
+    type Request = Request;
     type Pending = Waiter;
 
     const SKIPS_PAUSES: bool = true;
+
+    fn frame(&self, Request { draft, signer, waiter }: Request, body: &[u8], frames: &mut Frames<'_, Self>) {
+        let write = |out: &mut Vec<u8>, opaque| {
+            let draft = Command::decode(&draft)?;
+            let head = Head { flag: draft.flag, ..Head::request(draft.code, opaque) };
+            encode(out, head, signer.as_deref(), &FieldsOf(&draft), body)
+        };
+        match waiter {
+            Some(waiter) => frames.request(waiter, write),
+            None => frames.oneways(None, write),
+        }
+    }
+
+    fn not_sent(&self, request: Request, failure: Failure) {
+        if let Some(waiter) = request.waiter {
+            self.failed(waiter, failure);
+        }
+    }
 
     fn completed(&self, waiter: Waiter, response: &Command<'_>) {
         // The future may have been dropped; the response is then discarded.
@@ -84,7 +123,7 @@ impl ChannelHandler for WakeFutures {
 /// Calls other servers.
 pub struct Client {
     channels: Channels<WakeFutures>,
-    signer: Option<Signer>,
+    signer: Option<Arc<Signer>>,
 }
 
 impl Client {
@@ -96,7 +135,7 @@ impl Client {
     /// Signs all requests with these credentials, if there are any.
     #[must_use]
     pub fn with_credentials(mut self, credentials: Option<&Credentials>) -> Self {
-        self.signer = credentials.map(|user| Signer::new(&user.access_key, user.secret_key.expose(), None));
+        self.signer = credentials.map(|user| Signer::new(&user.access_key, user.secret_key.expose(), None).into());
         self
     }
 
@@ -110,20 +149,29 @@ impl Client {
         timeout: Duration,
     ) -> Result<OwnedCommand, Failure> {
         let (waiter, answer) = oneshot::channel();
-        self.channels.channel(address).submit(|submission| {
-            submission
-                .request(waiter, timeout, |out, opaque| self.encode(out, Head::request(code, opaque), header, body));
-        });
+        let request = self.request(Head::request(code, 0), header, Some(waiter));
+        let request = request.map_err(|error| Failure::unsendable(address, &error))?;
+        let terms = Terms { timeout: Some(timeout), ..Terms::default() };
+        self.channels.channel(address).submit(|submission| submission.add(request, terms, body));
         answer.await.unwrap_or_else(|_| Err(Failure::new(FailureKind::Closed, address, "the client was shut down")))
     }
 
     /// Sends a request that gets no response. It is lost if the server cannot be reached.
     pub fn oneway(&self, address: &str, code: i32, header: &impl EncodeHeader, body: &[u8]) {
-        self.channels.channel(address).submit(|submission| {
-            submission.oneway(|out, opaque| {
-                self.encode(out, Head { flag: FLAG_ONEWAY, ..Head::request(code, opaque) }, header, body)
-            });
-        });
+        if let Ok(request) = self.request(Head { flag: FLAG_ONEWAY, ..Head::request(code, 0) }, header, None) {
+            self.channels.channel(address).submit(|submission| submission.add(request, Terms::default(), body));
+        }
+    }
+
+    fn request(
+        &self,
+        head: Head<'_>,
+        header: &impl EncodeHeader,
+        waiter: Option<Waiter>,
+    ) -> Result<Request, FrameError> {
+        let mut draft = Vec::new();
+        encode(&mut draft, head, None, header, &[])?;
+        Ok(Request { draft, signer: self.signer.clone(), waiter })
     }
 
     /// Appends a request to `out`, signed if this client has credentials.
@@ -134,13 +182,7 @@ impl Client {
         header: &impl EncodeHeader,
         body: &[u8],
     ) -> Result<(), FrameError> {
-        let mut frame = FrameWriter::begin(out, SerializeType::Json, head);
-        if let Some(signer) = &self.signer {
-            frame.sign_with(signer);
-        }
-        frame.header(header);
-        frame.begin_body().extend_from_slice(body);
-        frame.finish()
+        encode(out, head, self.signer.as_deref(), header, body)
     }
 
     /// Changes whenever one of its connections closes.
@@ -152,4 +194,20 @@ impl Client {
     pub fn close(&self) {
         self.channels.close();
     }
+}
+
+fn encode(
+    out: &mut Vec<u8>,
+    head: Head<'_>,
+    signer: Option<&Signer>,
+    header: &impl EncodeHeader,
+    body: &[u8],
+) -> Result<(), FrameError> {
+    let mut frame = FrameWriter::begin(out, SerializeType::Json, head);
+    if let Some(signer) = signer {
+        frame.sign_with(signer);
+    }
+    frame.header(header);
+    frame.begin_body().extend_from_slice(body);
+    frame.finish()
 }

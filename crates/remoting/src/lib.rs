@@ -4,7 +4,7 @@
 //! [`Burst`]) and its replies go out in one write. No timer delays a write to batch more; the work in progress is the
 //! batching window.
 //!
-//! Back-pressure: a connection whose peer does not read is not read from either ([`Limits::max_outbound_bytes`]), and a
+//! Back-pressure: a server does not read from a peer that does not read either ([`Limits::max_outbound_bytes`]), and a
 //! frame's length is checked before memory is allocated for it. All connections of a server share one [`ConnectionPool`].
 
 #![forbid(unsafe_code)]
@@ -24,7 +24,6 @@ mod http2_authority;
 mod http2_stream;
 mod identity;
 mod input;
-mod pending;
 mod pool;
 mod probe;
 mod reception;
@@ -34,13 +33,12 @@ mod server;
 pub mod task;
 mod tls;
 mod tunnel;
-mod unwritten;
 
 pub use acceptance::Acceptance;
 pub use admission::Admission;
 pub use burst::Burst;
 pub use byte_stream::ByteStream;
-pub use channel::{Channel, Held, Submission};
+pub use channel::{Channel, Frames, Lane, Submission, Terms, Ticket};
 pub use channel_handler::{Awaited, ChannelHandler, ChannelOptions, Failure, FailureKind, Timeout};
 pub use channels::Channels;
 pub use client::{Client, OwnedCommand};

@@ -77,13 +77,8 @@ impl Connection {
         let mut heard = false;
         let mut little_came = false;
         let mut has_backlog = false;
-        let mut written_bytes = 0;
         let mut turn_left = TURN;
         while self.is_open() {
-            if self.written_bytes() > written_bytes {
-                written_bytes = self.written_bytes();
-                service.wrote();
-            }
             let waiting = self.outbound_bytes();
             if let Some(limited) = pre_auth {
                 pre_auth = limited
@@ -95,14 +90,14 @@ impl Connection {
             // Back-pressure: a peer that does not read its responses gets no more requests served.
             let interest = match waiting {
                 0 if finishing => return Ok(()),
-                0 => Interest::READABLE,
+                0 if !self.wants_room.load(Ordering::Acquire) => Interest::READABLE,
                 n if finishing || n > limits.max_outbound_bytes || self.exceeds_share() => Interest::WRITABLE,
                 _ => Interest::READABLE | Interest::WRITABLE,
             };
             if has_backlog && interest.is_readable() {
                 tokio::task::yield_now().await;
                 turn_left = TURN;
-            } else if !self.wait_for_socket(stream, interest, writing).await? {
+            } else if !self.wait_for_socket(stream, service, interest, writing).await? {
                 continue;
             } else if !self.read(stream, &mut input, limits, heard)? {
                 if std::mem::take(&mut little_came) && !limits.busy_poll.is_zero() {
@@ -163,6 +158,7 @@ impl Connection {
     async fn wait_for_socket(
         &self,
         stream: &TcpStream,
+        service: &impl Service,
         interest: Interest,
         writing: &mut Writing,
     ) -> Result<bool, CloseReason> {
@@ -175,9 +171,29 @@ impl Connection {
         };
         let ready = ready.map_err(|error| CloseKind::IoError.because(format!("socket failed: {error}")))?;
         if interest.is_writable() && ready.is_writable() {
-            self.flush(stream, writing).map_err(write_failed)?;
+            self.write(stream, service, writing).await?;
         }
         Ok(interest.is_readable() && ready.is_readable())
+    }
+
+    /// Writes what the socket takes, and reports that to the service.
+    async fn write(
+        &self,
+        stream: &TcpStream,
+        service: &impl Service,
+        writing: &mut Writing,
+    ) -> Result<(), CloseReason> {
+        let (was_full, written_before) = (self.is_full.load(Ordering::Relaxed), self.written_bytes());
+        self.flush(stream, writing).map_err(write_failed)?;
+        if was_full && self.written_bytes() > written_before {
+            service.peer_took_bytes();
+        }
+        if self.outbound_bytes() == 0 && self.wants_room.swap(false, Ordering::AcqRel) {
+            service.has_room();
+            // The runtime notices responses only between its tasks, and a long queue would keep this one running.
+            tokio::task::yield_now().await;
+        }
+        Ok(())
     }
 
     /// One read. Returns whether it brought anything to serve.

@@ -4,6 +4,7 @@ mod accepted;
 mod binding;
 mod coalesce;
 mod drive;
+mod linger;
 mod share;
 mod socket;
 mod tunneled;
@@ -66,8 +67,11 @@ pub trait Service: Send + Sync + 'static {
         let _ = (connection, session);
     }
 
-    /// Bytes that had to wait for the socket have been written.
-    fn wrote(&self) {}
+    /// A socket that was full has taken more bytes, so the peer has acknowledged earlier ones.
+    fn peer_took_bytes(&self) {}
+
+    /// The socket has taken all frames. Called only on a channel's connection, when the channel has asked for it.
+    fn has_room(&self) {}
 
     /// Called once for a new connection, before any other callback for it but [`sender`](Self::sender). One that a full pool
     /// refuses causes no further callback.
@@ -156,9 +160,12 @@ pub struct Connection {
     outbound: Mutex<Outbound>,
     /// How many bytes wait, those that the event loop took included.
     outbound_bytes: AtomicUsize,
-    /// How many bytes have ever had to wait, and how many of those are written.
-    queued_bytes: AtomicU64,
+    /// How many bytes the socket has ever taken.
     written_bytes: AtomicU64,
+    /// The socket has refused a part of the last write.
+    is_full: AtomicBool,
+    /// The service waits for [`Service::has_room`].
+    wants_room: AtomicBool,
     /// There are outbound bytes for the loop to write, or the connection is to be closed.
     changed: Notify,
     closed: Arc<AtomicBool>,
@@ -194,7 +201,8 @@ impl Connection {
                 ..Outbound::default()
             }),
             outbound_bytes: AtomicUsize::new(0),
-            queued_bytes: AtomicU64::new(0),
+            is_full: AtomicBool::new(false),
+            wants_room: AtomicBool::new(false),
             written_bytes: AtomicU64::new(0),
             changed: Notify::new(),
             closed: Arc::default(),
@@ -254,9 +262,11 @@ impl Connection {
         self.outbound_bytes.load(Ordering::Acquire)
     }
 
-    /// Everything sent so far is in the socket once [`written_bytes`](Self::written_bytes) has reached this.
-    pub(crate) fn queued_bytes(&self) -> u64 {
-        self.queued_bytes.load(Ordering::Acquire)
+    /// Causes one call of [`Service::has_room`].
+    pub(crate) fn ask_for_room(&self) {
+        if !self.wants_room.swap(true, Ordering::AcqRel) {
+            self.changed.notify_one();
+        }
     }
 
     pub(crate) fn written_bytes(&self) -> u64 {
@@ -265,12 +275,10 @@ impl Connection {
 
     fn count_queued(&self, bytes: usize) {
         self.outbound_bytes.fetch_add(bytes, Ordering::AcqRel);
-        self.queued_bytes.fetch_add(bytes as u64, Ordering::AcqRel);
     }
 
     fn count_written(&self, bytes: usize) {
         self.outbound_bytes.fetch_sub(bytes, Ordering::AcqRel);
-        self.written_bytes.fetch_add(bytes as u64, Ordering::AcqRel);
     }
 
     /// Milliseconds of uptime at which the last bytes came in.
@@ -418,12 +426,16 @@ impl Connection {
             };
             match outcome {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => written += count,
+                Ok(count) => {
+                    written += count;
+                    self.written_bytes.fetch_add(count as u64, Ordering::AcqRel);
+                }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
+        self.is_full.store(written < parts[0].len() + parts[1].len(), Ordering::Relaxed);
         if written > 0 {
             self.last_write_ms.store(uptime_ms(&self.clock), Ordering::Relaxed);
         }

@@ -1,0 +1,89 @@
+//! Timeouts of requests, and the end of a connection that was silent throughout one.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::terms::Timing;
+use super::wire::{InFlight, Wire};
+use super::{Channel, Phase, State};
+use crate::channel_handler::{Awaited, ChannelHandler, Failure, Timeout};
+
+/// One look at the requests of a channel.
+struct Sweep {
+    now_ms: u64,
+    next_ms: u64,
+}
+
+impl Sweep {
+    fn is_due(&mut self, deadline_ms: u64) -> bool {
+        if deadline_ms > self.now_ms {
+            self.next_ms = self.next_ms.min(deadline_ms);
+        }
+        deadline_ms <= self.now_ms
+    }
+}
+
+impl<H: ChannelHandler> Channel<H> {
+    /// Fails expired requests, and returns when to call this again.
+    pub(crate) fn expire(self: &Arc<Self>, now_ms: u64) -> u64 {
+        let state = &mut *self.state.lock();
+        let mut sweep = Sweep { now_ms, next_ms: self.watch_long_polls(state, now_ms) };
+        for wire in &state.retired {
+            self.expire_in_flight(wire, &mut sweep);
+            wire.close_if_unused();
+        }
+        let mut is_dead = state.phase.wire().is_some_and(|wire| self.expire_in_flight(wire, &mut sweep));
+        is_dead |= self.expire_queued(state, &mut sweep);
+        // A check knows better: after a pause of this process, the responses may be waiting unread.
+        if is_dead && let Phase::Open(wire) = &state.phase {
+            // Its end wakes the handler, whose retries then find a channel that connects again.
+            wire.connection.close("it was silent for the whole time of a request that timed out");
+            return sweep.next_ms;
+        }
+        self.advance(state);
+        self.shared.handler.batch_ended();
+        sweep.next_ms
+    }
+
+    /// Returns whether the connection counts as dead.
+    fn expire_in_flight(&self, wire: &Wire<H::Pending>, sweep: &mut Sweep) -> bool {
+        let InFlight { requests, progress, .. } = &mut *wire.in_flight.lock();
+        let due = requests.extract_if(|serial, entry| sweep.is_due(progress.deadline_ms(*serial, &mut entry.timing)));
+        let mut due: Vec<_> = due.collect();
+        due.sort_unstable_by_key(|(serial, _)| *serial);
+        self.shared.pending_requests.fetch_sub(due.len(), Ordering::Relaxed);
+        let mut is_dead = false;
+        for (_, entry) in due {
+            is_dead |= progress.note_timeout(entry.timing, sweep.now_ms);
+            self.shared.handler.failed(entry.pending, self.timed_out(&entry.timing, Awaited::Response));
+        }
+        is_dead
+    }
+
+    /// Returns whether the connection counts as dead.
+    fn expire_queued(&self, State { phase, queue, .. }: &mut State<H>, sweep: &mut Sweep) -> bool {
+        let mut in_flight = phase.wire().map(|wire| wire.in_flight.lock());
+        let awaited = if matches!(phase, Phase::Open(_)) { Awaited::Turn } else { Awaited::Connection };
+        let (mut due, mut is_dead) = (Vec::new(), false);
+        for (ticket, timing, is_held) in queue.timings() {
+            if is_held {
+                timing.note_held_until(sweep.now_ms);
+            }
+            let progress = in_flight.as_mut().filter(|_| !is_held).map(|in_flight| &mut in_flight.progress);
+            let extended_ms = progress.as_ref().map(|progress| progress.deadline_ms(u64::MAX, timing));
+            if sweep.is_due(extended_ms.unwrap_or(timing.deadline_ms())) {
+                is_dead |= progress.is_some_and(|progress| progress.note_timeout(*timing, sweep.now_ms));
+                due.push((ticket, if is_held { Awaited::Compression } else { awaited }));
+            }
+        }
+        for (ticket, awaited) in due {
+            let Some(queued) = queue.remove(ticket) else { continue };
+            self.shared.handler.not_sent(queued.request, self.timed_out(&queued.timing, awaited));
+        }
+        is_dead
+    }
+
+    pub(super) fn timed_out(&self, timing: &Timing, awaited: Awaited) -> Failure {
+        Failure::timed_out(&self.address, Timeout { waited_ms: timing.timeout_ms(), awaited })
+    }
+}
