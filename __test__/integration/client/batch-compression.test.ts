@@ -9,79 +9,21 @@ import { compressBody } from '../../../ts/message/compression.js'
 import { Compressor } from '../../../ts/message/compressor.js'
 import type { NativeFrame } from '../../../ts/native.js'
 import { RemotingClient } from '../../../ts/remoting/remoting-client.js'
-import { RequestCode, ResponseCode } from '../../../ts/remoting/request-code.js'
-import { ALL_ENTRIES, type RequestWaiter } from '../../../ts/remoting/types.js'
+import { ResponseCode } from '../../../ts/remoting/request-code.js'
+import { ALL_ENTRIES } from '../../../ts/remoting/types.js'
 import { FakeServer, reply, stored } from '../../support/fakes/fake-server.js'
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { until } from '../../support/until.js'
-import { HEADER } from '../helpers/entries.js'
+import { LONG, NOT_ATTEMPTED, TEXT, entry, outcomes, requestTo, senderOf } from '../helpers/raw-sends.js'
 
 const ADDON = join(repositoryRoot(), 'loader', 'binding.js')
 const { injectPanic } = createRequire(ADDON)(ADDON) as { injectPanic?: (place: string) => void }
 
 const SYS_FLAGS = { LZ4: 0x101, ZSTD: 0x201, ZLIB: 0x301 } as const
 const UNKNOWN_TYPE = 0x701
-const KIND_TO_COMPRESS = 4
 const SLOW_LEVEL = 19
-const PATIENT = { timeoutMs: 60_000 }
-const NOT_ATTEMPTED = { name: 'ConnectionError', outage: true }
-const TEXT = Buffer.alloc(8 * 1024, 'order ')
 const SLOW_TEXT = Buffer.from(randomBytes(32 * 1024).toString('hex'))
-
-/** Written by hand, so that it can be invalid. With a sysFlag, its body is to be compressed. */
-function entry(topic: string, sysFlag = 0, body: Buffer = TEXT): Buffer {
-  const bytes = Buffer.concat([Buffer.alloc(34), Buffer.from(topic), body])
-  bytes.writeUInt32BE(bytes.length, 0)
-  bytes.writeUInt32BE(sysFlag, 8)
-  bytes.writeUInt32BE(body.length, 28)
-  bytes.set([sysFlag === 0 ? 0 : KIND_TO_COMPRESS, topic.length], 32)
-  return bytes
-}
-
-/** Resolves to each entry's `bodyBytes` when all have an outcome, or rejects with the first error. */
-function outcomes(count: number, submit: (waiter: RequestWaiter) => void): Promise<number[]> {
-  return new Promise((resolve, reject) => {
-    const sizes: number[] = []
-    let open = count
-    let failure: Error | undefined
-    const end = (index: number, bytes: number): void => {
-      if (index !== ALL_ENTRIES) sizes[index] = bytes
-      open = index === ALL_ENTRIES ? 0 : open - 1
-      if (open > 0) return
-      if (failure === undefined) resolve(sizes)
-      else reject(failure)
-    }
-    submit({
-      get isEnded() {
-        return open === 0
-      },
-      onSent: (index, sent) => end(index, sent.bodyBytes),
-      onResponse: index => end(index, -1),
-      onWritten: () => end(ALL_ENTRIES, -1),
-      onFailed(index, error) {
-        failure ??= error
-        end(index, -1)
-      }
-    })
-  })
-}
-
-/** The sends of one producer to one broker. */
-function senderOf(client: RemotingClient, address: string, compressor: Compressor, mayShare = false) {
-  const template = client.sendTemplate(HEADER, compressor)
-  const send = (entries: Buffer[], timeoutMs = PATIENT.timeoutMs): Promise<number[]> =>
-    outcomes(entries.length, waiter => {
-      const bytes = Buffer.concat(entries)
-      client.send(address, template, bytes, timeoutMs, mayShare, waiter)
-      bytes.fill(0)
-    })
-  return { template, send }
-}
-
-function requestTo(topic: string) {
-  return { code: RequestCode.SEND_MESSAGE_V2, extFields: { b: topic } }
-}
 
 /** A client that is connected to a broker. */
 async function connect() {
@@ -93,7 +35,7 @@ async function connect() {
   })
   const sink = await FakeServer.start(() => undefined)
   const [client, compressor] = [new RemotingClient(), new Compressor(SLOW_LEVEL)]
-  await client.invoke(broker.address, requestTo('Connect'), PATIENT)
+  await client.invoke(broker.address, requestTo('Connect'), LONG)
   requests.length = 0
   return {
     ...senderOf(client, broker.address, compressor),
@@ -145,7 +87,7 @@ describe('a batch with bodies to compress', () => {
       .catch(String)
     const { code, extFields } = link.requests[0]!
     const marked = { code, extFields, body: entry('T', SYS_FLAGS.LZ4) }
-    assert.match((await link.client.invoke(server.brokerAddress, marked, PATIENT)).remark!, /entry 0 is malformed/)
+    assert.match((await link.client.invoke(server.brokerAddress, marked, LONG)).remark!, /entry 0 is malformed/)
   })
 
   it('fails only the entry that cannot be compressed', async () => {
@@ -165,7 +107,7 @@ describe('a batch with bodies to compress', () => {
       send([entry('A', SYS_FLAGS.ZSTD, SLOW_TEXT)]),
       send([entry('B', SYS_FLAGS.LZ4)]),
       send([entry('C')]),
-      outcomes(1, waiter => client.request(address, requestTo('D'), PATIENT.timeoutMs, waiter, template)),
+      outcomes(1, waiter => client.request(address, requestTo('D'), LONG.timeoutMs, waiter, template)),
       outcomes(1, waiter => client.sendOneway(address, template, entry('E'), waiter)),
       outcomes(1, waiter => client.invokeOneway(address, requestTo('F'), waiter, template))
     ]
@@ -191,7 +133,7 @@ describe('a batch that waits for compression', () => {
     await using link = await connect()
     const resume = link.stall()
     const waiting = link.send([entry('Waiting', SYS_FLAGS.LZ4)])
-    await link.client.invoke(link.broker.address, requestTo('Request'), PATIENT)
+    await link.client.invoke(link.broker.address, requestTo('Request'), LONG)
     await senderOf(link.client, link.broker.address, new Compressor(5)).send([entry('Other', SYS_FLAGS.LZ4)])
     resume()
     await waiting
@@ -209,6 +151,35 @@ describe('a batch that waits for compression', () => {
     resume()
     await patient
     assert.equal(link.topics(), 'C')
+  })
+
+  it('outlasts its timeout there if it is patient, and reports its new size', async () => {
+    await using link = await connect()
+    const resume = link.stall()
+    const sizes: number[] = []
+    const patient = outcomes(1, waiter => {
+      Object.assign(waiter, { isPatient: true, onCompressed: (bytes: number) => sizes.push(bytes) })
+      link.client.send(link.broker.address, link.template, entry('A', SYS_FLAGS.LZ4), 20, false, waiter)
+    }).catch(String)
+    await assert.rejects(link.send([entry('B')], 60), { outage: true })
+    resume()
+    await patient
+    await until('it has arrived', () => link.topics() === 'A')
+    assert.deepEqual(sizes, [entry('A', 0, link.requests[0]!.body).length])
+  })
+
+  it('no longer holds up the sends behind it once it is withdrawn', async () => {
+    await using link = await connect()
+    const { address } = link.broker
+    link.stall()
+    let token = 0
+    const withdrawn = outcomes(1, waiter => {
+      token = link.client.send(address, link.template, entry('A', SYS_FLAGS.LZ4), LONG.timeoutMs, false, waiter)
+    })
+    const later = link.send([entry('B')])
+    link.client.withdraw(address, token, ALL_ENTRIES)
+    await Promise.all([assert.rejects(withdrawn, NOT_ATTEMPTED), later])
+    assert.equal(link.topics(), 'B')
   })
 
   const endings: Record<string, (link: Awaited<ReturnType<typeof connect>>) => void> = {

@@ -293,7 +293,7 @@ for (const serializeType of ['JSON', 'ROCKETMQ'] as const) {
       entriesOf({ topic: 'Logs' }),
       waiter
     )
-    await client.invoke(server.address, { code: 1 }, LONG)
+    await client.invoke(server.address, { code: 1 }, { ...LONG, isBehindSends: true })
     const [end, sent] = requests
     assert.deepEqual([end?.code, end?.flag, end?.remark, end?.extFields], [37, 2, 'no mönéy', { a: 'b' }])
     assert.equal(end?.body.toString(), 'x')
