@@ -191,7 +191,6 @@ impl NativeChannels {
     /// Sends the entries of a batch (`rocketmq_codec::message::sends`): in one frame if the broker takes that and they
     /// are several, and otherwise in Apache's request for each. Each gets a completion with its index.
     #[napi(catch_unwind)]
-    #[expect(clippy::too_many_arguments, reason = "an object would cost a call into the runtime for each field")]
     pub fn send(
         &self,
         channel: u32,
