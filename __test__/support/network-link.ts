@@ -20,6 +20,8 @@ export interface LinkShape {
 /** One connection's use of a wire. */
 export interface Sender {
   readonly queuedBytes: number
+  /** Its packets take their time on the wire, but do not count as carried. */
+  readonly isSilent: boolean
   /** Removes up to `maxBytes` from the queue. */
   takePacket(maxBytes: number): Buffer
   onArrival(packet: Buffer): void
@@ -34,6 +36,7 @@ export class Wire {
   /** When the last packet has been transmitted. */
   #freeAt = 0
   #timer: NodeJS.Timeout | undefined
+  readonly #marks = new Set<{ readonly bytes: number; readonly onReached: () => void }>()
   readonly #senders = new Set<Sender>()
   readonly #inFlight: { readonly sender: Sender; readonly packet: Buffer; readonly arrivesAt: number }[] = []
 
@@ -46,6 +49,11 @@ export class Wire {
     this.#advance()
     this.#bytesPerMs = mbits * BYTES_PER_MS_AT_1_MBIT
     this.#latencyMs = latencyMs
+  }
+
+  /** Resolves when it has carried so many further bytes. */
+  untilCarried(bytes: number): Promise<void> {
+    return new Promise(onReached => this.#marks.add({ bytes: this.carriedBytes + bytes, onReached }))
   }
 
   /** Calls `enqueue`, which adds to the sender's queue, and transmits that in its turn. */
@@ -84,8 +92,13 @@ export class Wire {
   #deliver(now: number): void {
     while (this.#inFlight.length > 0 && this.#inFlight[0]!.arrivesAt <= now) {
       const { sender, packet } = this.#inFlight.shift()!
-      this.carriedBytes += packet.length
+      if (!sender.isSilent) this.carriedBytes += packet.length
       sender.onArrival(packet)
+    }
+    for (const mark of this.#marks) {
+      if (mark.bytes > this.carriedBytes) continue
+      this.#marks.delete(mark)
+      mark.onReached()
     }
   }
 }

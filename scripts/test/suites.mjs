@@ -24,6 +24,7 @@ const SLOW_FILES = [
   ...integration('backup', ['backup-table']),
   ...integration('consumer', ['changing-group']),
   ...integration('grpc', ['grpc-limits']),
+  ...integration('network', ['link-sends-matrix']),
   ...integration('producer', ['restarts']),
   ...integration('store', ['kill-9', 'kill-9-waiting']),
   // They start a process for each program of the manual, or use features that have tests of their own.
@@ -53,6 +54,7 @@ const LONGEST_FILES = [
   ...integration('jobs', ['schedules']),
   ...integration('store', ['retention', 'damage']),
   ...integration('cluster', ['drain']),
+  ...integration('network', ['link-sends']),
   ...integration('backup', ['backup', 'backup-snapshots'])
 ]
 
