@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { repositoryRoot } from '../support/repository.js'
-import { Scenarios } from './generator.js'
+import { Scenarios, type StepMix } from './generator.js'
 import { Violation } from './oracle/violation.js'
 import { type Outcome, PATIENCE_MS, type Scenario, run } from './scenario.js'
 import type { Mode } from './world.js'
@@ -15,12 +15,12 @@ const ruleOf = ({ error }: Outcome): string | undefined => (error instanceof Vio
 export async function explore(
   source: { mode: Mode; seed: number } | Scenario,
   shrinkMs: number,
-  without: readonly string[] = []
+  mix: StepMix = {}
 ): Promise<Outcome> {
   let first: Outcome | undefined
   let shrunk: Outcome | undefined
   let deadline = Infinity
-  const property = fc.asyncProperty(new Scenarios(source.mode, without), async scenario => {
+  const property = fc.asyncProperty(new Scenarios(source.mode, mix), async scenario => {
     if (performance.now() >= deadline) return true
     const outcome = await run(scenario, first ? SHRINKING_PATIENCE_MS : PATIENCE_MS)
     if (first === undefined) {

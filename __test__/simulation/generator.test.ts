@@ -8,7 +8,7 @@ import { STEPS } from './steps/index.js'
 
 it('shrinks a scenario to the steps that matter in fewer than 50 attempts', () => {
   let attempts = 0
-  const property = fc.property(new Scenarios('single', []), ({ steps }) => {
+  const property = fc.property(new Scenarios('single'), ({ steps }) => {
     attempts++
     return !['send', 'crash'].every(wanted => steps.some(([name]) => name === wanted))
   })
@@ -17,9 +17,14 @@ it('shrinks a scenario to the steps that matter in fewer than 50 attempts', () =
   assert.ok(attempts < 50, `${attempts} attempts`)
 })
 
+it('puts a favored step into nearly every scenario', () => {
+  const scenarios = fc.sample(new Scenarios('single', { favor: ['brokenLink'] }), { seed: 1, numRuns: 20 })
+  assert.ok(scenarios.filter(({ steps }) => steps.some(([name]) => name === 'brokenLink')).length >= 18)
+})
+
 for (const mode of ['single', 'replicated', 'groups'] as const) {
   const seeds = [...SEEDS[mode].first, ...SEEDS[mode].others]
-  const scenarios = () => seeds.flatMap(seed => fc.sample(new Scenarios(mode, []), { seed, numRuns: 1 }))
+  const scenarios = () => seeds.flatMap(seed => fc.sample(new Scenarios(mode), { seed, numRuns: 1 }))
 
   it(`covers every step with the ${mode} seeds`, () => {
     const covered = scenarios().flatMap(({ steps }) => steps.map(([name]) => name))

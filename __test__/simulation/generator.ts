@@ -35,11 +35,19 @@ const LENGTHS = { single: { min: 20, max: 60 }, replicated: { min: 15, max: 40 }
 
 const MOSTLY = fc.constantFrom(true, true, false)
 
-const ingredients = (mode: Mode) =>
+/** Names of steps. */
+export interface StepMix {
+  /** These are left out. */
+  readonly without?: readonly string[]
+  /** These are frequent in every scenario. */
+  readonly favor?: readonly string[]
+}
+
+const ingredients = (mode: Mode, favored: readonly string[]) =>
   fc.record({
     settings: fc.record(SETTINGS),
     groups: fc.oneof({ weight: 4, arbitrary: fc.array(GROUP, { minLength: 1, maxLength: 3 }) }, COLLIDING_GROUPS),
-    steps: fc.array(anyStep(mode), { minLength: 400, maxLength: 400 }),
+    steps: fc.array(anyStep(mode, favored), { minLength: 400, maxLength: 400 }),
     length: fc.integer(LENGTHS[mode]),
     // Swarm testing: the fewer kinds of steps a scenario has, the more often they meet.
     kinds: fc.subarray(Object.keys(STEPS[mode]), { minLength: 6 }),
@@ -60,19 +68,20 @@ interface Cursor {
  * `fc.commands` needs hundreds, which is too many at several seconds each.
  */
 export class Scenarios extends fc.Arbitrary<Scenario> {
-  /** @param without the names of steps to leave out */
   constructor(
     private readonly mode: Mode,
-    private readonly without: readonly string[]
+    private readonly mix: StepMix = {}
   ) {
     super()
   }
 
   generate(random: fc.Random): fc.Value<Scenario> {
-    const { steps, length, kinds, ...setup } = ingredients(this.mode).generate(random, undefined).value
+    const { without = [], favor = [] } = this.mix
+    const { steps, length, kinds, ...setup } = ingredients(this.mode, favor).generate(random, undefined).value
     // Without a fault, three replicas show little that one broker does not.
     if (!kinds.some(name => name in FAILOVER_STEPS && name !== 'bringBack')) kinds.push('outage')
-    const chosen = steps.filter(([name]) => (name === 'send' || kinds.includes(name)) && !this.without.includes(name))
+    kinds.push('send', ...favor)
+    const chosen = steps.filter(([name]) => kinds.includes(name) && !without.includes(name))
     const taken = chosen.slice(0, length)
     if (taken.some(([name]) => name === 'joinAfterFailover')) setup.groups[0] = { ...setup.groups[0]!, kind: 'orderly' }
     return new fc.Value({ mode: this.mode, ...setup, steps: taken }, undefined)

@@ -13,6 +13,8 @@ function number(text: string): number {
   return Number(text)
 }
 
+const STEP_NAMES = Object.keys({ ...STEPS.single, ...STEPS.replicated, ...STEPS.groups })
+
 const options = new Command('npm run test:soak --')
   .option('--minutes <n>', 'start no run after this time', number, 30)
   .addOption(
@@ -25,10 +27,9 @@ const options = new Command('npm run test:soak --')
   .option('--parallel <n>', 'runs at a time', number, 4)
   .option('--shrink <seconds>', 'time for shrinking each failure', number, 180)
   .addOption(
-    new Option('--without <steps...>', 'leave these steps out, to look past a known fault').choices(
-      Object.keys({ ...STEPS.single, ...STEPS.replicated, ...STEPS.groups })
-    )
+    new Option('--without <steps...>', 'leave these steps out, to look past a known fault').choices(STEP_NAMES)
   )
+  .addOption(new Option('--favor <steps...>', 'run these steps often, in the modes that have any').choices(STEP_NAMES))
   .option('--replay <file>', 'run the steps that a failure has saved')
   .parse()
   .opts<{
@@ -40,9 +41,11 @@ const options = new Command('npm run test:soak --')
     shrink: number
     replay?: string
     without?: string[]
+    favor?: string[]
   }>()
 
-const modes = options.mode === undefined ? MODES : [options.mode]
+const hasFavoredStep = (mode: Mode): boolean => options.favor?.some(name => name in STEPS[mode]) ?? true
+const modes = options.mode === undefined ? MODES.filter(hasFavoredStep) : [options.mode]
 const firstSeed = options.seed ?? randomInt(1e9)
 const runs = options.runs ?? (options.replay === undefined ? Infinity : 1)
 const totals = new Map<string, number>()
@@ -61,7 +64,7 @@ function printProgress(): void {
 async function runNext(index: number): Promise<[name: string, Outcome]> {
   if (options.replay === undefined) {
     const [mode, seed] = [modes[index % modes.length]!, firstSeed + Math.floor(index / modes.length)]
-    return [`${mode} seed ${seed}`, await explore({ mode, seed }, options.shrink * 1000, options.without)]
+    return [`${mode} seed ${seed}`, await explore({ mode, seed }, options.shrink * 1000, options)]
   }
   const scenario = JSON.parse(readFileSync(options.replay, 'utf8')) as Scenario
   return [`${basename(options.replay, '.json')} replay ${index}`, await explore(scenario, options.shrink * 1000)]

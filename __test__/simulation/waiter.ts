@@ -51,6 +51,25 @@ export class Waiter {
     return call
   }
 
+  /**
+   * Awaits a long call while the server's time does not outrun the client's, which would excuse duplicates.
+   *
+   * @returns the longest time between two polls, each of which needs this process and the servers to run
+   */
+  async inRealTime(what: string, call: Promise<unknown>): Promise<number> {
+    let problem = `${what} hangs`
+    void Promise.allSettled([call]).then(() => (problem = ''))
+    let polledAt = performance.now()
+    let longestMs = 0
+    await this.until('available', Math.min(this.clock.idleTickMs, POLL_MS), () => {
+      longestMs = Math.max(longestMs, performance.now() - polledAt)
+      polledAt = performance.now()
+      return problem
+    })
+    await call
+    return longestMs
+  }
+
   /** Repeats an idempotent call until it succeeds. */
   async retry<T>(what: string, call: () => Promise<T>): Promise<T> {
     let result: T

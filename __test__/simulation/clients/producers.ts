@@ -3,6 +3,7 @@ import {
   type MessageBody,
   type MessageInit,
   Producer,
+  type ProducerOptions,
   type SendResult,
   TransactionProducer
 } from '../../../ts/index.js'
@@ -78,6 +79,11 @@ export class Producers {
       this.#plain.set(autoBatch, await this.#start(() => new Producer({ autoBatch, ...this.#options('producer') })))
     }
     return this.#plain.get(autoBatch)!
+  }
+
+  /** A new one, with connections of its own. */
+  separate(options: Partial<ProducerOptions>): Promise<Producer> {
+    return this.#start(() => new Producer({ ...this.#options('separate'), ...options }))
   }
 
   async transactional(): Promise<TransactionProducer> {

@@ -46,6 +46,8 @@ export class SentMessage {
   readonly bytes: Buffer
   /** A send hook has added its property. */
   isHooked = false
+  /** The error of its send. */
+  failure?: string
   key?: string
   deduplicationId?: string
   /** A purge may have freed its id. */

@@ -13,6 +13,7 @@ const RULES = {
   invisible: 'a popped message stays away while it is invisible, and after its ack',
   limit: 'no pop takes a group beyond its limit of messages in flight, or its rate',
   order: 'order holds where it is promised',
+  carried: 'a link that carries bytes fails no stream or list',
   home: 'an ordering key keeps its queue while a replica group is away',
   lock: 'one orderly member consumes a queue at a time',
   offset: 'no stored offset passes an unfinished message',

@@ -10,6 +10,7 @@ import { FAILOVER_STEPS } from './failovers.js'
 import { FORWARDING_STEPS } from './forwarding.js'
 import { GROUP_STEPS } from './groups.js'
 import { GRPC_STEPS } from './grpc.js'
+import { LINK_STEPS } from './links.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
 import { PEER_STEPS } from './peers.js'
@@ -32,6 +33,7 @@ const WORK = {
   ...GROUP_STEPS,
   ...RETENTION_STEPS,
   ...STALL_STEPS,
+  ...LINK_STEPS,
   ...TOPIC_STEPS
 }
 const { passTime, stepClock, retention, hangNameServer, dropConnections } = DISTURBANCES
@@ -99,10 +101,13 @@ async function groupHasRecovered(world: World): Promise<void> {
   await (replicas.machines.every(each => replicas.isHealthy(each)) ? replicasAgree(world) : sendsAreAccepted(world))
 }
 
-export function anyStep(mode: Mode): fc.Arbitrary<Step> {
+/** How many times as often a favored step is chosen. */
+const FAVOR = 10
+
+export function anyStep(mode: Mode, favored: readonly string[]): fc.Arbitrary<Step> {
   return fc.oneof(
     ...Object.entries(stepsOf(mode)).map(([name, { weight, args }]) => ({
-      weight,
+      weight: favored.includes(name) ? FAVOR * weight : weight,
       arbitrary: args.map(chosen => [name, chosen] as Step)
     }))
   )

@@ -18,7 +18,7 @@ export const MESSAGE: fc.Arbitrary<MessageSpec> = fc.record(
 )
 
 /** `stored` is an acknowledgement without a position. */
-type Outcome = SendResult | 'stored' | 'unknown'
+export type Outcome = SendResult | 'stored' | 'unknown'
 type Send = (producer: Producer, messages: MessageInit[], world: World) => Promise<Outcome>[]
 
 const abortably: Send = (producer, messages, { producers }) =>
@@ -78,7 +78,10 @@ export async function track(
   sent: Promise<Outcome>
 ): Promise<void> {
   const { leadMs } = time
-  const outcome = await sent.catch((error: Error) => trace.count('unacknowledged', `${message.id}: ${error.message}`))
+  const outcome = await sent.catch((error: Error) => {
+    message.failure = error.message
+    trace.count('unacknowledged', `${message.id}: ${error.message}`)
+  })
   message.serverLeadMs = Math.max(message.serverLeadMs, time.leadMs - leadMs)
   if (outcome === undefined || outcome === 'unknown') return
   if (outcome !== 'stored') {

@@ -1,3 +1,4 @@
+import { NetworkLink } from '../../support/network-link.js'
 import { type Connection, TcpProxy } from '../../support/tcp-proxy.js'
 
 const HEARTBEAT = /"clientID":"[^"@]*@([^"@]+)/
@@ -23,9 +24,12 @@ class Entrance extends TcpProxy {
 
 /** A TCP proxy in front of a server. It keeps its port while the server restarts, and can be cut or made to hang. */
 export class Link {
+  readonly network = new NetworkLink()
   /** The last one serves. The others keep their ports, so that no other run gets them. */
   readonly #entrances: Entrance[] = []
   readonly #clientOf = new WeakMap<Connection, () => string | undefined>()
+  /** Known from a connection's first heartbeat on. */
+  readonly #instanceNameOf = new WeakMap<Connection, () => string | undefined>()
   #hangs = false
   /** Set while the responses to sends are held: the connections that have one, and who waits for the first. */
   #heldSends: { readonly connections: Set<Connection>; readonly onHeld: () => void } | undefined
@@ -35,6 +39,7 @@ export class Link {
 
   async listen(): Promise<void> {
     const entrance = await new Entrance(connection => this.#intercept(connection)).listen()
+    entrance.link = this.network
     const previous = this.#entrances.at(-1)
     if (previous !== undefined) {
       entrance.target = previous.target
@@ -73,7 +78,7 @@ export class Link {
 
   /** All of them, or those that have this `end`. */
   dropConnections(end?: string): void {
-    for (const connection of this.#connections()) {
+    for (const connection of this.connections()) {
       if (end === undefined || end === this.wiring?.server || end === this.#clientOf.get(connection)!())
         connection.drop()
     }
@@ -103,7 +108,7 @@ export class Link {
 
   /** Delivers what is no longer blocked. */
   release(): void {
-    for (const { up, down } of this.#connections()) {
+    for (const { up, down } of this.connections()) {
       up.release()
       down.release()
     }
@@ -113,8 +118,16 @@ export class Link {
     for (const entrance of this.#entrances) entrance[Symbol.dispose]()
   }
 
-  #connections(): Connection[] {
-    return this.#entrances.flatMap(({ connections }) => [...connections])
+  /** Makes the network as fast as loopback again, and ends the connections that it has dropped silently. */
+  repair(): void {
+    this.network.shape({})
+    for (const connection of this.connections()) if (connection.up.isSilent) connection.drop()
+  }
+
+  /** All of them, or those of one client. */
+  connections(instanceName?: string): Connection[] {
+    const all = this.#entrances.flatMap(({ connections }) => [...connections])
+    return all.filter(each => instanceName === undefined || instanceName === this.#instanceNameOf.get(each)!())
   }
 
   #intercept(connection: Connection): void {
@@ -128,6 +141,7 @@ export class Link {
     const isBlocked = (from?: string, to?: string): boolean =>
       this.#hangs || isStalled() || (from !== undefined && to !== undefined && wiring!.isCut(from, to))
     this.#clientOf.set(connection, client)
+    this.#instanceNameOf.set(connection, () => instanceName)
     up.isHeld = () => isBlocked(client(), wiring?.server)
     down.isHeld = () => this.#heldSends?.connections.has(connection) || isBlocked(wiring?.server, client())
     up.onBytes = bytes => {
