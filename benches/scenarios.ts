@@ -10,6 +10,7 @@ import { sustained } from './e2e/real/sustained.js'
 import { secure } from './e2e/secure.js'
 import { features } from './features/scenario.js'
 import { grpc } from './grpc.js'
+import { links } from './links/scenario.js'
 import { lite } from './lite/scenario.js'
 import { micro } from './micro/scenario.js'
 import { pop } from './pop/scenario.js'
@@ -46,5 +47,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   backup,
   quotas,
   tunnel,
+  links,
   memory
 }

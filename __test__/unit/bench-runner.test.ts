@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { rowsWith } from '../../benches/e2e/real/rows.js'
+import { ROWS } from '../../benches/e2e/real/rows.js'
 import { readCommand } from '../../benches/runner/command-line.js'
 import { Options, roundsOption } from '../../benches/runner/options.js'
+import { chooseRows } from '../../benches/runner/rows.js'
 import { Run } from '../../benches/runner/run.js'
 import type { System } from '../../benches/runner/scenario.js'
 import { tablesByFigure } from '../../benches/runner/tables.js'
@@ -16,7 +17,7 @@ function runsOf(...args: string[]) {
 }
 
 const namesOf = (...args: string[]) => runsOf(...args).map(({ name }) => name)
-const rowNames = (text: string) => rowsWith(text).map(({ name }) => name)
+const rowNames = (text: string) => chooseRows(ROWS, text).map(({ name }) => name)
 
 test('a scenario is chosen by its name, by its flag, or by default', () => {
   assert.deepEqual(namesOf('store'), ['store'])

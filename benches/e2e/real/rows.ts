@@ -88,23 +88,3 @@ export function topicsOf({ topics }: Row): string[] {
   if (topics === undefined) return [REAL_TOPIC]
   return Array.from({ length: topics }, (_, index) => `${REAL_TOPIC}${index}`)
 }
-
-/** The row with this name, or else all that have it as a part of their names. */
-function rowsNamed(part: string): Row[] {
-  const exact = ROWS.find(({ name }) => name === part)
-  if (exact !== undefined) return [exact]
-  const chosen = ROWS.filter(({ name }) => name.includes(part))
-  if (chosen.length > 0) return chosen
-  throw new Error(`--rows: none of ${ROWS.map(({ name }) => name).join('; ')} has ${part} in its name`)
-}
-
-/** The rows that the parts between `;` select, or all if `text` is empty. @throws Error if a part selects none */
-export function rowsWith(text: string): readonly Row[] {
-  const parts = text
-    .split(';')
-    .map(part => part.trim())
-    .filter(part => part !== '')
-  if (parts.length === 0) return ROWS
-  const chosen = new Set(parts.flatMap(rowsNamed))
-  return ROWS.filter(row => chosen.has(row))
-}

@@ -2,6 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { barChart } from '../../runner/bar-chart.js'
 import { roundsOption, secondsOption, warmupOption } from '../../runner/options.js'
+import { ROWS_OPTION, chooseRows } from '../../runner/rows.js'
 import type { Run } from '../../runner/run.js'
 import type { Figures, Scenario, System } from '../../runner/scenario.js'
 import { tablesByFigure } from '../../runner/tables.js'
@@ -9,7 +10,7 @@ import { warmMemory } from '../../warm-memory.js'
 import { checkRoom, gibOfMeasure } from '../disk.js'
 import { cpuSecondsOfAll } from '../process-usage.js'
 import { requestFor } from './messages.js'
-import { AUTO_BATCH, EVENT, REAL_TOPIC, type Row, isReadLater, rowsWith, topicsOf } from './rows.js'
+import { AUTO_BATCH, EVENT, REAL_TOPIC, ROWS, type Row, isReadLater, topicsOf } from './rows.js'
 import { noteFailures, rateOf } from './saturate.js'
 import { INSTALL, type Installed, type Server, type SystemName, TITLES } from './systems.js'
 
@@ -92,7 +93,7 @@ async function warmUp(run: Run, { title, server }: Started, rows: readonly Row[]
 
 async function compare(run: Run): Promise<void> {
   const { options } = run
-  const rows = rowsWith(options.text('rows'))
+  const rows = chooseRows(ROWS, options.text('rows'))
   const names = options.list('systems', Object.keys(TITLES) as SystemName[])
   const seconds = options.number('seconds')
   checkRoom(gibOfMeasure({ seconds }) + names.length * (GIB_AT_START + seconds * GIB_A_SECOND))
@@ -128,7 +129,7 @@ function scenario(summary: string, systems: string): Scenario {
       rounds: roundsOption(),
       seconds: secondsOption(2),
       warmup: warmupOption(40),
-      rows: { help: 'names of rows, or parts of names, separated by ;', default: '' },
+      rows: ROWS_OPTION,
       systems: { help: `some of ${Object.keys(TITLES).join(', ')}`, default: systems }
     },
     run: compare,
