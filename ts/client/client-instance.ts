@@ -29,6 +29,7 @@ import { ServiceState, notRunning } from './service-state.js'
 import type { TransactionCheckHandler } from './transaction-check.js'
 import { TopicRouteService } from './topic-route-service.js'
 import { DuplicateIdDetector } from './duplicate-id-detector.js'
+import { patient } from './patient.js'
 
 /** The interface through which a client instance calls its producers (`impl/producer/MQProducerInner.java`). */
 export interface ProducerInner {
@@ -184,7 +185,7 @@ export class ClientInstance {
    * signal is not an AbortSignal
    */
   waitOptions(signal?: AbortSignal): WaitOptions {
-    return { timeoutMs: this.config.mqClientApiTimeout, signal: checkedSignal(signal) }
+    return patient(this.config.mqClientApiTimeout, checkedSignal(signal))
   }
 
   /**

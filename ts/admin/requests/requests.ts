@@ -1,6 +1,7 @@
 import { checkedSignal } from '../../abort-listeners.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { WaitOptions } from '../../client/name-server-api.js'
+import { patient } from '../../client/patient.js'
 import {
   BrokerError,
   ClientErrorCode,
@@ -79,7 +80,7 @@ export class AdminRequests {
 
   /** @throws InvalidArgumentError if the signal is not an AbortSignal */
   limits({ signal }: AdminCallOptions): WaitOptions {
-    return { timeoutMs: this.#timeoutMs, signal: checkedSignal(signal) }
+    return patient(this.#timeoutMs, checkedSignal(signal))
   }
 
   /**

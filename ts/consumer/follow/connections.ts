@@ -5,6 +5,7 @@ import { MasterWatch } from '../../client/master-watch.js'
 import { NameServerApi } from '../../client/name-server-api.js'
 import type { NameServerSource } from '../../client/name-server-source.js'
 import { NameServers } from '../../client/name-servers.js'
+import { patient } from '../../client/patient.js'
 import { TunneledNameServers } from '../../client/tunneled-name-servers.js'
 import { RemotingClient } from '../../remoting/remoting-client.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
@@ -158,7 +159,7 @@ export class Connections {
         : undefined
       throw error
     }
-    const route = await this.#api.getTopicRoute(topic, { timeoutMs: this.#config.mqClientApiTimeout })
+    const route = await this.#api.getTopicRoute(topic, patient(this.#config.mqClientApiTimeout))
     return route && this.#masters.correct(route)
   }
 

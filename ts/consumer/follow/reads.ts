@@ -1,4 +1,5 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
+import { patient } from '../../client/patient.js'
 import type { Remoting } from '../../client/remoting.js'
 import { BrokerError, ProtocolError, isOverRate } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -94,7 +95,7 @@ export class Reads {
   async search(source: Source, timestamp: number): Promise<number> {
     const code = RequestCode.SEARCH_OFFSET_BY_TIMESTAMP
     const extFields = { ...fieldsOf(source), timestamp }
-    const response = await this.#remoting.invoke(source.address, { code, extFields }, { timeoutMs: this.#timeoutMs })
+    const response = await this.#remoting.invoke(source.address, { code, extFields }, patient(this.#timeoutMs))
     if (response.code !== ResponseCode.SUCCESS)
       throw new BrokerError(response.code, response.remark, source.address, code, response.extFields)
     return Math.max(0, numberOf(response, 'offset', source))
@@ -121,7 +122,7 @@ export class Reads {
       after: request.after
     }
     const timeoutMs = holds ? HOLD_MS + HOLD_MARGIN_MS : this.#timeoutMs
-    const response = await this.#remoting.invoke(address, { code, extFields }, { timeoutMs })
+    const response = await this.#remoting.invoke(address, { code, extFields }, patient(timeoutMs))
     if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && !isPull) {
       this.#pullOnly.add(address)
       return this.#read(source, request)

@@ -1,5 +1,6 @@
 import { Backoff } from '../../client/backoff.js'
 import { withoutNamespace } from '../../client/namespace.js'
+import { patient } from '../../client/patient.js'
 import { BrokerError, NotSupportedError, asRocketMQError } from '../../errors.js'
 import { viewRecords } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
@@ -224,7 +225,7 @@ export class Link {
   async #invoke(request: RemotingRequest, timeoutMs: number): Promise<RemotingCommand> {
     const { instance } = this.#owner.member
     const address = instance.requireMaster(this.brokerName)
-    const response = await instance.remoting.invoke(address, request, { timeoutMs })
+    const response = await instance.remoting.invoke(address, request, patient(timeoutMs))
     const { code, remark } = response
     if (code === ResponseCode.SUCCESS || code === ResponseCode.POLLING_TIMEOUT) return response
     if (code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { ClientInstance } from '../../client/client-instance.js'
 import { wrapNamespace } from '../../client/namespace.js'
+import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
@@ -150,7 +151,7 @@ async function sendReference(
   const address = instance.requireMaster(message.brokerName)
   const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
   const retry = { delayLevel, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
-  const limits = { timeoutMs: TIMEOUT_MS, signal }
+  const limits = patient(TIMEOUT_MS, signal)
   await once(message, (copyId, retryAge) =>
     instance.brokerApi.consumerSendMessageBack(
       address,

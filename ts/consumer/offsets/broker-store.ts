@@ -1,5 +1,6 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { mapPaced } from '../../client/paced.js'
+import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, TimeoutError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -9,7 +10,7 @@ import type { OffsetEntry } from './store.js'
 import { OffsetStore } from './store.js'
 
 /** The timeout of a request, as in Java. */
-const REQUEST = { timeoutMs: 5_000 }
+const REQUEST = patient(5_000)
 
 /** The offsets of a group, stored on the brokers (`client/consumer/store/RemoteBrokerOffsetStore.java`). */
 export class RemoteBrokerOffsetStore extends OffsetStore {

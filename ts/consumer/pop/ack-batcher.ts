@@ -17,7 +17,7 @@ export class AckBatcher {
   readonly #retryForMs: number
   readonly #open = new Map<string, Batch>()
 
-  /** @param retryForMs how long a batch is retried while its broker is unavailable */
+  /** @param retryForMs how long a batch is retried after its first failure, while its broker is unavailable */
   constructor(requests: PopRequests, retryForMs: number) {
     this.#requests = requests
     this.#retryForMs = retryForMs
@@ -40,11 +40,13 @@ export class AckBatcher {
   async #send(brokerName: string, offsets: Map<PopCheckpoint, number[]>): Promise<PopCheckpoint[]> {
     await new Promise(resolve => timers.setImmediate(resolve))
     this.#open.delete(brokerName)
-    const deadlineMs = timers.now() + this.#retryForMs
+    let deadlineMs: number | undefined
     for (;;) {
       try {
         return await this.#requests.ack(brokerName, offsets)
       } catch (error) {
+        // Finding out that a connection is dead takes a whole timeout, and a new one may work at once.
+        deadlineMs ??= timers.now() + this.#retryForMs
         if (!asRocketMQError(error).retryable || timers.now() + RETRY_INTERVAL_MS >= deadlineMs) throw error
         await pause(RETRY_INTERVAL_MS)
       }

@@ -1,5 +1,6 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
+import { patient } from '../../client/patient.js'
 import { BrokerError, NotSupportedError, ProtocolError, isOverRate } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import { encodeFailure } from '../../message/failure.js'
@@ -125,7 +126,7 @@ export class PopRequests {
       ...(request.renews && { renews: true }),
       ...(request.endsHeld && { endsHeld: true })
     }
-    const response = await this.#instance.remoting.invoke(address, { code, extFields }, { timeoutMs })
+    const response = await this.#instance.remoting.invoke(address, { code, extFields }, patient(timeoutMs))
     const { restNum, restPriority, gaps } = response.extFields
     const rest = {
       hasMore: Number(restNum) > 0,

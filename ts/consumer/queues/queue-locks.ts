@@ -1,4 +1,5 @@
 import type { ClientInstance } from '../../client/client-instance.js'
+import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -14,7 +15,7 @@ const RETRY_MS = 1_000
  */
 const VALID_MS = 30_000
 /** Time allowed for a request (`impl/consumer/RebalanceImpl.java#lock`). */
-const TIMEOUT_MS = 1_000
+const REQUEST = patient(1_000)
 
 /** The exclusive right to consume a queue. */
 export class QueueLock {
@@ -96,7 +97,7 @@ export class QueueLocks {
     if (typeof address !== 'string') return false
     this.#held.set(mq.key, new QueueLock(mq, address, this.#refused.delete(mq.key), sentMs))
     if (this.#isClosed) return false
-    if (this.#timer === undefined) this.#renewAfter(RENEW_MS)
+    if (this.#timer === undefined) this.#renewAt(sentMs + RENEW_MS)
     return true
   }
 
@@ -154,8 +155,9 @@ export class QueueLocks {
     return { mqs, response }
   }
 
-  #renewAfter(ms: number): void {
-    this.#timer = timers.setTimeout(() => void this.#renew(), ms).unref()
+  /** A lock is valid from its request on, so a slow response must not postpone the next renewal. */
+  #renewAt(timeMs: number): void {
+    this.#timer = timers.setTimeout(() => void this.#renew(), Math.max(0, timeMs - timers.now())).unref()
   }
 
   async #renew(): Promise<void> {
@@ -171,14 +173,14 @@ export class QueueLocks {
       else if (grants.get(key) === lock.address) lock.confirmedMs = sentMs
     }
     this.#timer = undefined
-    if (this.#held.size > 0) this.#renewAfter(grants.size === locks.length ? RENEW_MS : RETRY_MS)
+    if (this.#held.size > 0) this.#renewAt(grants.size === locks.length ? sentMs + RENEW_MS : timers.now() + RETRY_MS)
   }
 
   async #request(mqs: readonly MessageQueue[]): Promise<Grants> {
     const grants = new Map<string, string | false>()
     await this.#eachBroker(mqs, 'locking', async (address, requested) => {
       const { brokerApi } = this.#instance
-      const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(requested), { timeoutMs: TIMEOUT_MS })
+      const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(requested), REQUEST)
       for (const { key } of requested) grants.set(key, locked.has(key) && address)
     })
     return grants
@@ -186,7 +188,7 @@ export class QueueLocks {
 
   #unlock(mqs: readonly MessageQueue[]): Promise<void> {
     return this.#eachBroker(mqs, 'unlocking', (address, given) =>
-      this.#instance.brokerApi.unlockBatchMQ(address, this.#lockSet(given), { timeoutMs: TIMEOUT_MS })
+      this.#instance.brokerApi.unlockBatchMQ(address, this.#lockSet(given), REQUEST)
     )
   }
 
