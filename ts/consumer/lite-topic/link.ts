@@ -141,11 +141,13 @@ export class Link {
     const { member, topic, popSize } = this.#owner
     const { consumerGroup, invisibleTimeMs: invisibleTime, namespace } = member.config
     const { brokerName } = this
+    const fetchLimit = member.fetchLimit(topic, brokerName)
+    const sentMs = timers.now()
     const extFields = {
       clientId: member.instance.clientId,
       consumerGroup,
       topic,
-      maxMsgNum: popSize.countFor(this.#owner.roomBytes),
+      maxMsgNum: Math.min(popSize.countFor(this.#owner.roomBytes), fetchLimit.count),
       invisibleTime,
       pollTime: POLL_MS,
       // The broker substitutes its own time.
@@ -165,6 +167,8 @@ export class Link {
     const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
     const messages = viewRecords(inflateRecords(response.body), { ...from, topic: withoutNamespace(namespace, topic) })
     popSize.received(messages)
+    // Every pop is a long poll. One that was held looks slow, until the next quick response lifts the limit again.
+    fetchLimit.record(messages.length, response.body.length, timers.now() - sentMs)
     const times = timesOf(response, brokerName)
     const batches = batchesOf(messages, response, {
       brokerName,

@@ -18,6 +18,7 @@ import { brokerRequests } from './broker-requests.js'
 import { ConsumeStats } from '../queues/consume-stats.js'
 import type { ReadingOptions } from './deserializing.js'
 import { Deserializing } from './deserializing.js'
+import { FetchLimit } from './fetch-limit.js'
 import { healthOf } from './health.js'
 import type { ConsumerHooks } from './hooks.js'
 import type { HandOver } from '../queues/hand-over.js'
@@ -100,6 +101,7 @@ export class GroupMember {
   readonly #rebalance: Rebalance
   readonly #pullContext: PullContext
   readonly #stats = new Map<string, ConsumeStats>()
+  readonly #fetchLimits = new Map<string, FetchLimit>()
   readonly #hooks: ConsumerHooks | undefined
   /** Unregisters this consumer from the process-wide registry. */
   #unregister: (() => void) | undefined
@@ -175,6 +177,14 @@ export class GroupMember {
     let stats = this.#stats.get(topic)
     if (stats === undefined) this.#stats.set(topic, (stats = new ConsumeStats()))
     return stats
+  }
+
+  /** Shared by the topic's queues on that broker, so that a new reader starts with what is known of the link. */
+  fetchLimit(topic: string, brokerName: string): FetchLimit {
+    const key = `${topic}@${brokerName}`
+    let limit = this.#fetchLimits.get(key)
+    if (limit === undefined) this.#fetchLimits.set(key, (limit = new FetchLimit()))
+    return limit
   }
 
   /** The interface that its client instance calls. */
@@ -338,6 +348,7 @@ export class GroupMember {
       pick: (messages, mq) => this.pick(messages, mq),
       subscription: topic => subscriptions.announced(topic),
       stats: topic => this.stats(topic),
+      fetchLimit: mq => this.fetchLimit(mq.topic, mq.brokerName),
       // As in Java, a pull consumer's pulls carry no offset: the broker might apply it after the final commit.
       committedOffset: mq =>
         this.clustering && this.consumeType === 'CONSUME_PASSIVELY' ? offsets.takeForPull(mq) : -1,

@@ -229,7 +229,7 @@ export class PopReceiver implements Popping {
   #drainBacklog(source: Source, count: number, demand: Demand, minPriority: number): boolean {
     const before = source.inFlight
     while (source.inFlight < MAX_REQUESTS_PER_SOURCE) {
-      const wanted = Math.min(count - this.#reserved, MAX_POP_MESSAGES)
+      const wanted = Math.min(count - this.#reserved, source.maxMessages)
       if (wanted < (source.inFlight === source.probes ? 1 : MAX_POP_MESSAGES)) break
       this.#request(source, wanted, 0, demand, minPriority)
     }
@@ -239,7 +239,7 @@ export class PopReceiver implements Popping {
   /** Any source may have the next message, so all are polled, each for its share of the demand. */
   #longPoll(source: Source, count: number, demand: Demand): void {
     const isRetryTopic = source.subscription.topic === this.#member.retryTopic
-    const share = Math.min(Math.ceil(count / Math.max(1, this.#topicSources().length)), MAX_POP_MESSAGES)
+    const share = Math.min(Math.ceil(count / Math.max(1, this.#topicSources().length)), source.maxMessages)
     this.#request(source, share, Math.min(demand.waitMs, isRetryTopic ? RETRY_TOPIC_POLL_MS : LONG_POLL_MS), demand)
   }
 
@@ -278,7 +278,7 @@ export class PopReceiver implements Popping {
         // are free.
         const isKeptBack = isEmpty && maxMessages > 0 && (restPriority ?? minPriority) >= minPriority
         source.reported(hasMore && !isKeptBack, restPriority, pollMs === 0 ? timers.now() - startMs : 0)
-        if (!isEmpty) return this.#received(source, response, startMs)
+        if (!isEmpty) return this.#received(source, response, startMs, pollMs)
         if (pollMs > 0 && timers.now() - startMs < Math.min(pollMs, EARLY_RETURN_MS))
           this.#pause(source, EARLY_RETURN_MS)
         return undefined
@@ -296,19 +296,25 @@ export class PopReceiver implements Popping {
     inFlight.add(request)
   }
 
-  async #received({ subscription, brokerName }: Source, response: PopResponse, startMs: number): Promise<void> {
+  async #received(source: Source, response: PopResponse, startMs: number, pollMs: number): Promise<void> {
+    const { subscription, brokerName } = source
     const member = this.#member
     const nowMs = timers.now()
     const grouped = messagesOf(member, response)
     const stats = member.stats(subscription.topic)
+    // It is unknown how much of its time a long poll has spent on the link.
+    const transitMs = pollMs === 0 ? nowMs - startMs : undefined
     let hasRetries = false
+    let count = 0
     for (const [checkpoint, messages] of grouped) {
       for (const message of messages) {
         this.leases.hold(message, checkpoint, nowMs)
         hasRetries ||= message.reconsumeTimes > 0
       }
-      stats.pulledMessages += messages.length
+      count += messages.length
     }
+    if (transitMs !== undefined) source.fetchLimit.record(count, response.records.length, transitMs)
+    stats.pulledMessages += count
     stats.pulls++
     stats.pullMs += nowMs - startMs
     // When Apache's broker revives a dead letter, it keeps the count of the group that failed.

@@ -1,8 +1,10 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { PermName } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
+import type { FetchLimit } from '../member/fetch-limit.js'
 import type { GroupMember } from '../member/group-member.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
+import { MAX_POP_MESSAGES } from './requests.js'
 
 /** The other brokers of a priority topic wait no longer than this for one that does not respond. */
 const PATIENCE_MS = 500
@@ -14,6 +16,7 @@ const MIN_FRESH_MS = 20
 export class Source {
   readonly subscription: SubscriptionData
   readonly brokerName: string
+  readonly fetchLimit: FetchLimit
   /** Where the group starts in a queue for which it has no offset. */
   fromFirstOffset: boolean
   /** Whether the broker has accepted a request since the last failure. Until then it only gets pops for zero messages. */
@@ -35,10 +38,16 @@ export class Source {
   pause: NodeJS.Timeout | undefined
   error: Error | undefined
 
-  constructor(subscription: SubscriptionData, brokerName: string, fromFirstOffset: boolean) {
+  constructor(subscription: SubscriptionData, brokerName: string, fromFirstOffset: boolean, fetchLimit: FetchLimit) {
+    this.fetchLimit = fetchLimit
     this.subscription = subscription
     this.brokerName = brokerName
     this.fromFirstOffset = fromFirstOffset
+  }
+
+  /** The most messages that one request may take. */
+  get maxMessages(): number {
+    return Math.min(this.fetchLimit.count, MAX_POP_MESSAGES)
   }
 
   isResponsive(nowMs: number): boolean {
@@ -88,7 +97,7 @@ export class Sources {
         .map(
           ({ brokerName }) =>
             this.all.find(known => known.brokerName === brokerName && isSame(known.subscription, subscription)) ??
-            new Source(subscription, brokerName, fromFirstOffset)
+            new Source(subscription, brokerName, fromFirstOffset, this.#member.fetchLimit(topic, brokerName))
         )
     })
   }

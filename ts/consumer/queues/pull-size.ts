@@ -1,10 +1,9 @@
 import type { MemberConfig } from '../config/options.js'
+import { MIN_RESPONSE_BYTES } from '../member/fetch-limit.js'
 import type { ProcessQueue } from './process-queue.js'
 
 /** A response is inflated in one go and held as a whole, so it stays this small even if its queue has more room. */
 const MAX_RESPONSE_BYTES = 4 * 1024 * 1024
-/** A smaller pull is not worth its request. */
-const MIN_RESPONSE_BYTES = 16 * 1024
 
 /** One slow or failing message keeps its whole response. That must leave room for the other messages of its queue. */
 const RESPONSES_PER_QUEUE = 8
@@ -29,6 +28,8 @@ export interface QueueState {
   readonly queue: ProcessQueue
   /** How many messages the broker has beyond the reader. */
   readonly behind: number
+  /** See `FetchLimit`. */
+  readonly maxCount: number
   /** The mean size of a message in the last response, with its body inflated; undefined before the first. */
   readonly messageBytes: number | undefined
 }
@@ -38,10 +39,11 @@ export function pullSizeOf(
   config: MemberConfig,
   thresholds: Thresholds,
   maxSpan: number,
-  { queue, behind, messageBytes }: QueueState
+  { queue, behind, maxCount, messageBytes }: QueueState
 ): PullSize {
   const freeCount = Math.min(thresholds.messages - queue.messageCount, maxSpan - queue.maxSpan)
-  const wanted = Math.max(config.pullBatchSize, Math.min(config.catchUpBatchSize ?? 0, behind, freeCount))
+  const batchSize = Math.max(config.pullBatchSize, Math.min(config.catchUpBatchSize ?? 0, behind, freeCount))
+  const wanted = Math.min(batchSize, maxCount)
   const freeBytes = Math.min(thresholds.bytes - queue.heldBytes, thresholds.bytes / RESPONSES_PER_QUEUE)
   const mostBytes = Math.max(MAX_RESPONSE_BYTES, config.pullBatchSizeInBytes)
   const roomBytes = Math.floor(Math.min(Math.max(freeBytes, MIN_RESPONSE_BYTES), mostBytes))

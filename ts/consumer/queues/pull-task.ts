@@ -17,6 +17,7 @@ import type { MemberConfig } from '../config/options.js'
 import { ProcessQueue } from './process-queue.js'
 import { timers } from '../../timers.js'
 import type { FoundBroker } from '../../client/route-table.js'
+import type { FetchLimit } from '../member/fetch-limit.js'
 import { Continuity } from './continuity.js'
 import { MESSAGE_DAMAGED, MessagesDamagedError } from './damaged-error.js'
 import { MessagesExpiredError } from './expired-error.js'
@@ -57,6 +58,7 @@ export interface PullContext {
   subscription(topic: string): SubscriptionData | undefined
   /** The statistics of a topic. */
   stats(topic: string): ConsumeStats
+  fetchLimit(mq: MessageQueue): FetchLimit
   /** The offset to commit with a pull; −1 for none. */
   committedOffset(mq: MessageQueue): number
   /** The pull was empty, and no message below `offset` will be delivered. */
@@ -82,6 +84,7 @@ export class PullTask implements QueueReader {
   error: Error | undefined
   readonly #context: PullContext
   readonly #mq: MessageQueue
+  readonly #fetchLimit: FetchLimit
   #nextOffset: number
   #isNewGroup: boolean
   /** The broker, master or slave, that the last response suggested. */
@@ -97,6 +100,7 @@ export class PullTask implements QueueReader {
   constructor(context: PullContext, mq: MessageQueue, start: ReaderStart) {
     this.#context = context
     this.#mq = mq
+    this.#fetchLimit = context.fetchLimit(mq)
     this.#nextOffset = start.offset
     this.#isNewGroup = start.isNewGroup === true
     this.continuity = start.continuity ?? new Continuity(() => context.generation(mq) !== undefined)
@@ -173,7 +177,12 @@ export class PullTask implements QueueReader {
     const round = this.#round
     const generation = this.#context.generation(mq)
     const behind = (this.maxOffset ?? 0) - this.#nextOffset
-    const state = { queue: this.processQueue, behind, messageBytes: this.#messageBytes }
+    const state = {
+      queue: this.processQueue,
+      behind,
+      maxCount: this.#fetchLimit.count,
+      messageBytes: this.#messageBytes
+    }
     const { count, roomBytes, expectedBytes } = pullSizeOf(config, thresholds, arrivals.maxSpan, state)
     // The health check needs an immediate response at the start and after a failure.
     const mayWait = this.error === undefined && (slave || this.maxOffset !== undefined)
@@ -194,11 +203,15 @@ export class PullTask implements QueueReader {
     const tags = isProbe || subscription.tagsSet.length === 0 ? undefined : subscription.tagsSet
     const timeoutMs = config.consumerTimeoutMillisWhenSuspend ?? CONSUMER_TIMEOUT_WHEN_SUSPEND_MS
     const endReservation = reserves ? memoryLimit.reserve(mq.brokerName, expectedBytes) : undefined
+    // The time for which the broker holds a pull says nothing about the link.
+    const measuresLink = !isProbe && (!longPoll || this.#hasBacklog)
+    const sentMs = this.processQueue.lastPullTimestamp
     instance.remoting.pull(
       { address, extFields: fields, tags, timeoutMs, roomBytes: isProbe ? PROBE_ROOM_BYTES : roomBytes },
       {
         onPart: batch => void (this.#isCurrent(round) && this.#streamed(batch)),
         onPulled: batch => {
+          if (measuresLink) this.#fetchLimit.record(batch.messageCount, batch.messages.length, timers.now() - sentMs)
           // Apache's broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
           const isFollowed = this.#context.followBroker(mq, generation, batch)
           if (this.#isCurrent(round) && isFollowed) this.read()
