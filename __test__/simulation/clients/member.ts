@@ -37,9 +37,11 @@ export class Member {
     const common = (this.#common = clientOptions(world.cluster, world.trace, name))
     this.options = {
       ...common,
-      onError: (error: Error) => {
+      onError: (error: Error, doing = '') => {
         common.onError(error)
         if (REQUEST_ERRORS.some(type => error instanceof type)) subscriber.popLostAt = world.model.next()
+        // On an overloaded machine, a message can expire while it waits for the event loop.
+        if (doing.startsWith('handing messages back')) subscriber.popLostAt = world.model.next()
         if (error.name === 'DeliveryLimitError') subscriber.deliveryLimitAt = world.model.next()
         if (!(error instanceof MessagesExpiredError)) return
         const { topic, brokerName, queueId } = error.messageQueue

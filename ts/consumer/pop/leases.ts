@@ -1,6 +1,6 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
-import { ClientStateError, InvalidArgumentError, toError } from '../../errors.js'
+import { ClientStateError, InvalidArgumentError, firstOf, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { pause, timers } from '../../timers.js'
 import { AckBatcher } from './ack-batcher.js'
@@ -15,14 +15,16 @@ const MIN_CHECKPOINT_AGE_MS = 2
 /** An expiry depends on four clock readings, each in whole milliseconds. This covers their rounding. */
 const CLOCK_ROUNDING_MS = 5
 
+const EXPIRY_ADVICE = 'increase invisibleTimeMs, or move work that blocks the event loop to a worker thread'
+
 const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
 
 /**
  * The invisible time began at the broker, before the response travelled and perhaps waited for a flush. The estimate
- * compares two wall clocks, so it is bounded; it errs on the early side.
+ * compares two wall clocks, so it is bounded, by a part of that time or by the pop's duration. It errs on the early side.
  */
-function ageMs({ popTime, invisibleTime }: PopCheckpoint): number {
-  return Math.min(Math.max(0, Date.now() - popTime) + CLOCK_ROUNDING_MS, invisibleTime / 10)
+function ageMs({ popTime, invisibleTime }: PopCheckpoint, transitMs: number): number {
+  return Math.min(Math.max(0, Date.now() - popTime) + CLOCK_ROUNDING_MS, Math.max(invisibleTime / 10, transitMs))
 }
 
 /** This consumer's exclusive right to a message, until its invisible time expires. */
@@ -40,13 +42,13 @@ class Lease {
   changing: Promise<void> | undefined
   state: 'open' | 'expired' | 'acknowledged' | 'postponed' = 'open'
 
-  constructor(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number) {
+  constructor(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number, transitMs: number) {
     this.checkpoint = checkpoint
     this.offset = checkpoint.liteTopic === undefined ? message.queueOffsetNumber : message.liteOffset!
     this.usedAttempts = message.reconsumeTimes
     this.invisibleTimeMs = checkpoint.invisibleTime
     this.sinceMs = nowMs
-    this.expiresAtMs = nowMs + checkpoint.invisibleTime - ageMs(checkpoint)
+    this.expiresAtMs = nowMs + checkpoint.invisibleTime - ageMs(checkpoint, transitMs)
   }
 }
 
@@ -81,8 +83,9 @@ export class Leases {
     return Array.from(this.#held.values(), lease => lease.checkpoint)
   }
 
-  hold(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number): void {
-    this.#held.set(message, new Lease(message, checkpoint, nowMs))
+  /** @param transitMs how long the pop took, unless the broker may have held it */
+  hold(message: MessageExt, checkpoint: PopCheckpoint, nowMs: number, transitMs = 0): void {
+    this.#held.set(message, new Lease(message, checkpoint, nowMs, transitMs))
   }
 
   holds(message: MessageExt): boolean {
@@ -97,7 +100,7 @@ export class Leases {
       if (lease === undefined) continue
       this.#held.delete(message)
       const sent = this.#ack(lease)
-      if (nowMs >= lease.expiresAtMs && lease.changing === undefined) {
+      if (!mayBeValid(lease, nowMs)) {
         this.#report(lateAckError(message), 'acknowledging a message', failedMessage([message]))
       }
       if (sent === this.#lastAck) continue
@@ -112,12 +115,15 @@ export class Leases {
   /** Makes held messages visible to the group again, without counting an attempt. By default, all of them. */
   release(messages: Iterable<MessageExt> = this.#held.keys()): void {
     const changes: Promise<void>[] = []
+    const expired: MessageExt[] = []
     for (const message of messages) {
       const lease = this.#held.get(message)
       this.#held.delete(message)
-      if (lease === undefined || timers.now() >= lease.expiresAtMs) continue
-      changes.push(this.#change(message, lease, releaseOf(message, lease)))
+      if (lease === undefined) continue
+      if (mayBeValid(lease, timers.now())) changes.push(this.#change(message, lease, releaseOf(message, lease)))
+      else expired.push(message)
     }
+    if (expired.length > 0) this.#report(lateReleaseError(expired), 'handing messages back', failedMessage(expired))
     if (changes.length === 0) return
     this.#track(Promise.all(changes), 'handing messages back; they will be redelivered after their invisible time')
   }
@@ -171,7 +177,7 @@ export class Leases {
   /** Leaves a failed message, held or handed out, to the broker, which redelivers it after the new invisible time. */
   async postpone(message: MessageExt, change: Change): Promise<void> {
     const lease = this.#held.get(message) ?? this.#handedOut.get(message)
-    if (lease !== undefined && timers.now() < lease.expiresAtMs) {
+    if (lease !== undefined && mayBeValid(lease, timers.now())) {
       await this.#change(message, lease, change)
       lease.state = 'postponed'
     }
@@ -249,10 +255,21 @@ function releaseOf({ reconsumeTimes }: MessageExt, { checkpoint, usedAttempts }:
   return { invisibleTimeMs: 0, usedAttempts: reconsumeTimes }
 }
 
+/** A renewal may have reached the broker in time although its response is still in flight. */
+function mayBeValid({ expiresAtMs, changing }: Lease, nowMs: number): boolean {
+  return nowMs < expiresAtMs || changing !== undefined
+}
+
+function lateReleaseError(messages: readonly MessageExt[]): Error {
+  return new ClientStateError(
+    `the invisible time of ${firstOf(messages)} expired before it was handed back, which may use up an attempt; ` +
+      EXPIRY_ADVICE
+  )
+}
+
 function lateAckError(message: MessageExt): Error {
   return new ClientStateError(
-    `${message.toString()} was finished after its invisible time had expired, so it may run again; ` +
-      'increase invisibleTimeMs, or move work that blocks the event loop to a worker thread'
+    `${message.toString()} was finished after its invisible time had expired, so it may run again; ` + EXPIRY_ADVICE
   )
 }
 

@@ -308,7 +308,7 @@ export class PopReceiver implements Popping {
     let count = 0
     for (const [checkpoint, messages] of grouped) {
       for (const message of messages) {
-        this.leases.hold(message, checkpoint, nowMs)
+        this.leases.hold(message, checkpoint, nowMs, transitMs)
         hasRetries ||= message.reconsumeTimes > 0
       }
       count += messages.length

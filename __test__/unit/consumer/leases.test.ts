@@ -1,0 +1,80 @@
+import assert from 'node:assert/strict'
+import { type TestContext, describe, it } from 'node:test'
+import { Leases } from '../../../ts/consumer/pop/leases.js'
+import type { Change, PopCheckpoint, PopRequests } from '../../../ts/consumer/pop/requests.js'
+import { ConnectionError } from '../../../ts/errors.js'
+import { viewRecords } from '../../../ts/message/message-ext.js'
+import { settle } from '../../support/fakes/fake-remoting.js'
+import { recordsAt } from '../../support/fakes/records.js'
+import { mockTimers } from '../helpers/mock-timers.js'
+
+const INVISIBLE_MS = 30_000
+const ACK_RETRY_MS = 3_000
+const FROM = { brokerName: 'a', offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
+const PLACE = { brokerName: 'a', topic: 'T', retryFlag: '0', queueId: 0, startOffset: 0, reviveQueueId: 0 } as const
+
+/** One held message. The test ends its requests. @param ageMs by the broker's clock */
+function setUp(t: TestContext, { ageMs = 0, transitMs = 0 } = {}) {
+  mockTimers(t)
+  const changes: (Change & { respond(): void })[] = []
+  const acks: { fail(error: Error): void }[] = []
+  const reports: string[] = []
+  const requests: Pick<PopRequests, 'ack' | 'changeInvisibleTime'> = {
+    ack: () => new Promise((_, fail) => acks.push({ fail })),
+    changeInvisibleTime: (old, _offset, change) =>
+      new Promise(resolve => changes.push({ ...change, respond: () => resolve(old) }))
+  }
+  const leases = new Leases(requests as PopRequests, ACK_RETRY_MS, error => reports.push(error.message))
+  const message = viewRecords(recordsAt([0]), FROM)[0]!
+  const checkpoint: PopCheckpoint = { ...PLACE, popTime: Date.now() - ageMs, invisibleTime: INVISIBLE_MS }
+  leases.hold(message, checkpoint, Date.now(), transitMs)
+  async function pass(ms: number): Promise<void> {
+    await settle()
+    t.mock.timers.tick(ms)
+    await settle()
+  }
+  return { leases, message, changes, acks, reports, pass }
+}
+
+describe('a popped message', () => {
+  it('is reported if it expires before it is handed back', async t => {
+    const { leases, changes, reports, pass } = setUp(t)
+    await pass(INVISIBLE_MS)
+    leases.release()
+    await leases.flush()
+    assert.match(reports.join(), /expired before it was handed back/)
+    assert.deepEqual(changes, [])
+  })
+
+  it('is handed back without an attempt although the response to its renewal is late', async t => {
+    const { leases, changes, reports, pass } = setUp(t)
+    await pass(INVISIBLE_MS / 2)
+    leases.renew()
+    await pass(INVISIBLE_MS / 2)
+    leases.release()
+    changes[0]!.respond()
+    await pass(10)
+    assert.deepEqual([changes[1]?.suspend, reports], [true, []])
+  })
+
+  for (const [when, transitMs, renewals] of [
+    ['at once if its pop has taken most of the invisible time', 20_000, 1],
+    ["no sooner because the broker's clock is behind", 5, 0]
+  ] as const) {
+    it(`is renewed ${when}`, async t => {
+      const { leases, changes, pass } = setUp(t, { ageMs: 20_000, transitMs })
+      leases.renew()
+      await pass(10)
+      assert.equal(changes.length, renewals)
+    })
+  }
+
+  it('is acknowledged again after a connection that was silent for a whole timeout', async t => {
+    const { leases, message, acks, reports, pass } = setUp(t)
+    leases.finish([message])
+    await pass(ACK_RETRY_MS)
+    acks[0]!.fail(new ConnectionError('silent', 'a:1'))
+    await pass(100)
+    assert.deepEqual([acks.length, reports], [2, []])
+  })
+})
