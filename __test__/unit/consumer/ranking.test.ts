@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { FetchLimit } from '../../../ts/consumer/member/fetch-limit.js'
 import { Ranking } from '../../../ts/consumer/pop/ranking.js'
 import { Source } from '../../../ts/consumer/pop/sources.js'
 import { buildSubscriptionData } from '../../../ts/consumer/subscription/subscription.js'
 
 function source(offer: number | undefined, topic = 'Jobs'): Source {
-  const made = new Source(buildSubscriptionData(topic, '*', 0), 'broker', true)
+  const made = new Source(buildSubscriptionData(topic, '*', 0), 'broker', true, new FetchLimit())
   return Object.assign(made, { isReady: true, hasBacklog: true, offer })
 }
 

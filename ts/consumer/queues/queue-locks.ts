@@ -1,5 +1,4 @@
 import type { ClientInstance } from '../../client/client-instance.js'
-import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -14,8 +13,6 @@ const RETRY_MS = 1_000
  * it to others.
  */
 const VALID_MS = 30_000
-/** Time allowed for a request (`impl/consumer/RebalanceImpl.java#lock`). */
-const REQUEST = patient(1_000)
 
 /** The exclusive right to consume a queue. */
 export class QueueLock {
@@ -180,7 +177,7 @@ export class QueueLocks {
     const grants = new Map<string, string | false>()
     await this.#eachBroker(mqs, 'locking', async (address, requested) => {
       const { brokerApi } = this.#instance
-      const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(requested), REQUEST)
+      const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(requested), this.#instance.waitOptions())
       for (const { key } of requested) grants.set(key, locked.has(key) && address)
     })
     return grants
@@ -188,7 +185,7 @@ export class QueueLocks {
 
   #unlock(mqs: readonly MessageQueue[]): Promise<void> {
     return this.#eachBroker(mqs, 'unlocking', (address, given) =>
-      this.#instance.brokerApi.unlockBatchMQ(address, this.#lockSet(given), REQUEST)
+      this.#instance.brokerApi.unlockBatchMQ(address, this.#lockSet(given), this.#instance.waitOptions())
     )
   }
 

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import Long from 'long'
 import { ConnectionError, MessagesExpiredError } from '../../../../ts/index.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
-import { recordsAt } from '../../../support/fakes/records.js'
+import { range, recordsAt } from '../../../support/fakes/records.js'
 import { withEndlessSlices } from '../../helpers/mock-timers.js'
 import { MASTER, SLAVE, ScriptedQueue, emptyPull, hang } from '../../helpers/scripted-queue.js'
 
@@ -80,6 +80,21 @@ describe('a consumer that is behind', () => {
       await queue.pass(1)
       const { queueOffset, maxMsgNums, sysFlag } = queue.lastPull.extFields
       assert.deepEqual([queueOffset, maxMsgNums, Boolean(Number(sysFlag) & 0x100)], [11, count, count > 32])
+    })
+  }
+})
+
+describe('a response that takes eight seconds', () => {
+  for (const [what, maxOffset, isLimited] of [
+    ['makes the next pull of a backlog smaller', 10_000, true],
+    ['limits nothing if the broker may have held its pull', 11, false]
+  ] as const) {
+    it(what, async t => {
+      await using queue = await new ScriptedQueue(t, { pullThresholdForQueue: 2_000 }).start()
+      await queue.deliver([10], { maxOffset: Long.fromNumber(maxOffset) })
+      await queue.pass(8_000)
+      await queue.deliver(range(11, 512), { messageCount: 512, maxOffset: Long.fromNumber(10_000) })
+      assert.equal(Number(queue.lastPull.extFields['maxMsgNums']) < 512, isLimited)
     })
   }
 })

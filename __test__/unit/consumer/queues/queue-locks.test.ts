@@ -5,6 +5,7 @@ import Long from 'long'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { ConnectionError } from '../../../../ts/errors.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { pause } from '../../../../ts/timers.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -101,6 +102,19 @@ describe('an orderly member', () => {
     })
     await consumer.shutdown()
     assert.deepEqual(JSON.parse(remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ)[0]!.body.toString()), renewal)
+  })
+
+  it('renews its locks every 20 seconds, however long the responses take', async t => {
+    const fixture = new Fixture(t)
+    const { remoting, consumer } = fixture
+    await fixture.started()
+    const grant = remoting.answers.get(RequestCode.LOCK_BATCH_MQ)!
+    remoting.answers.set(RequestCode.LOCK_BATCH_MQ, request => pause(8_000).then(() => grant(request)))
+    for (const ms of [20_000, 8_000, 12_000, 8_000]) await fixture.pass(ms)
+    await fixture.pass(5_000)
+    await fixture.answerPull([5])
+    assert.deepEqual(fixture.received, [5])
+    await consumer.shutdown()
   })
 
   it('unlocks a queue at the end whose lock request failed, because the broker may have granted it', async t => {
