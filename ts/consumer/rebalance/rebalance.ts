@@ -14,6 +14,7 @@ import type { Assignment } from '../queues/assignment.js'
 import type { MemberConfig } from '../config/options.js'
 import { MemoryLimit } from '../queues/memory-limit.js'
 import type { Thresholds } from '../queues/pull-size.js'
+import { listsOfOwnEntries } from './own-entries.js'
 import { ReturningMembers } from './returning-members.js'
 import { SubscriptionWatch } from './subscription-watch.js'
 import { TopicSearch } from './topic-search.js'
@@ -61,11 +62,7 @@ export class Rebalance {
       topic => instance.updateTopicRoute(topic),
       report
     )
-    this.#duplicateIds = new DuplicateIdDetector(
-      instance.clientId,
-      'both get the same queues, and nobody reads the others',
-      report
-    )
+    this.#duplicateIds = new DuplicateIdDetector(instance.clientId, 'both get the same queues', report)
     this.#subscriptionWatch = new SubscriptionWatch(
       instance,
       config.consumerGroup,
@@ -150,7 +147,9 @@ export class Rebalance {
     if (members.length === 0) return false
     const { clientId } = this.#instance
     const { consumerGroup, allocateMessageQueueStrategy } = this.#config
-    const wanted = allocateMessageQueueStrategy.allocate(consumerGroup, clientId, all, members)
+    const wanted = listsOfOwnEntries(members, clientId).flatMap(list =>
+      allocateMessageQueueStrategy.allocate(consumerGroup, clientId, all, list)
+    )
     const keys = new Set(wanted.map(mq => queueWithNamespace(this.#config.namespace, mq).key))
     // Some strategies also return queues of other topics, or queues that do not currently exist.
     const share = all.filter(mq => keys.has(mq.key))
