@@ -21,7 +21,7 @@ import type { FailureReason } from '../dead-letters/failure-reasons.js'
 import { countReasons } from '../dead-letters/failure-reasons.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import type { OffsetAdmin } from '../groups/offsets.js'
-import { queueOf, readQueue } from '../requests/read-queue.js'
+import { queueOf, readQueue, repeatIfLost } from '../requests/read-queue.js'
 import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.js'
 import type { ReplayOptions, ReplaySelection } from '../dead-letters/replay.js'
 import { replayDeadLetters } from '../dead-letters/replay.js'
@@ -94,12 +94,14 @@ export class MessageAdmin {
     const queues = typeof from === 'string' ? await this.#queues(from, options) : [checkQueue(from)]
     const end = options.end === undefined ? undefined : toTimestamp(options.end)
     for (const queue of queues) {
-      const [first, last] = await Promise.all([
-        options.begin === undefined
-          ? this.#offsets.min(queue, options)
-          : this.#offsets.search(queue, options.begin, options),
-        this.#offsets.max(queue, options)
-      ])
+      const [first, last] = await repeatIfLost(() =>
+        Promise.all([
+          options.begin === undefined
+            ? this.#offsets.min(queue, options)
+            : this.#offsets.search(queue, options.begin, options),
+          this.#offsets.max(queue, options)
+        ])
+      )
       for await (const message of readQueue(this.#requests, queue, first, last, options)) {
         if (end !== undefined && message.storeTimestamp >= end) break
         yield message

@@ -1,6 +1,7 @@
 import Long from 'long'
 import { pullOnce } from '../../client/pull-once.js'
-import { BrokerError, isOverRate } from '../../errors.js'
+import { mayHaveArrived } from '../../client/retry-rule.js'
+import { BrokerError, RouteError, asRocketMQError, isOverRate } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
@@ -18,6 +19,17 @@ const PULL_MESSAGES = 32
 /** See `PullRequest.roomBytes`. An export reads all queues of a topic side by side. */
 const ROOM_BYTES = 1024 * 1024
 
+/** A long read must outlive a connection that is reset or goes silent. A second failure in a row is the caller's. */
+export async function repeatIfLost<T>(request: () => Promise<T>): Promise<T> {
+  try {
+    return await request()
+  } catch (error) {
+    const failure = error instanceof RouteError ? (error.cause ?? error) : error
+    if (!mayHaveArrived(asRocketMQError(failure))) throw error
+    return request()
+  }
+}
+
 /** Reads one queue from `from` up to, but not including, `to`. It changes no group's offsets. With a `liteTopic`, the offsets are its own. */
 export async function* readQueue(
   requests: AdminRequests,
@@ -28,7 +40,7 @@ export async function* readQueue(
   only: { readonly subscription?: string; readonly expressionType?: string; readonly liteTopic?: string } = {}
 ): AsyncGenerator<MessageExt, void, void> {
   const { topic, brokerName, queueId } = queue
-  const address = await requests.masterAddress(queue, options)
+  const address = await repeatIfLost(() => requests.masterAddress(queue, options))
   const offsetOf = (message: MessageExt): Long =>
     only.liteTopic === undefined ? message.queueOffset : Long.fromNumber(message.liteOffset!)
   const { messagesPerPull = PULL_MESSAGES } = options
@@ -49,7 +61,9 @@ export async function* readQueue(
       ...only,
       bname: brokerName
     }
-    const batch = await pullOnce(requests.instance.remoting, address, fields, requests.limits(options), ROOM_BYTES)
+    const batch = await repeatIfLost(() =>
+      pullOnce(requests.instance.remoting, address, fields, requests.limits(options), ROOM_BYTES)
+    )
     if (!PULL_RESULTS.has(batch.code)) {
       const error = new BrokerError(batch.code, batch.remark, address, RequestCode.PULL_MESSAGE)
       if (isOverRate(error)) continue
