@@ -83,7 +83,10 @@ export const CLIENT_OPTIONS = {
   heartbeatBrokerInterval: timeMs(30_000, 10),
   /** The interval between a consumer's offset commits, in milliseconds. @default 5000 */
   persistConsumerOffsetInterval: timeMs(5_000, 10),
-  /** The request timeout, in milliseconds. Sends and long polls have their own. @default 3000 */
+  /**
+   * The request timeout, in milliseconds. It begins again while a slow link makes progress. Sends and long polls
+   * have their own. @default 3000
+   */
   mqClientApiTimeout: timeMs(3_000, 1),
   /** Omits unchanged subscriptions from heartbeats. Needs RocketMQ 5.1.1 or later. @default false */
   useHeartbeatV2: bool(false),
