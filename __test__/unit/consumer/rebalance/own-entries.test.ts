@@ -19,9 +19,9 @@ describe('a member whose dead connections are still listed', () => {
     allocateMessageQueueConsistentHash()
   ]) {
     it(`takes exactly the queues that the others leave with ${strategy.name}`, () => {
-      const others = ['a', 'z'].flatMap(id => strategy.allocate('G', id, QUEUES, MEMBERS))
+      const others = new Set(['a', 'z'].flatMap(id => strategy.allocate('G', id, QUEUES, MEMBERS)))
       const own = listsOfOwnEntries(MEMBERS, 'me').flatMap(list => strategy.allocate('G', 'me', QUEUES, list))
-      assert.deepEqual(new Set(own), new Set(QUEUES.filter(mq => !others.includes(mq))))
+      assert.deepEqual(new Set(own), new Set(QUEUES.filter(mq => !others.has(mq))))
     })
   }
 })
