@@ -24,6 +24,7 @@ const SLOW_FILES = [
   ...integration('backup', ['backup-table']),
   ...integration('consumer', ['changing-group']),
   ...integration('grpc', ['grpc-limits']),
+  ...integration('network', ['link-sends-matrix']),
   ...integration('producer', ['restarts']),
   ...integration('store', ['kill-9', 'kill-9-waiting']),
   // They wait for slow links, and for locks and invisible times to run out.
@@ -55,6 +56,7 @@ const LONGEST_FILES = [
   ...integration('jobs', ['schedules']),
   ...integration('store', ['retention', 'damage']),
   ...integration('cluster', ['drain']),
+  ...integration('network', ['link-sends']),
   ...integration('backup', ['backup', 'backup-snapshots'])
 ]
 
