@@ -92,8 +92,7 @@ export class BrokerApi {
 
   /** HEART_BEAT (34) with an encoded HeartbeatData (`impl/MQClientAPIImpl.java#sendHeartbeatV2`). */
   async heartbeat(address: string, body: Buffer, options: WaitOptions): Promise<HeartbeatResponse> {
-    const patient = { ...options, isPatient: true }
-    const response = await this.invoke(address, RequestCode.HEART_BEAT, {}, patient, body)
+    const response = await this.invoke(address, RequestCode.HEART_BEAT, {}, options, body)
     const { extFields } = response
     return {
       features: featuresIn(response),
@@ -110,8 +109,8 @@ export class BrokerApi {
     options: WaitOptions
   ): Promise<void> {
     // A producer takes the response as proof that the broker has read its one-way sends.
-    const patient = { ...options, isPatient: true, isBehindSends: group.producerGroup !== undefined }
-    await this.invoke(address, RequestCode.UNREGISTER_CLIENT, { clientID, ...group }, patient)
+    const limits = { ...options, isBehindSends: group.producerGroup !== undefined }
+    await this.invoke(address, RequestCode.UNREGISTER_CLIENT, { clientID, ...group }, limits)
   }
 
   /** UPDATE_AND_CREATE_TOPIC (17). */

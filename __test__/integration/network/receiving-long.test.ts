@@ -5,8 +5,18 @@ import { Backlog } from '../../support/checks/backlog.js'
 import { MEMBERS, RECEIVER_KINDS } from '../../support/clients/receivers.js'
 
 const SIZE = { count: 400, bodyBytes: 10_000 }
+/** Each test has a server and a link in this process. More of them would wait for the CPU instead of the link. */
+const CONCURRENCY = 12
 
-describe('over a link', { concurrency: true }, () => {
+describe('over a link', { concurrency: CONCURRENCY }, () => {
+  it('at 1 Mbit/s, an orderly member keeps its locks, and so fetches nothing twice', async () => {
+    const size = { count: 640, bodyBytes: 10_000 }
+    await using backlog = await Backlog.behind({ mbits: 1 }, 'orderly', size)
+    await backlog.receive()
+    backlog.assertNoFault()
+    assert.ok(backlog.carriedPart < 1.1, `the link has carried the backlog ${backlog.carriedPart} times`)
+  })
+
   for (const kind of RECEIVER_KINDS) {
     for (const [link, first, second] of [
       ['at 200 ms', { roundTripMs: 200 }, { roundTripMs: 200 }],
@@ -41,12 +51,4 @@ describe('over a link', { concurrency: true }, () => {
       await backlog.assertCommitted()
     })
   }
-
-  it('at 1 Mbit/s, an orderly member keeps its locks, and so fetches nothing twice', async () => {
-    const size = { count: 640, bodyBytes: 10_000 }
-    await using backlog = await Backlog.behind({ mbits: 1 }, 'orderly', size)
-    await backlog.receive()
-    backlog.assertNoFault()
-    assert.ok(backlog.carriedPart < 1.1, `the link has carried the backlog ${backlog.carriedPart} times`)
-  })
 })

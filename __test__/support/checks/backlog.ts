@@ -20,7 +20,7 @@ export interface BacklogSize {
   readonly bodyBytes: number
 }
 
-/** Backlogs are stored one at a time, and before any is read, because that work would stall the links of this process. */
+/** Backlogs are stored one at a time, because that work would otherwise stall the links of this process. */
 let prepared: Promise<unknown> = Promise.resolve()
 
 export class Backlog {
@@ -40,7 +40,6 @@ export class Backlog {
     const stored = prepared.then(() => store(shape, kind === 'liteGroup', size))
     prepared = Promise.allSettled([stored])
     const server = await stored
-    await prepared
     return new Backlog(server, kind, size)
   }
 
@@ -50,7 +49,7 @@ export class Backlog {
   }
 
   async untilCarried(part: number): Promise<void> {
-    await until('the link carries the messages', () => this.carriedPart >= part)
+    await until('the link carries the messages', () => this.carriedPart >= part, { timeoutMs: RECEIVING_TIMEOUT_MS })
   }
 
   /** Runs a receiver until this part of the backlog has arrived, and shuts it down. */
