@@ -4,8 +4,11 @@ import { toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
 
-/** How often locks are renewed (`impl/consumer/ProcessQueue.java#REBALANCE_LOCK_INTERVAL`). */
-const RENEW_MS = 20_000
+/**
+ * How often locks are renewed: twice as often as in Java (`impl/consumer/ProcessQueue.java#REBALANCE_LOCK_INTERVAL`),
+ * because the response may wait behind a full pull of every queue when a link slows down.
+ */
+const RENEW_MS = 10_000
 /** The retry delay for a broker that did not respond. */
 const RETRY_MS = 1_000
 /**

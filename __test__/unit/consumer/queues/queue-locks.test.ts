@@ -104,16 +104,14 @@ describe('an orderly member', () => {
     assert.deepEqual(JSON.parse(remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ)[0]!.body.toString()), renewal)
   })
 
-  it('renews its locks every 20 seconds, however long the responses take', async t => {
+  it('keeps its locks although each renewal takes 12 seconds', async t => {
     const fixture = new Fixture(t)
     const { remoting, consumer } = fixture
     await fixture.started()
     const grant = remoting.answers.get(RequestCode.LOCK_BATCH_MQ)!
-    remoting.answers.set(RequestCode.LOCK_BATCH_MQ, request => pause(8_000).then(() => grant(request)))
-    for (const ms of [20_000, 8_000, 12_000, 8_000]) await fixture.pass(ms)
-    await fixture.pass(5_000)
-    await fixture.answerPull([5])
-    assert.deepEqual(fixture.received, [5])
+    remoting.answers.set(RequestCode.LOCK_BATCH_MQ, request => pause(12_000).then(() => grant(request)))
+    for (let second = 0; second < 60; second++) await fixture.pass(1_000)
+    assert.deepEqual([fixture.queueIds, remoting.pulls.length], [OWN, 1])
     await consumer.shutdown()
   })
 
