@@ -1,5 +1,6 @@
 import { Backoff } from '../../client/backoff.js'
 import { withoutNamespace } from '../../client/namespace.js'
+import { patient } from '../../client/patient.js'
 import { BrokerError, NotSupportedError, asRocketMQError } from '../../errors.js'
 import { viewRecords } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
@@ -140,11 +141,13 @@ export class Link {
     const { member, topic, popSize } = this.#owner
     const { consumerGroup, invisibleTimeMs: invisibleTime, namespace } = member.config
     const { brokerName } = this
+    const fetchLimit = member.fetchLimit(topic, brokerName)
+    const sentMs = timers.now()
     const extFields = {
       clientId: member.instance.clientId,
       consumerGroup,
       topic,
-      maxMsgNum: popSize.countFor(this.#owner.roomBytes),
+      maxMsgNum: Math.min(popSize.countFor(this.#owner.roomBytes), fetchLimit.count),
       invisibleTime,
       pollTime: POLL_MS,
       // The broker substitutes its own time.
@@ -164,6 +167,8 @@ export class Link {
     const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
     const messages = viewRecords(inflateRecords(response.body), { ...from, topic: withoutNamespace(namespace, topic) })
     popSize.received(messages)
+    // Every pop is a long poll. One that was held looks slow, until the next quick response lifts the limit again.
+    fetchLimit.record(messages.length, response.body.length, timers.now() - sentMs)
     const times = timesOf(response, brokerName)
     const batches = batchesOf(messages, response, {
       brokerName,
@@ -224,7 +229,7 @@ export class Link {
   async #invoke(request: RemotingRequest, timeoutMs: number): Promise<RemotingCommand> {
     const { instance } = this.#owner.member
     const address = instance.requireMaster(this.brokerName)
-    const response = await instance.remoting.invoke(address, request, { timeoutMs })
+    const response = await instance.remoting.invoke(address, request, patient(timeoutMs))
     const { code, remark } = response
     if (code === ResponseCode.SUCCESS || code === ResponseCode.POLLING_TIMEOUT) return response
     if (code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED)

@@ -5,6 +5,7 @@ import Long from 'long'
 import { PushConsumer } from '../../../../ts/consumer/push-consumer.js'
 import { ConnectionError } from '../../../../ts/errors.js'
 import { RequestCode } from '../../../../ts/remoting/request-code.js'
+import { pause } from '../../../../ts/timers.js'
 import { FakeRemoting, registryOf, settle } from '../../../support/fakes/fake-remoting.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 import { mockTimers, withEndlessSlices } from '../../helpers/mock-timers.js'
@@ -101,6 +102,17 @@ describe('an orderly member', () => {
     })
     await consumer.shutdown()
     assert.deepEqual(JSON.parse(remoting.requestsOf(RequestCode.UNLOCK_BATCH_MQ)[0]!.body.toString()), renewal)
+  })
+
+  it('keeps its locks although each renewal takes 12 seconds', async t => {
+    const fixture = new Fixture(t)
+    const { remoting, consumer } = fixture
+    await fixture.started()
+    const grant = remoting.answers.get(RequestCode.LOCK_BATCH_MQ)!
+    remoting.answers.set(RequestCode.LOCK_BATCH_MQ, request => pause(12_000).then(() => grant(request)))
+    for (let second = 0; second < 60; second++) await fixture.pass(1_000)
+    assert.deepEqual([fixture.queueIds, remoting.pulls.length], [OWN, 1])
+    await consumer.shutdown()
   })
 
   it('unlocks a queue at the end whose lock request failed, because the broker may have granted it', async t => {
