@@ -103,9 +103,17 @@ async function testNode(files) {
   const node = [process.execPath, '--test-reporter=spec']
   if (options.name !== undefined) node.push(`--test-name-pattern=${options.name}`)
   steps.expectFiles(files)
-  await runFiles(files, options.jobs, file => {
-    const settings = { env: needsApache(file) ? env : { ...env, ...OFFLINE }, timeoutMs: TIMEOUT_MS, isTest: true }
-    return steps.run(file, [...node, `build/__test__/${file}.test.js`], settings)
+  // Each file of the simulation runs several clusters, whose load shows only after a while. So they follow each other.
+  const groups = new Map()
+  for (const file of files) {
+    const name = file.startsWith('simulation/') ? 'simulation' : file
+    groups.set(name, [...(groups.get(name) ?? []), file])
+  }
+  await runFiles(groups.values(), options.jobs, async group => {
+    for (const file of group) {
+      const settings = { env: needsApache(file) ? env : { ...env, ...OFFLINE }, timeoutMs: TIMEOUT_MS, isTest: true }
+      await steps.run(file, [...node, `build/__test__/${file}.test.js`], settings)
+    }
   })
   for (const server of servers) await server[Symbol.asyncDispose]()
 }

@@ -1,11 +1,13 @@
 /** Starts test files while the machine can take more work. A fixed number of files overloads a slow machine, and their timeouts then fail. */
-import { availableParallelism, cpus } from 'node:os'
+import { availableParallelism, cpus, loadavg } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 
 /** Long enough for a file that has just started to show. */
 const SAMPLE_MS = 400
 const SPARE_CORES = 0.4
 const PROBE_MS = 30
+/** A process that has just slept passes the probe even among many busy threads, so their number counts too. */
+const MAX_LOAD_PER_CORE = 4
 
 function ticks() {
   const sum = { idle: 0, nice: 0, all: 0 }
@@ -32,6 +34,7 @@ async function hasSpareCpu() {
   const after = ticks()
   const cores = kind => ((after[kind] - before[kind]) / (after.all - before.all)) * cpus().length
   if (after.all === before.all || cores('idle') >= SPARE_CORES) return true
+  if (loadavg()[0] > MAX_LOAD_PER_CORE * cpus().length) return false
   // Our builds run at a low priority, and give way. Such work of another terminal or container does not.
   return cores('idle') + cores('nice') >= SPARE_CORES && probeShare() >= SPARE_CORES
 }

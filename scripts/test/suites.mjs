@@ -84,7 +84,7 @@ function suiteOf(name) {
       return { files, hasRustTest: (program, test) => !isSlowRust(program, test), duration: '5 to 8 minutes' }
     }
     case 'slow':
-      return { files: SLOW_FILES.flatMap(filesIn), hasRustTest: isSlowRust, duration: '8 to 14 minutes' }
+      return { files: SLOW_FILES.flatMap(filesIn), hasRustTest: isSlowRust, duration: '10 to 25 minutes' }
     case 'rust':
       return { files: [], hasRustTest: () => true }
     case 'interop-core':
