@@ -2,6 +2,7 @@ import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
 import { isBefore5 } from '../remoting/version.js'
 import { encodeHeartbeat } from './heartbeat.js'
+import { patient } from './patient.js'
 import type { Remoting } from './remoting.js'
 
 /** What the broker at the other end of a connection can do. */
@@ -81,7 +82,7 @@ export class BrokerFeatures {
   }
 
   async #ask(address: string, producerGroup: string, timeoutMs: number): Promise<void> {
-    const options = { timeoutMs, isPatient: true }
+    const options = patient(timeoutMs)
     const known = this.#known.get(address)
     if (known === undefined) {
       // Every response carries the version, also a refusal.

@@ -153,11 +153,16 @@ export class FakeRemoting implements Remoting {
     timeoutMs: number,
     mayShare: boolean,
     waiter: RequestWaiter
-  ): void {
+  ): number {
     const sends = this.#read(address, template, entries)
     this.batches.push({ count: sends.length, mayShare, waiter })
     for (const [entry, send] of sends.entries())
       this.#record({ ...send, timeoutMs, pending: outcomeOf(waiter, entry, send.fields.body.length) })
+    return 0
+  }
+
+  withdraw(): void {
+    // Its requests leave at once.
   }
 
   sendOneway(address: string, template: SendTemplate, entries: Buffer, waiter: RequestWaiter): void {
@@ -166,17 +171,19 @@ export class FakeRemoting implements Remoting {
   }
 
   /** Those of the inner producer are answered like other requests. */
-  request(address: string, request: RemotingRequest, timeoutMs: number, waiter: RequestWaiter): void {
+  request(address: string, request: RemotingRequest, timeoutMs: number, waiter: RequestWaiter): number {
     this.#flush()
     const pending = outcomeOf(waiter, ALL_ENTRIES)
     if (request.extFields!['a'] !== CLIENT_INNER_PRODUCER_GROUP) {
-      return this.#record({ address, ...partsOf(request), timeoutMs, pending })
+      this.#record({ address, ...partsOf(request), timeoutMs, pending })
+      return 0
     }
     const stored = { msgId: 'ID', queueId: '0', queueOffset: '0' }
     this.invoke(address, request, { timeoutMs }).then(
       response => pending.onResponse(response.code === 0 ? { ...response, extFields: stored } : response),
       pending.onFailed
     )
+    return 0
   }
 
   #flush(): void {
@@ -379,6 +386,7 @@ function partsOf({ code, extFields, body }: RemotingRequest): Pick<FakeSend, 'te
   return {
     template: {
       producerGroup: a,
+      producerId: extFields!['producerId'] as string,
       topic: b,
       defaultTopic: c,
       defaultTopicQueueNums: d,

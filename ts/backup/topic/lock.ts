@@ -81,8 +81,7 @@ export class RestoreLock implements AsyncDisposable {
 
   async #lock(broker: BrokerAt): Promise<boolean> {
     const locks = { ...this.#locksOn(broker), endsOnClose: true } as const
-    const limits = { ...this.requests.limits({}), isPatient: true }
-    const held = await this.requests.instance.brokerApi.lockBatchMQ(broker.address, locks, limits)
+    const held = await this.requests.instance.brokerApi.lockBatchMQ(broker.address, locks, this.requests.limits({}))
     return held.size > 0
   }
 
