@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::terms::Timing;
+use super::terms::{Lane, Terms, Timing};
 use super::wire::{InFlight, Wire};
 use super::{Channel, Phase, State};
 use crate::channel_handler::{Awaited, ChannelHandler, Failure, Timeout};
@@ -47,11 +47,20 @@ impl<H: ChannelHandler> Channel<H> {
 
     /// Returns whether the connection counts as dead.
     fn expire_in_flight(&self, wire: &Wire<H::Pending>, sweep: &mut Sweep) -> bool {
-        let InFlight { requests, progress, .. } = &mut *wire.in_flight.lock();
+        let InFlight { requests, progress, unconfirmed_oneway, .. } = &mut *wire.in_flight.lock();
         let due = requests.extract_if(|serial, entry| sweep.is_due(progress.deadline_ms(*serial, &mut entry.timing)));
         let mut due: Vec<_> = due.collect();
         due.sort_unstable_by_key(|(serial, _)| *serial);
         self.shared.pending_requests.fetch_sub(due.len(), Ordering::Relaxed);
+        // A large frame that nobody waits for any more is no reason to keep a connection that shows no life.
+        let is_patient_send = |terms: Terms| terms.is_patient && terms.lane != Lane::Control;
+        if let Some((serial, _)) = due.iter().rfind(|(_, entry)| entry.timing.terms.lane != Lane::Control)
+            && unconfirmed_oneway.is_none()
+            && !requests.values().any(|entry| is_patient_send(entry.timing.terms))
+            && requests.iter().all(|(other, entry)| other > serial || entry.timing.terms.lane == Lane::Control)
+        {
+            progress.end_stretches(*serial);
+        }
         let mut is_dead = false;
         for (_, entry) in due {
             is_dead |= progress.note_timeout(entry.timing, sweep.now_ms);

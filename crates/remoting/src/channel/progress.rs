@@ -96,6 +96,11 @@ impl Progress {
     pub fn note_response(&mut self, serial: u64, written_ms: Option<u64>, now_ms: u64) {
         self.note_step(serial, now_ms);
         self.responded_up_to_ms = self.responded_up_to_ms.max(written_ms.unwrap_or(0));
+        self.end_stretches(serial);
+    }
+
+    /// The bytes up to this request excuse no further silence.
+    pub fn end_stretches(&mut self, serial: u64) {
         while self.stretches.front().is_some_and(|first| first.last_serial <= serial) {
             self.stretches.pop_front();
         }
