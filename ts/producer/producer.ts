@@ -221,7 +221,8 @@ export class Producer<Body = MessageBody> {
       return this.#running().send(message, read)
     } catch (thrown) {
       const error = asRocketMQError(thrown)
-      const { callback } = read
+      const { callback, bulk } = read
+      bulk?.fail(error)
       if (callback === undefined) return Promise.reject(error)
       void Promise.resolve().then(() => callback.notify(error, undefined))
       return undefined
@@ -231,7 +232,8 @@ export class Producer<Body = MessageBody> {
   /**
    * Sends any number of messages to one topic, in order and in batches of at most `maxBytes`. A message too large
    * for a batch is sent individually. Messages with an `orderingKey` or a `priority` go to its queue. Those with a
-   * `liteTopic` are sent individually, in order for each name. A slow link or a quota's rate only slows it down.
+   * `liteTopic` are sent individually, in order for each name. A slow link only slows it down, and so does a
+   * quota's rate once that has taken the first request.
    *
    * @returns one result per message, in input order
    * @throws InvalidArgumentError before anything is sent, if a message is invalid or the messages cannot be batched

@@ -31,8 +31,8 @@ export const WRITABLE_OPTIONS = {
     throw new ConfigError(`option ${key} must be 'values' or 'messages', not ${quoted(given)}`)
   }),
   /**
-   * Maximum number of unacknowledged messages before the stream applies back-pressure.
-   * @default 1024, and up to 8192 if a round trip to the broker takes more than 25 ms
+   * Maximum number of unacknowledged messages before the stream applies back-pressure. Unless you set it, it grows
+   * with a round trip above 25 ms, up to eight times. @default 1024
    */
   maxInFlightMessages: int(1_024, 1),
   /** Maximum unacknowledged body bytes before the stream applies back-pressure. @default 16777216 */
@@ -133,11 +133,13 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   }
 
   override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
-    this.#bulk.isAbandoned = true
+    this.#bulk.waitsForQuota = false
     callback(error)
   }
 
   get #hasRoom(): boolean {
+    // The rejection that destroys the stream comes later.
+    if (this.#bulk.failure !== undefined) return false
     return (
       this.#positions.open < this.#maxMessages && this.#bytes < this.#options.maxInFlightBytes && this.#bulk.hasRoom
     )
@@ -161,7 +163,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
 
   #resumeIfRoom(): void {
     const resume = this.#resume
-    if (resume === undefined || this.destroyed || this.#bulk.failure !== undefined || !this.#hasRoom) return
+    if (resume === undefined || this.destroyed || !this.#hasRoom) return
     this.#resume = undefined
     resume()
   }

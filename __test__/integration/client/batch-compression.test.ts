@@ -143,9 +143,10 @@ describe('a batch that waits for compression', () => {
   it('expires there, as does a send behind it, and neither is sent', async () => {
     await using link = await connect()
     const resume = link.stall()
-    const expiring = [link.send([entry('A', SYS_FLAGS.LZ4)], 20), link.send([entry('B')], 20)]
+    // The second has to expire first. Otherwise nothing holds it in its last millisecond.
+    const expiring = [link.send([entry('A', SYS_FLAGS.LZ4)], 500), link.send([entry('B')], 20)]
     const patient = link.send([entry('C', SYS_FLAGS.LZ4)])
-    const expected = { name: 'TimeoutError', outage: true, message: /within 20 ms, because compression .* LZ4/ }
+    const expected = { name: 'TimeoutError', outage: true, message: /within (20|500) ms, because compression .* LZ4/ }
     await Promise.all(expiring.map(sending => assert.rejects(sending, expected)))
     assert.equal(link.topics(), '')
     resume()

@@ -89,6 +89,7 @@ describe('sends of one tick', () => {
     const send = (topic: string) => shop.send({ topic, body: topic }).then(() => ended.push(topic))
     const slow = numbered('s', 12).map(() => send('Slow'))
     await Promise.all([assert.rejects(send('Secret'), { responseCode: 16 }), send('Orders'), ...slow])
+    await Promise.all([send('Slow'), send('Orders')])
     assert.equal(ended.at(-1), 'Slow')
     assert.deepEqual(await bodiesIn(admin, 'Secret'), [])
   })

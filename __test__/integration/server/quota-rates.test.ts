@@ -23,13 +23,14 @@ describe('a rate of sends', { concurrency: 3 }, () => {
     await using shop = await teams.producer('shop', { sendMsgTimeout: 20_000 })
     await using bank = await teams.producer('bank')
     await using root = await teams.producer('root')
-    assert.ok(
-      (await durationOf(() => Promise.all(numbered('s', 50).map(body => shop.send({ topic: 'Orders', body }))))) >=
-        1_490
-    )
+    const burstAndNext = async (): Promise<void> => {
+      await Promise.all(numbered('s', 50).map(body => shop.send({ topic: 'Orders', body })))
+      await shop.send({ topic: 'Orders', body: 'waits for the debt' })
+    }
+    assert.ok((await durationOf(burstAndNext)) >= 1_490)
     for (const other of [bank, root])
       await Promise.all(numbered('o', 200).map(body => other.sendOneway({ topic: 'Orders', body })))
-    await until('all are stored', async () => (await teams.admin.topics.storage('Orders')).messages === 450)
+    await until('all are stored', async () => (await teams.admin.topics.storage('Orders')).messages === 451)
     const usage = await teams.admin.quotas.usage()
     assert.deepEqual(
       usage.map(({ subject, limit, refused, slowed }) => ({ subject, limit, refused, wasSlowed: slowed > 0 })),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { FetchLimit } from '../../../ts/consumer/member/fetch-limit.js'
+import { FetchLimit } from '../../../ts/consumer/queues/fetch-limit.js'
 import { Ranking } from '../../../ts/consumer/pop/ranking.js'
 import { Source } from '../../../ts/consumer/pop/sources.js'
 import { buildSubscriptionData } from '../../../ts/consumer/subscription/subscription.js'

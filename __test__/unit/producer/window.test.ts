@@ -1,14 +1,14 @@
 /** Bulk and one-way sends on a link and a broker that run on the test's clock. */
 import assert from 'node:assert/strict'
-import { pipeline } from 'node:stream/promises'
+import { finished, pipeline } from 'node:stream/promises'
 import { type TestContext, describe, it } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { ConnectionError } from '../../../ts/errors.js'
+import { ConnectionError, TimeoutError } from '../../../ts/errors.js'
 import { MessageQueue } from '../../../ts/message/message-queue.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import { RequestCode } from '../../../ts/remoting/request-code.js'
 import { ALL_ENTRIES, type RequestWaiter } from '../../../ts/remoting/types.js'
-import { timers } from '../../../ts/timers.js'
+import { pause, timers } from '../../../ts/timers.js'
 import { FakeRemoting, type FakeSend, registryOf, settle } from '../../support/fakes/fake-remoting.js'
 import { mockTimers } from '../helpers/mock-timers.js'
 
@@ -166,7 +166,7 @@ describe('the wait that a quota asks for', () => {
     assert.ok(ms >= 600 && ms <= 605, `${ms} ms`)
   })
 
-  it('is repeated for a list however long it is refused, and for a stream until that is destroyed', async t => {
+  it('is repeated for a stream however long that is refused, until it is destroyed, but a list is refused whole', async t => {
     const { remoting, producer, time } = await setUp(t)
     const untilMs = Date.now() + 20_000
     remoting.onSend = send =>
@@ -174,10 +174,48 @@ describe('the wait that a quota asks for', () => {
     const stream = producer.asWritable()
     for (const row of rows(20, { topic: 'U', orderingKey: 'k' })) stream.write(row)
     timers.setTimeout(() => stream.destroy(), 9_000)
-    await time(producer.sendBatch(rows(2)))
+    await assert.rejects(time(producer.sendBatch(rows(2))), { quota: 'sendBytesPerSecond' })
+    await time(pipeline(rows(2), producer.asWritable()))
     await time(producer.shutdown())
     assert.equal(stream.acknowledged, 0)
-    assert.ok(remoting.sends.length < 40, `${remoting.sends.length} attempts`)
+    assert.ok(remoting.sends.length < 45, `${remoting.sends.length} attempts`)
+  })
+
+  it('does not keep a single send behind the refused messages of a stream, unless it has their key', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const wait = { topicWaitMs: '500' }
+    remoting.onSend = send => respond(send, 2, '[QUOTA sendBytesPerSecond]', wait)
+    const stream = producer.asWritable()
+    for (const row of rows(20, { orderingKey: 'k' })) stream.write(row)
+    await settle()
+    const queue = new MessageQueue('T', 'a', remoting.sends[0]!.template.queueId)
+    remoting.onSend = send => respond(send, 0, undefined, wait)
+    const send = (orderingKey: string) => producer.send({ topic: 'T', body: 'b', orderingKey, flag: 99 }, queue, 60_000)
+    assert.ok((await time(send('other'))) < 2_000)
+    await time(Promise.all([send('k'), finished(stream.end())]))
+    assert.equal(remoting.sends.at(-1)!.fields.flag, 99)
+  })
+})
+
+describe('a stream that fails', () => {
+  it('sends nothing behind an invalid message', async t => {
+    const { remoting, producer } = await setUp(t)
+    const stream = producer.asWritable().on('error', () => undefined)
+    for (const row of [...rows(1), ...rows(1, { topic: 'no topic' }), ...rows(3)]) stream.write(row)
+    await settle()
+    assert.equal(remoting.sends.length, 1)
+  })
+
+  it('does not wait for a hung broker once more for each of its other messages', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const stream = pipeline(rows(30, { orderingKey: 'k' }), producer.asWritable())
+    await settle()
+    const timeout = new TimeoutError('no response', 1_500)
+    remoting.answers.set(RequestCode.HEART_BEAT, () => pause(1_500).then(() => timeout))
+    remoting.closeHandler('a:10911', 'silent')
+    for (const { pending } of remoting.sends) pending.onFailed(timeout)
+    await assert.rejects(time(stream), /3 attempts in 3\d{3} ms/)
+    assert.ok((await time(producer.shutdown())) < 2_000)
   })
 })
 
@@ -186,9 +224,10 @@ describe('the overlapping requests of a list', () => {
     const { remoting, producer, time } = await setUp(t)
     const list = producer.sendBatch(rows(4), { maxBytes: 4_000, messageQueue: new MessageQueue('T', 'a', 0) })
     await settle()
-    const [stored, refused, ...later] = remoting.sends.splice(0)
+    respond(remoting.sends.shift()!, 0)
+    await settle()
+    const [refused, ...later] = remoting.sends.splice(0)
     assert.equal(later.length, 2)
-    respond(stored!, 0)
     respond(refused!, 13, 'illegal')
     for (const send of later) respond(send, 2, 'out of sequence', { cause: 'outOfSequence' })
     await assert.rejects(time(list), { stored: [0], responseCode: 13 })

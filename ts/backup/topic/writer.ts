@@ -85,7 +85,7 @@ export class TopicWriter implements AsyncDisposable {
     this.#sender = new Sender(instance, settings, new PublishTable(instance, settings), new BackPressure())
     this.#placement = new Placement(new TopicPublishInfo(target.topic, target.route), configs)
     this.#ends = new Map(ranges.map(({ queue, max }) => [queue.key, max.toNumber()]))
-    lock.onLapse = lapse => this.#bulk.fail(0, asRocketMQError(lapse))
+    lock.onLapse = lapse => this.#bulk.fail(asRocketMQError(lapse), 0)
     instance.registerProducer(PRODUCER_GROUP, this.#sender.table)
   }
 

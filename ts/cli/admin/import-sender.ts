@@ -3,6 +3,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { Message } from '../../message/message.js'
 import type { Producer } from '../../producer/producer.js'
 import { inBulk } from '../../producer/send/arguments.js'
+import type { SendOptions } from '../../producer/types.js'
 import type { SendResult } from '../../client/send/result.js'
 import { queueOfOrderingKey } from '../../route/ordering-key.js'
 import { queueOfPriority } from '../../route/priority.js'
@@ -72,20 +73,20 @@ export class ImportSender {
   }
 
   async #send(chunk: readonly ImportLine[]): Promise<SendResult[]> {
-    const limits = { timeoutMs: SEND_TIMEOUT_MS }
+    const limits = (): SendOptions => inBulk(new Bulk(), { timeoutMs: SEND_TIMEOUT_MS })
     // Their names decide their queues.
     if (this.#hasLiteTopics || chunk.some(({ message }) => message.liteTopic !== undefined)) {
       this.#hasLiteTopics = true
       return this.#producer.sendBatch(
         chunk.map(({ message }) => message),
-        limits
+        limits()
       )
     }
     if (this.#queues === undefined) {
       // Only a selector learns the queues of a topic that its first message creates.
       const select = (queues: readonly MessageQueue[]): MessageQueue =>
         this.#queueOf(chunk[0]!, (this.#queues = queues))
-      return [await this.#producer.send(chunk[0]!.message, select, undefined, inBulk(new Bulk(), limits))]
+      return [await this.#producer.send(chunk[0]!.message, select, undefined, limits())]
     }
     const batches = new Map<MessageQueue, Message[]>()
     for (const line of chunk) {
@@ -94,7 +95,7 @@ export class ImportSender {
       batches.get(queue)!.push(line.message)
     }
     const sends = [...batches].map(([messageQueue, batch]) =>
-      this.#producer.sendBatch(batch, { ...limits, messageQueue })
+      this.#producer.sendBatch(batch, { ...limits(), messageQueue })
     )
     await Promise.allSettled(sends)
     return (await Promise.all(sends)).flat()

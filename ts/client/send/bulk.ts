@@ -13,8 +13,8 @@ export class Bulk {
   window: Window | undefined = undefined
   /** The error of its earliest failed send. No later one is attempted, or a key would go on after a gap. */
   failure: RocketMQError | undefined = undefined
-  /** Set once nobody waits for its results. What a quota refuses is then not repeated. */
-  isAbandoned = false
+  /** Whether its sends are repeated however often a rate refuses them. */
+  waitsForQuota: boolean
   /** Called when {@link hasRoom} may have become true. */
   onRoom: () => void = () => undefined
   #failedSerial = Infinity
@@ -22,7 +22,8 @@ export class Bulk {
   #unsentSends = 0
   #unsentBytes = 0
 
-  constructor({ outlastsShutdown = true } = {}) {
+  constructor({ outlastsShutdown = true, waitsForQuota = true } = {}) {
+    this.waitsForQuota = waitsForQuota
     this.outlastsShutdown = outlastsShutdown
   }
 
@@ -45,7 +46,8 @@ export class Bulk {
     if (sign < 0) this.#checkRoom()
   }
 
-  fail(serial: number, error: RocketMQError): void {
+  /** @param serial of the send that has failed; by default that is later than all others */
+  fail(error: RocketMQError, serial = Number.MAX_SAFE_INTEGER): void {
     if (serial >= this.#failedSerial) return
     this.#failedSerial = serial
     this.failure = error

@@ -9,6 +9,8 @@ const STEP_MS = 10
 export class Deadline {
   readonly #pulse: Pulse
   #startMs: number
+  /** By how much {@link renew} has moved the start. */
+  #renewedMs = 0
   /** {@link Pulse.blockedMs} at its start, until it has got that time back. */
   #blockedMs: number | undefined
   #isUntouched: boolean
@@ -28,6 +30,11 @@ export class Deadline {
 
   get spentMs(): number {
     return Math.max(0, timers.now() - this.#startMs)
+  }
+
+  /** Also what it had spent before its time was renewed. */
+  get totalMs(): number {
+    return this.#renewedMs + this.spentMs
   }
 
   get leftMs(): number {
@@ -69,7 +76,9 @@ export class Deadline {
 
   /** Its time begins again. */
   renew(startMs = timers.now()): void {
-    this.#startMs = Math.max(this.#startMs, startMs)
+    const laterMs = Math.max(0, startMs - this.#startMs)
+    this.#startMs += laterMs
+    this.#renewedMs += laterMs
     this.countAllTime()
   }
 

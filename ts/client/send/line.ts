@@ -12,6 +12,7 @@ export interface LineSend {
   readonly isEnded: boolean
   /** Whether it stays in this line through failures. Other sends are retried elsewhere, and only wait for their turn here. */
   readonly keepsPlace: boolean
+  readonly isBulk: boolean
   /** Whether it was attempted before. */
   readonly isRepeated: boolean
   /** Where it would go now, if that is known. */
@@ -59,6 +60,8 @@ export class Line {
   #turns: Map<string, Set<LineSend>> | undefined
   /** Only those that keep their place. */
   readonly #flight = new Flight()
+  /** False while only bulk sends wait, which saves a search. */
+  #mayHaveSingles = false
   #isAdvancing = false
 
   constructor(pulse: Pulse) {
@@ -102,6 +105,7 @@ export class Line {
   /** Adds a send at its position, and lets it go if nothing holds it. */
   enter(send: LineSend): void {
     if (this.#isRecovering && !send.keepsPlace) return send.leaveLine()
+    this.#mayHaveSingles ||= !send.isBulk
     this.#waiting.push(send)
     // What the sends lack is fetched for all at once, and not for each when it is first.
     if (this.#state === 'flowing' && this.#waiting.first !== send) send.prepare()
@@ -120,6 +124,7 @@ export class Line {
     } else if (this.#state !== 'paused') {
       this.#state = 'probing'
     }
+    this.#mayHaveSingles ||= !send.isBulk
     this.#waiting.push(send)
     // Turns are given out again in call order. Otherwise this send could wait for a later one.
     for (const [, ...followers] of this.#turns?.values() ?? []) for (const each of followers) this.#waiting.push(each)
@@ -179,9 +184,29 @@ export class Line {
       if (this.#state === 'resuming' || send === undefined) this.#flow()
       if (this.#state === 'paused') return undefined
     }
-    if (send === undefined || !send.prepare()) return undefined
-    if (send.keepsPlace && !this.#mayUse(send.address)) return undefined
-    return this.#waiting.shift()
+    if (send === undefined) return undefined
+    if (this.#mayGo(send)) return this.#waiting.shift()
+    return send.isBulk && send.isRepeated && this.#mayHaveSingles ? this.#nextSingle() : undefined
+  }
+
+  #mayGo(send: LineSend): boolean {
+    return send.prepare() && (!send.keepsPlace || this.#mayUse(send.address))
+  }
+
+  /**
+   * Removes the first single send if it may go. It has a deadline, so of the bulk sends that are being repeated, which
+   * can take minutes under a quota, it waits only for those with its key.
+   */
+  #nextSingle(): LineSend | undefined {
+    const waiting = this.#waiting.items.filter(send => !send.isEnded)
+    let first: LineSend | undefined
+    for (const send of waiting) if (!send.isBulk && send.serial < (first?.serial ?? Infinity)) first = send
+    this.#mayHaveSingles = first !== undefined
+    if (first === undefined) return undefined
+    const { serial, key } = first
+    if (waiting.some(send => send.serial < serial && sharesKey(send.key, key)) || !this.#mayGo(first)) return undefined
+    for (const send of this.#takeAll()) if (send !== first) this.#waiting.push(send)
+    return first
   }
 
   #first(): LineSend | undefined {

@@ -18,10 +18,6 @@ export class Patience {
     this.#deadline = deadline
   }
 
-  attemptBegins(): void {
-    if (this.#lastError === undefined) this.#deadline.renew()
-  }
-
   /** @param isOwnBroker whether the broker recognizes a retry */
   attemptFailed(error: RocketMQError, isOwnBroker: boolean, window: Window | undefined): void {
     const isSameOutage = this.#lastError !== undefined && waitsForBroker(this.#lastError) && waitsForBroker(error)

@@ -102,6 +102,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   #isProbe = false
   #mayHaveArrived = false
   #gotGoAway = false
+  #hasWaitedForQuota = false
   /** A result that was stored but missed its durability requirement; returned if no retry does better. */
   #notStoreOk: SendResult | undefined
   /** Set while the call that made it has not returned. */
@@ -162,6 +163,10 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.mode !== 'oneway' && !this.#place.mayMove
   }
 
+  get isBulk(): boolean {
+    return this.#plan.bulk !== undefined
+  }
+
   get isRepeated(): boolean {
     return this.#firstAttemptMs !== undefined
   }
@@ -186,13 +191,13 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   get isPinned(): boolean {
-    if (this.#plan.bulk !== undefined && this.#failedBroker?.isOwn === true) return false
+    if (this.isBulk && this.#failedBroker?.isOwn === true) return false
     return this.hasQueue && this.#content.deduplicationIds === undefined
   }
 
   get waitsForQuota(): boolean {
     const { bulk } = this.#plan
-    return bulk?.isAbandoned === false && (bulk.outlastsShutdown || !this.#sender.isClosing)
+    return bulk?.waitsForQuota === true && (bulk.outlastsShutdown || !this.#sender.isClosing)
   }
 
   begin(): void {
@@ -222,9 +227,10 @@ export class Send implements LineSend, RetryState, AbortListener {
 
   prepare(): boolean {
     if (this.#stage === 'anyBroker') return true
+    if (this.#isStopped) return true
     if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
-    const guardsOrder = this.isOvertaken || (this.#plan.bulk !== undefined && this.keepsPlace)
+    const guardsOrder = this.isOvertaken || (this.isBulk && this.keepsPlace)
     const missing = findMissing(this.#sender, this.#content, this.#place.mq, guardsOrder, () => this.#lookupMs)
     if (missing === undefined) {
       this.#lookup = undefined
@@ -246,7 +252,8 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (this.keepsPlace && this.#line !== undefined) this.#countedBy ??= this.#line
     this.#isProbe ||= isProbe
     if (isProbe) this.#deadline.countAllTime()
-    if (this.#stage === 'route') this.#routeFound(failure)
+    if (this.#isStopped) this.#fail(this.#plan.bulk!.failure!)
+    else if (this.#stage === 'route') this.#routeFound(failure)
     else if (this.#stage === 'anyBroker') this.#enter(this.#place.next(this.#content, this.mode))
     else if (failure === undefined) this.#attempt()
     else this.onFailed(failure)
@@ -336,7 +343,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (suggestsFailover(error)) this.#findMaster(error)
     // Such retries are a request each, so those of many batches can exceed what the client lets be in flight.
     if (this.#mayHaveArrived && error instanceof BusyError) awaitFailover(error)
-    if (this.#plan.bulk !== undefined) this.#bulkFailed(error)
+    if (this.isBulk) this.#bulkFailed(error)
     this.#attemptFailed(error)
   }
 
@@ -344,9 +351,14 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.#sender.outletOf(this.#place.brokerName).quotas
   }
 
+  /** Whether an earlier send of its bulk has failed. */
+  get #isStopped(): boolean {
+    return this.#plan.bulk?.hasFailedBefore(this.serial) === true
+  }
+
   /** One that will not be attempted goes at once, to fail. */
   #isAdmitted(): boolean {
-    if (this.#plan.bulk?.hasFailedBefore(this.serial) === true || this.#isGivenUp) return true
+    if (this.#isGivenUp) return true
     return this.#admission.ask(this.#sender.instance.windows.of(this.address!), this.#quotas)
   }
 
@@ -354,7 +366,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   get #isGivenUp(): boolean {
     const error = this.attempts?.at(-1)?.error
     if (error === undefined) return false
-    if (this.#plan.bulk !== undefined && isOverRate(error) && !this.waitsForQuota) return true
+    if (this.#hasWaitedForQuota && isOverRate(error) && !this.waitsForQuota) return true
     if (!this.isOvertaken) return false
     return !precedesLaterSends(error, this.#failedBroker, this.#sender.instance.features.of(this.address!))
   }
@@ -363,6 +375,8 @@ export class Send implements LineSend, RetryState, AbortListener {
     const { window } = this.#admission
     if (hasCause(error, 'overloaded')) awaitFailover(error)
     if (isOverRate(error)) {
+      if (!this.waitsForQuota) return
+      this.#hasWaitedForQuota = true
       this.#quotas.refused(this.#content.topic)
       window!.servedAtMs = timers.now()
     }
@@ -476,8 +490,6 @@ export class Send implements LineSend, RetryState, AbortListener {
     const mq = this.#place.mq!
     const address = this.address!
     const features = sender.instance.features.of(address)
-    const { bulk } = this.#plan
-    if (bulk?.hasFailedBefore(this.serial) === true) return this.#fail(bulk.failure!)
     if (this.#isGivenUp) return this.#giveUp()
     if (timer && features?.isBefore5 === true) return this.#attemptFailed(noTimersError(this.#place.brokerName, topic))
     // Apache's broker puts the half message itself into the lite topic, so readers would get it even after a rollback.
@@ -487,7 +499,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     // As in Java, the trace times each attempt of a send with a promise.
     if (!this.#deadline.isUntouched && this.mode === 'promise') this.#plan.trace?.restart()
     const isPatient = this.#patience !== undefined
-    this.#patience?.attemptBegins()
+    if (isPatient && this.attempts === undefined) this.#deadline.renew()
     const leftMs = this.#deadline.beginAttempt()
     if (leftMs <= 0 && !isPatient) return this.#onTimeout()
     try {
@@ -558,7 +570,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   #addAttempt(error: RocketMQError): void {
     const durationMs = timers.now() - this.#attemptStartMs
     const attempt = { brokerName: this.#place.brokerName, queueId: this.#place.mq!.queueId, durationMs, error }
-    addAttempt((this.attempts ??= []), attempt, this.#deadline.spentMs)
+    addAttempt((this.attempts ??= []), attempt, this.#deadline.totalMs)
   }
 
   #attemptFailed(error: RocketMQError): void {
@@ -650,7 +662,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   #sendError(): SendError | NotSupportedError {
-    return sendError(this.#content.topic, this.attempts!, this.#deadline.spentMs)
+    return sendError(this.#content.topic, this.attempts!, this.#deadline.totalMs)
   }
 
   #fail(error: RocketMQError): void {
@@ -668,7 +680,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#deadline.unwatch()
     this.#admission.stopWaiting()
     this.#admission.attemptEnded(false)
-    if (error !== undefined) bulk?.fail(this.serial || this.#sender.nextSerial(), error)
+    if (error !== undefined) bulk?.fail(error, this.serial || this.#sender.nextSerial())
     observer?.ended(error, result)
     if (signal !== undefined) stopListening(signal, this)
     this.#sender.ended(this.#chargedBytes, this.#charge)

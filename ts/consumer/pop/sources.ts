@@ -1,7 +1,7 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
 import { PermName } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
-import type { FetchLimit } from '../member/fetch-limit.js'
+import type { FetchLimit } from '../queues/fetch-limit.js'
 import type { GroupMember } from '../member/group-member.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
 import { MAX_POP_MESSAGES } from './requests.js'

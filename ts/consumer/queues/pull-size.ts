@@ -1,5 +1,5 @@
 import type { MemberConfig } from '../config/options.js'
-import { MIN_RESPONSE_BYTES } from '../member/fetch-limit.js'
+import { MIN_RESPONSE_BYTES } from './fetch-limit.js'
 import type { ProcessQueue } from './process-queue.js'
 
 /** A response is inflated in one go and held as a whole, so it stays this small even if its queue has more room. */

@@ -108,7 +108,9 @@ export class ListParts<Body> {
   /** Overlapping parts cannot leave their queue, so a list that another broker could take over has none. */
   #mayOverlap(): boolean {
     const { table, instance, config } = this.#sending.context
-    const given = this.#args.mq
+    const { mq: given, bulk } = this.#args
+    // The first response decides whether a quota takes the list.
+    if (!bulk.waitsForQuota) return false
     const mq = given === undefined ? this.#queue : table.userQueue(given)
     // A part must not fail because the list's own earlier ones have filled the producer.
     if (mq === undefined || config.onBackPressure === 'fail') return false

@@ -36,18 +36,23 @@ export async function sendList<Body>(
   const needsRoute = !isLite && args.mq === undefined && list.some(hasDestination)
   const info = needsRoute ? (table.get(topic) ?? (await table.find(topic))) : undefined
   const groups = groupBy(list, isLite ? liteTopicOf : message => info && destinationOf(message, info))
-  const bulk = new Bulk()
+  // A quota may refuse a whole list, as it does any send, but it does not cut one short.
+  const bulk = args.bulk ?? new Bulk({ waitsForQuota: false })
   const results: SendResult[] = []
   const errors: unknown[] = []
 
+  const onStored = (index: number, result: SendResult): void => {
+    results[index] = result
+    bulk.waitsForQuota = true
+  }
   const sendGroup = async (to: Destination, indexes: readonly number[]): Promise<void> => {
     const own = typeof to === 'object' ? { ...args, bulk, mq: to } : { ...args, bulk }
     if (!isLite) {
       const messages = indexes.map(index => list[index]!)
-      return new ListParts(sending, own, maxBytes, (at, result) => (results[indexes[at]!] = result)).send(messages)
+      return new ListParts(sending, own, maxBytes, (at, result) => onStored(indexes[at]!, result)).send(messages)
     }
     // One by one, because Apache's broker acknowledges a batch of them and never delivers it.
-    for (const index of indexes) if (errors.length === 0) results[index] = (await sending.send(list[index]!, own))!
+    for (const index of indexes) if (errors.length === 0) onStored(index, (await sending.send(list[index]!, own))!)
   }
   const unsent = groups.entries()
   const work = async (): Promise<void> => {

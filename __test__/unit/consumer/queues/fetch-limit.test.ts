@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { FetchLimit } from '../../../../ts/consumer/member/fetch-limit.js'
+import { FetchLimit } from '../../../../ts/consumer/queues/fetch-limit.js'
 
 describe('the limit of a fetch', () => {
   it('is not set by quick or empty responses', () => {
