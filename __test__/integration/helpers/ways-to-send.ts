@@ -153,6 +153,8 @@ const singlyDespiteFailures = despiteFailures((producer, message) => producer.se
 /** These go on after a send that has failed. */
 export const FALLIBLE_WAYS = {
   'single sends with keys': { keys: 2, send: singlyDespiteFailures },
+  // No retry makes a late attempt a duplicate, so only its number keeps it from being stored.
+  'single sends without retries': { keys: 2, producer: { retryTimesWhenSendFailed: 0 }, send: singlyDespiteFailures },
   'single sends with keys and ids': {
     keys: 2,
     send: despiteFailures((producer, message) =>

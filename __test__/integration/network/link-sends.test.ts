@@ -16,5 +16,5 @@ describe('messages are stored once and in order', CONCURRENTLY, () => {
   it('by sendBatch() through resets', () => sendOverLink(BULK_WAYS['sendBatch() with keys'], brokenTwice('reset')))
 
   it('by single sends whose old connection delivers late', () =>
-    sendOverLink(FALLIBLE_WAYS['single sends with keys'], brokenTwice('reset with late delivery')))
+    sendOverLink(FALLIBLE_WAYS['single sends without retries'], brokenTwice('reset with late delivery')))
 })
