@@ -133,7 +133,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   }
 
   override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
-    this.#bulk.waitsForQuota = false
+    this.#bulk.isAbandoned = true
     callback(error)
   }
 

@@ -198,6 +198,16 @@ describe('the wait that a quota asks for', () => {
 })
 
 describe('a stream that fails', () => {
+  it('repeats nothing once it is destroyed', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const stream = producer.asWritable()
+    stream.write(rows(1, { orderingKey: 'k' })[0])
+    stream.destroy()
+    remoting.sends.shift()!.pending.onFailed(new ConnectionError('lost', 'a:10911'))
+    await time(producer.shutdown())
+    assert.deepEqual(remoting.sends, [])
+  })
+
   it('sends nothing behind an invalid message', async t => {
     const { remoting, producer } = await setUp(t)
     const stream = producer.asWritable().on('error', () => undefined)
@@ -206,16 +216,18 @@ describe('a stream that fails', () => {
     assert.equal(remoting.sends.length, 1)
   })
 
-  it('does not wait for a hung broker once more for each of its other messages', async t => {
+  it('does not wait for a hung broker once more for each of its other messages, nor do lists behind it', async t => {
     const { remoting, producer, time } = await setUp(t)
     const stream = pipeline(rows(30, { orderingKey: 'k' }), producer.asWritable())
+    await settle()
+    const lists = Promise.allSettled(rows(10, { orderingKey: 'k' }).map(row => producer.sendBatch([row])))
     await settle()
     const timeout = new TimeoutError('no response', 1_500)
     remoting.answers.set(RequestCode.HEART_BEAT, () => pause(1_500).then(() => timeout))
     remoting.closeHandler('a:10911', 'silent')
     for (const { pending } of remoting.sends) pending.onFailed(timeout)
     await assert.rejects(time(stream), /3 attempts in 3\d{3} ms/)
-    assert.ok((await time(producer.shutdown())) < 2_000)
+    assert.ok((await time(Promise.all([lists, producer.shutdown()]))) < 5_000)
   })
 })
 

@@ -15,6 +15,8 @@ export class Bulk {
   failure: RocketMQError | undefined = undefined
   /** Whether its sends are repeated however often a rate refuses them. */
   waitsForQuota: boolean
+  /** Set once nobody waits for its results. None of its sends is repeated then. */
+  isAbandoned = false
   /** Called when {@link hasRoom} may have become true. */
   onRoom: () => void = () => undefined
   #failedSerial = Infinity

@@ -35,13 +35,18 @@ export class Patience {
   }
 
   #waitsForTurn(line: Line | undefined, hasMaster: boolean): boolean {
-    if (line?.cause === undefined || !waitsForBroker(line.cause)) {
+    const cause = line?.cause
+    if (cause === undefined || (cause instanceof BrokerError && !waitsForBroker(cause))) {
       this.#probedCause = undefined
       return hasMaster
     }
-    // A probe may take long on a slow link, so it waits for the end of one. If that fails, the line has a new cause.
-    this.#probedCause ??= line.cause
-    return line.hasAttemptInFlight && line.cause === this.#probedCause
+    if (this.#probedCause === undefined) {
+      // The failure may be only a moment old.
+      this.#probedCause = cause
+      return true
+    }
+    // A probe may take long on a slow link. If it has failed, the line has a new cause.
+    return line!.hasAttemptInFlight && cause === this.#probedCause
   }
 }
 

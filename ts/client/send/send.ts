@@ -366,6 +366,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   get #isGivenUp(): boolean {
     const error = this.attempts?.at(-1)?.error
     if (error === undefined) return false
+    if (this.#plan.bulk?.isAbandoned === true) return true
     if (this.#hasWaitedForQuota && isOverRate(error) && !this.waitsForQuota) return true
     if (!this.isOvertaken) return false
     return !precedesLaterSends(error, this.#failedBroker, this.#sender.instance.features.of(this.address!))
