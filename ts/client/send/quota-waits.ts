@@ -2,7 +2,7 @@ import type { RemotingCommand } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
 import { Gate } from './gate.js'
 
-/** An allowance stops growing once its sends earn a wait of this length, well before the broker would refuse them. */
+/** An allowance grows with a shorter wait and shrinks with a longer one, so the broker has room for single sends. */
 const STEADY_WAIT_MS = 500
 /** One that has grown to this size is lifted, as after a raised quota. */
 const MAX_ALLOWANCE = 1_024
@@ -58,7 +58,8 @@ export class QuotaWaits {
   release(topic: string, allowance: Allowance, isStored: boolean): void {
     allowance.inFlight--
     allowance.gate.check()
-    if (!isStored || this.waitMs(topic) >= STEADY_WAIT_MS) return
-    if (++allowance.sends === MAX_ALLOWANCE) this.#allowances.delete(topic)
+    if (!isStored) return
+    if (this.waitMs(topic) >= STEADY_WAIT_MS) allowance.sends = Math.max(1, allowance.sends - 1)
+    else if (++allowance.sends === MAX_ALLOWANCE) this.#allowances.delete(topic)
   }
 }
