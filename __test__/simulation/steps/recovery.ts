@@ -27,7 +27,7 @@ export async function repairDiskOf(world: World, machine: Machine): Promise<void
   const needsRestart = machine.diskFaults.some(
     ({ operation, path }) => operation === 'sync' && 'commitlog'.includes(path)
   )
-  if (needsRestart) {
+  if (needsRestart || machine.isPartlyCut) {
     await stopBroker(world, machine)
     await startBroker(world, machine)
   } else await machine.healDisk()

@@ -10,6 +10,8 @@ export class Machine {
   hadDiskFault = false
   /** Whether a call has ever been made to fail for lack of space. */
   hadFullDisk = false
+  /** Whether its disk has failed while it truncated its log as a slave, after which it copies nothing until a restart. */
+  isPartlyCut = false
   isRunning = false
 
   constructor(
@@ -17,14 +19,17 @@ export class Machine {
     onEvent: (source: string, event: ServerEvent) => void,
     readonly link = new Link()
   ) {
-    this.process = new ServerProcess(event => onEvent(name, event))
+    this.process = new ServerProcess(event => {
+      this.isPartlyCut ||= this.hadDiskFault && /cannot copy from .* refused until restart/.test(event.text)
+      onEvent(name, event)
+    })
   }
 
   async startBroker(
     plans: readonly { settings: string; link: Link; isPreferred?: boolean }[],
     { hasOneClock = false } = {}
   ): Promise<void> {
-    this.hadDiskFault = false
+    this.hadDiskFault = this.isPartlyCut = false
     const brokers = plans.map(({ link, ...plan }) => ({ ...plan, advertisedPort: link.port }))
     const { ports } = await this.process.request({ command: 'startBroker', brokers, hasOneClock })
     for (const [at, { link }] of plans.entries()) link.forwardTo(ports[at]!)
