@@ -63,6 +63,8 @@ export function encodeBatch(messages: readonly Message[], nowMs: number, maxByte
   for (const message of messages) bodyBytes += FIXED_BYTES + bodyBytesOf(message)
   if (bodyBytes > maxBytes) throw tooLarge(messages.length, bodyBytes, maxBytes)
   const encoder = emptyEncoder()
+  // A list that outgrows its buffer halfway has to be copied.
+  encoder.reserve(bodyBytes + messages.length * USUAL_PROPERTIES_BYTES)
   const idHead = uniqueIdHead(nowMs)
   const nextIdHead = `,${idHead}`
   // Concatenation builds a rope, which is flattened only if it is read.
@@ -84,6 +86,7 @@ function tooLarge(count: number, bytes: number, maxBytes: number): InvalidArgume
 
 /** Consecutive batches share a slab of this size; allocating for each took a tenth of a send. */
 const SLAB_BYTES = 256 * 1024
+const USUAL_PROPERTIES_BYTES = 128
 /** A buffer that a large batch grew beyond this is released. */
 const KEEP_BYTES = 1024 * 1024
 
@@ -130,14 +133,14 @@ export class BatchEncoder {
 
   append(message: Message, properties: SentProperties): void {
     const bodyBytes = bodyBytesOf(message)
-    this.#reserve(FIXED_BYTES + bodyBytes + properties.bytesAtMost)
+    this.reserve(FIXED_BYTES + bodyBytes + properties.bytesAtMost)
     const bodyEnd = writeBody(this.#buffer, this.#end + BODY_OFFSET, rawBodyOf(message), bodyBytes)
     this.#finish(message.flag, bodyBytes, properties.writeTo(this.#buffer, this.#view, bodyEnd + 2))
   }
 
   /** @param payload a body of `bodyBytes`, and then its encoded properties */
   appendEncoded(flag: number, payload: Uint8Array, bodyBytes: number): void {
-    this.#reserve(FIXED_BYTES + payload.length)
+    this.reserve(FIXED_BYTES + payload.length)
     const bodyStart = this.#end + BODY_OFFSET
     const bodyEnd = bodyStart + bodyBytes
     this.#buffer.set(payload, bodyStart)
@@ -158,7 +161,8 @@ export class BatchEncoder {
     view.setInt16(start + BODY_OFFSET + bodyBytes, propertiesBytes)
   }
 
-  #reserve(bytes: number): void {
+  /** Makes room for so many further bytes. */
+  reserve(bytes: number): void {
     if (this.#end + bytes <= this.#buffer.length) return
     const written = this.#buffer.subarray(this.#start, this.#end)
     const needed = written.length + bytes

@@ -147,8 +147,9 @@ export class Batch implements RequestWaiter, AbortListener {
     this.#startMs = timers.now() - heldMs
     // The send that opened it may have failed while it was written, as with a body that was transferred meanwhile.
     if (this.count === 0) return this.#finish()
-    this.#transfer = this.window.begin(end - this.#start)
     this.#transmit(slab, this.requestMs - heldMs)
+    // The socket usually takes one-way sends at once.
+    if (!this.isEnded) this.#transfer = this.window.begin(end - this.#start)
     if (this.#signals?.some(({ aborted }) => aborted) === true) this.handleAbort()
     if (this.#keptBytes > 0 || this.#slab === undefined) return
     // Unless an RPC hook has sent meanwhile, the next batch can use its memory.

@@ -60,14 +60,17 @@ export class ListParts<Body> {
 
   async #sendParts(messages: readonly Message[]): Promise<void> {
     const { bulk } = this.#args
-    const sizes = messages.map(batchedBytesOf)
     for (let start = 0, end = 0; start < messages.length; start = end) {
-      if (this.#queueBytes > 0 && this.#queueBytes + sizes[start]! > this.#maxBytes) await this.#changeQueue()
+      let bytes = batchedBytesOf(messages[start]!)
+      if (this.#queueBytes > 0 && this.#queueBytes + bytes > this.#maxBytes) await this.#changeQueue()
       if ((bulk.failure ?? this.#failure) !== undefined) return
       const mayOverlap = this.#mayOverlap()
       const limit = Math.min(this.#maxBytes - this.#queueBytes, this.#partBytes(mayOverlap))
-      let bytes = sizes[end++]!
-      while (end < messages.length && bytes + sizes[end]! <= limit) bytes += sizes[end++]!
+      for (end++; end < messages.length; end++) {
+        const withNext = bytes + batchedBytesOf(messages[end]!)
+        if (withNext > limit) break
+        bytes = withNext
+      }
       this.#queueBytes += bytes
       if (this.#isOverlapping && !mayOverlap) await this.#ended
       if (this.#failure !== undefined) return
