@@ -248,7 +248,8 @@ export class RemotingClient {
   }
 
   /**
-   * Says that an entry without an outcome, or `ALL_ENTRIES`, was aborted. If it is still queued it is not sent, and fails
+   * Says that an entry without an outcome, or `ALL_ENTRIES`, was aborted. If it is still queued it is not sent, and
+   * fails
    * later as an outage.
    */
   withdraw(address: string, token: number, entry: number): void {

@@ -135,7 +135,9 @@ export interface RequestWaiter {
   readonly requestCode?: number
   /** Read after each outcome: whether that was the last. */
   readonly isEnded: boolean
-  /** Its timeout begins again whenever the connection makes progress towards its response. Otherwise it is a deadline. */
+  /**
+   * Its timeout begins again whenever the connection makes progress towards its response. Otherwise it is a deadline.
+   */
   readonly isPatient?: boolean | undefined
   /** The addon has compressed the batch, whose entries now have this size. Called once, before any of them leaves. */
   onCompressed?(wireBytes: number): void

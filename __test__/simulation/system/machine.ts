@@ -10,7 +10,9 @@ export class Machine {
   hadDiskFault = false
   /** Whether a call has ever been made to fail for lack of space. */
   hadFullDisk = false
-  /** Whether its disk has failed while it truncated its log as a slave, after which it copies nothing until a restart. */
+  /**
+   * Whether its disk has failed while it truncated its log as a slave, after which it copies nothing until a restart.
+   */
   isPartlyCut = false
   isRunning = false
 

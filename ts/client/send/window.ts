@@ -7,7 +7,9 @@ const MIN_BYTES = 32 * 1024
 const MAX_BYTES = 32 * 1024 * 1024
 /** How long bytes may queue on the way. Apache's broker refuses a send that has waited twice as long. */
 const QUEUE_MS = 100
-/** A further round trip of bytes lets the window find a faster rate. A small send waits behind them, hence the limit. */
+/**
+ * A further round trip of bytes lets the window find a faster rate. A small send waits behind them, hence the limit.
+ */
 const MAX_PROBE_MS = 250
 /** For each round trip. A link that passes a burst at once would otherwise seem endlessly fast. */
 const MAX_GROWTH = 3

@@ -21,7 +21,8 @@ const RELEASE: Change = { invisibleTimeMs: 0, suspend: true }
 
 /**
  * The invisible time began at the broker, before the response travelled and perhaps waited for a flush. The estimate
- * compares two wall clocks, so it is bounded, by a part of that time or by the pop's duration. It errs on the early side.
+ * compares two wall clocks, so it is bounded, by a part of that time or by the pop's duration. It errs on the early
+ * side.
  */
 function ageMs({ popTime, invisibleTime }: PopCheckpoint, transitMs: number): number {
   return Math.min(Math.max(0, Date.now() - popTime) + CLOCK_ROUNDING_MS, Math.max(invisibleTime / 10, transitMs))
