@@ -110,7 +110,20 @@ describe('the window of a connection', () => {
     remoting.onSend = ({ pending }) => pending.onFailed(new ConnectionError('refused', 'a:10911', { outage: true }))
     const lists = Array.from({ length: 30 }, (_, n) => producer.sendBatch(rows(30, n % 2 ? { orderingKey: 'k' } : {})))
     const ms = await time(Promise.all(lists.map(list => assert.rejects(list, /refused/))))
-    assert.ok(ms < 7_000, `${ms} ms`)
+    assert.ok(ms < 13_000, `${ms} ms`)
+  })
+
+  it('lets a stream outlast a reset and then two connections that go silent', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const delaysMs = [0, 3_100, 3_100]
+    remoting.onSend = send => {
+      if (delaysMs.length === 0) return respond(send, 0)
+      const lost = new ConnectionError('lost', 'a:10911', { outage: true })
+      timers.setTimeout(() => send.pending.onFailed(lost), send.fields.flag === 0 ? delaysMs.shift() : 0)
+    }
+    const stream = producer.asWritable()
+    for (const row of rows(5, { orderingKey: 'k' })) stream.write(row)
+    assert.ok((await time(finished(stream.end()))) > 6_200)
   })
 
   it("shrinks to what Apache's broker takes when that is busy", async t => {
@@ -227,7 +240,7 @@ describe('a stream that fails', () => {
     remoting.closeHandler('a:10911', 'silent')
     for (const { pending } of remoting.sends) pending.onFailed(timeout)
     await assert.rejects(time(stream), /3 attempts in 3\d{3} ms/)
-    assert.ok((await time(Promise.all([lists, producer.shutdown()]))) < 5_000)
+    assert.ok((await time(Promise.all([lists, producer.shutdown()]))) < 11_000)
   })
 })
 

@@ -4,6 +4,9 @@ import { waitsForBroker } from './failover.js'
 import type { Line } from './line.js'
 import type { Window } from './window.js'
 
+/** Finding out that a connection is dead takes a whole timeout. A send outlasts so many of those in a row. */
+const MAX_SILENCES = 2
+
 /**
  * Renews the timeout of a bulk or one-way send. Its waits and attempts can take any time on a slow link, so the timeout
  * limits only how long its broker may be unavailable.
@@ -11,7 +14,9 @@ import type { Window } from './window.js'
 export class Patience {
   readonly #deadline: Deadline
   #lastError: RocketMQError | undefined
-  /** Why its line did not flow when its time first ran out. */
+  #silences = 0
+  /** How often its time has run out while its line did not flow, and the cause of that at the last renewal. */
+  #expiries = 0
   #probedCause: RocketMQError | undefined
 
   constructor(deadline: Deadline) {
@@ -19,12 +24,15 @@ export class Patience {
   }
 
   /** @param isOwnBroker whether the broker recognizes a retry */
-  attemptFailed(error: RocketMQError, isOwnBroker: boolean, window: Window | undefined): void {
+  attemptFailed(error: RocketMQError, tookMs: number, isOwnBroker: boolean, window: Window | undefined): void {
     const isSameOutage = this.#lastError !== undefined && waitsForBroker(this.#lastError) && waitsForBroker(error)
     this.#lastError = error
     // After a timeout, as when a NAT has dropped the connection, a new one may work. That is tried only if it is safe.
     if (error instanceof TimeoutError && !isOwnBroker) return
-    if (!isSameOutage) this.#deadline.renew()
+    // A broker that is down refuses at once, whereas a dead connection may also be found by a shorter request.
+    const wasSilent = isOwnBroker && !(error instanceof BrokerError) && tookMs >= this.#deadline.timeoutMs / 4
+    const isExcused = wasSilent && ++this.#silences <= MAX_SILENCES
+    if (!isSameOutage || isExcused) this.#deadline.renew()
     else if (concernsAllSends(error)) this.#deadline.renew(window?.servedAtMs ?? 0)
   }
 
@@ -37,11 +45,11 @@ export class Patience {
   #waitsForTurn(line: Line | undefined, hasMaster: boolean): boolean {
     const cause = line?.cause
     if (cause === undefined || (cause instanceof BrokerError && !waitsForBroker(cause))) {
-      this.#probedCause = undefined
+      this.#expiries = 0
       return hasMaster
     }
-    if (this.#probedCause === undefined) {
-      // The failure may be only a moment old.
+    // The failure may be only a moment old, and the first of the line may still outlast its silences.
+    if (++this.#expiries <= 1 + MAX_SILENCES) {
       this.#probedCause = cause
       return true
     }

@@ -239,6 +239,7 @@ export class Send implements LineSend, RetryState, AbortListener {
     // After a failed lookup it goes, to fail with that.
     if (this.#lookup !== undefined) return true
     this.#lookup = 'pending'
+    this.#attemptStartMs = timers.now()
     missing().then(
       () => this.#lookedUp(undefined),
       (error: unknown) => this.#lookedUp(asRocketMQError(error))
@@ -381,7 +382,8 @@ export class Send implements LineSend, RetryState, AbortListener {
       this.#quotas.refused(this.#content.topic)
       window!.servedAtMs = timers.now()
     }
-    this.#patience!.attemptFailed(error, this.#failedBroker?.isOwn === true, window)
+    const tookMs = timers.now() - this.#attemptStartMs
+    this.#patience!.attemptFailed(error, tookMs, this.#failedBroker?.isOwn === true, window)
   }
 
   /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
