@@ -95,6 +95,8 @@ describe("automatic batching on Apache's broker", () => {
   it('is answered with one offset id where batches are stored whole, and consumers find ids and offsets as sent', async () => {
     const topic = 'BatchCQ'
     await createTopic(topic, '+queue.type=BatchCQ')
+    // This finds the route. Sends that wait for it are combined only if they have the same time left.
+    await assert.rejects(producer.send({ topic, body: 'not sent' }, () => assert.fail('no queue'), undefined))
     const results = await sendAll(topic, 40)
     assert.equal(new Set(results.map(({ offsetMsgId }) => offsetMsgId)).size, 2)
     await using member = await java.join({ nameServer: nameServer.address, topic, group: topic })

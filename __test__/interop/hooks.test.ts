@@ -198,7 +198,8 @@ function comparableRow(row: Row, plain: (topic: unknown) => unknown): Row {
   const named = { ...row }
   for (const name of ['topic', 'queueTopic']) if (name in row) named[name] = plain(row[name])
   if (sent?.['i'] !== undefined) {
-    const { e: _queueId, g: _bornTimestamp, i, ...rest } = sent
+    // Hooks see our two further fields too, because they may have to sign them.
+    const { e: _queueId, g: _bornTimestamp, producerId: _id, series: _number, i, ...rest } = sent
     return { ...named, fields: { ...rest, i: withoutId(Object.fromEntries(decodeProperties(i))) } }
   }
   if (sent !== undefined) {

@@ -24,6 +24,8 @@ export class RPCHooks {
   before(address: string, request: RemotingRequest): HookedRequest {
     const seen: HookedRequest = { ...request, extFields: { ...request.extFields } }
     for (const hook of this.#hooks) hook.doBeforeRequest(address, seen)
+    // A send's number holds only for its own topic and queue. In another, the broker would take it for a late one.
+    if (isRedirected(request, seen)) delete seen.extFields['series']
     return seen
   }
 
@@ -104,4 +106,8 @@ export class HookedSend implements RequestWaiter {
   onFailed(entry: number, error: RocketMQError): void {
     this.#waiter.onFailed(entry, error)
   }
+}
+
+function isRedirected({ extFields: given }: RemotingRequest, { extFields: changed }: HookedRequest): boolean {
+  return given?.['series'] !== undefined && ['b', 'e'].some(name => String(given[name]) !== String(changed[name]))
 }

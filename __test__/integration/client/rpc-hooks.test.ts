@@ -29,6 +29,26 @@ describe('hooks of a client', () => {
   before(async () => void (server = await startServer()))
   after(() => server.shutdown())
 
+  it('may send the messages of several queues to one', async t => {
+    const rpcHook: RPCHook = {
+      doBeforeRequest: (_address, { code, extFields }) =>
+        void (code === RequestCode.SEND_MESSAGE_V2 && (extFields['e'] = 3)),
+      doAfterResponse: () => undefined
+    }
+    await using producer = new Producer({
+      namesrvAddr: server.nameServerAddress,
+      rpcHook,
+      producerGroup: 'moving',
+      sendMsgTimeout: 20_000
+    })
+    await producer.start()
+    const send = (orderingKey: string) => producer.send({ topic: 'Moved', body: 'b', orderingKey })
+    for (let count = 0; count < 5; count++) await send('a')
+    const recorded = t.mock.method(rpcHook, 'doBeforeRequest')
+    assert.equal((await send('b')).queueOffset.toNumber(), 5)
+    assert.equal(recorded.mock.calls.filter(call => call.arguments[1].code === RequestCode.SEND_MESSAGE_V2).length, 1)
+  })
+
   it('see routes, heartbeats, sends and pulls with their answers, and messages arrive all the same', async () => {
     const recorder = new Recorder()
     const options = { namesrvAddr: server.nameServerAddress, rpcHook: recorder }
