@@ -61,7 +61,8 @@ type Wake = ThreadsafeFunction<(), (), (), Status, false, true>;
 pub struct Handler {
     pub completions: Mutex<Completions>,
     pub channels: Mutex<Vec<Arc<Channel<Handler>>>>,
-    /// Taken out when the channels are closed: as long as it is here, everything that the function knows stays in memory.
+    /// Taken out when the channels are closed: as long as it is here, everything that the function knows stays in
+    /// memory.
     pub wake: Mutex<Option<Wake>>,
     /// JavaScript was woken and has not fetched everything yet.
     pub awake: AtomicBool,

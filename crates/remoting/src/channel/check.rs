@@ -16,7 +16,8 @@ use crate::burst::Burst;
 use crate::channel_handler::ChannelHandler;
 use crate::connection::{Connection, Service};
 
-/// How long a probe has beyond a round trip before the second connection is opened. TCP repeats a lost packet in that time.
+/// How long a probe has beyond a round trip before the second connection is opened. TCP repeats a lost packet in that
+/// time.
 const PROBE_WAIT: Duration = Duration::from_millis(250);
 /// A server that wakes from a pause responds on both connections, in any order.
 const TIE_WAIT: Duration = Duration::from_millis(100);
@@ -65,7 +66,8 @@ impl<H: ChannelHandler> Channel<H> {
         self.shared.loops.next().spawn(self.shared.supervised(Arc::clone(self).check(wire)));
     }
 
-    /// A consumer that waits for messages submits nothing, so the timer starts its checks. Returns the time of the next.
+    /// A consumer that waits for messages submits nothing, so the timer starts its checks. Returns the time of the
+    /// next.
     pub(super) fn watch_long_polls(self: &Arc<Self>, state: &mut State<H>, now_ms: u64) -> u64 {
         let Phase::Open(wire) = &state.phase else { return u64::MAX };
         if !wire.in_flight.lock().requests.values().any(|entry| entry.timing.terms.is_long_poll) {

@@ -36,7 +36,8 @@ impl<P> Buffers<P> {
         self.bytes.len()
     }
 
-    /// Writes the frames now. `last_body` completes the last of them. Returns the one-way sends that the socket has taken.
+    /// Writes the frames now. `last_body` completes the last of them. Returns the one-way sends that the socket has
+    /// taken.
     pub fn write(&mut self, wire: &Wire<P>, last_body: &[u8]) -> Vec<P> {
         self.register(wire, last_body.len());
         wire.connection.send_parts([&self.bytes, last_body]);

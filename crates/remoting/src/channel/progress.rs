@@ -9,7 +9,8 @@ use super::terms::Timing;
 
 /// A shorter silence does not indicate a dead connection: the peer may be in a GC pause.
 const MIN_SILENCE_MS: u64 = 500;
-/// About 1 Mbit/s. Nothing shows how a frame moves through the buffers of a proxy, so it is given the time of this rate.
+/// About 1 Mbit/s. Nothing shows how a frame moves through the buffers of a proxy, so it is given the time of this
+/// rate.
 const UNSEEN_BYTES_PER_MS: usize = 128;
 /// Fewer bytes get no time of their own.
 const MIN_UNSEEN_BYTES: usize = 16 * 1024;

@@ -112,7 +112,8 @@ impl<H: ChannelHandler> Channel<H> {
         !self.run_submission(&mut self.state.lock(), |submission| submission.add(request, terms, bytes)).is_empty()
     }
 
-    /// Queues a request whose bytes are not ready yet, such as sends that wait for compression. `None` if it was refused.
+    /// Queues a request whose bytes are not ready yet, such as sends that wait for compression. `None` if it was
+    /// refused.
     pub fn hold(self: &Arc<Self>, request: H::Request, terms: Terms) -> Option<Ticket> {
         let mut ticket = None;
         self.submit(|submission| ticket = submission.enqueue(request, terms, || Content::Held));
@@ -136,7 +137,8 @@ impl<H: ChannelHandler> Channel<H> {
         });
     }
 
-    /// Calls `fail_part` if the request with this key is still queued. That reports the failure for the part that is not
+    /// Calls `fail_part` if the request with this key is still queued. That reports the failure for the part that is
+    /// not
     /// to be sent, and returns whether nothing is left. The request is then dropped without a further outcome.
     pub fn withdraw(self: &Arc<Self>, key: u32, fail_part: impl FnOnce(&mut H::Request, Failure) -> bool) {
         let mut state = self.state.lock();

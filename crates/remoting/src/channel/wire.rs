@@ -89,7 +89,8 @@ impl<P> Wire<P> {
         latest_serial(opaque, self.next_serial().checked_sub(1)?)
     }
 
-    /// Whether only long polls are in flight. So there is no send that queued ones could overtake on another connection.
+    /// Whether only long polls are in flight. So there is no send that queued ones could overtake on another
+    /// connection.
     pub fn is_replaceable(&self) -> bool {
         self.in_flight.lock().requests.values().all(|entry| entry.timing.terms.is_long_poll)
     }
