@@ -24,7 +24,7 @@ export async function audit(world: World): Promise<void> {
       checkFirstCopiesInOrder(topic)
       for (const [at, subscriber] of subscribers.entries()) {
         for (const [queue, offset] of offsets[at]!) {
-          if (world.mode === 'replicated') excuseReportedExpiry(world, subscriber, topic, queue, offset)
+          excuseReportedExpiry(world, subscriber, topic, queue, offset)
           checkOffset(subscriber, queue, offset)
         }
         if (subscriber.isOrderly) for (const queue of topic.queues) checkOrder(subscriber, queue)
@@ -90,7 +90,10 @@ function checkFirstCopiesInOrder({ entries }: Topic): void {
   }
 }
 
-/** Each replica deletes its files itself, so the master may still have what an earlier one has reported as expired. */
+/**
+ * A consumer may report an expiry that the statistics do not show: while retention is at work, or because each replica
+ * deletes its files itself.
+ */
 function excuseReportedExpiry(
   { model, hadFullDisk }: World,
   subscriber: Subscriber,
