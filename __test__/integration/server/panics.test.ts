@@ -87,7 +87,8 @@ describe("a panic in a client's I/O", { skip }, () => {
         if (request.code === ANSWERED.code) socket.write(reply(request))
       })
       await using client = newClient()
-      const expiring = () => client.invoke(peer.address, IGNORED, { timeoutMs: 1 })
+      // Long enough to leave the queue, which drops an expired request without the timer.
+      const expiring = () => client.invoke(peer.address, IGNORED, { timeoutMs: 500 })
       const answered = () => client.invoke(peer.address, ANSWERED, PATIENT)
       const expected = { name: 'ConnectionError', message: inject(place) }
       const requests = [client.invoke(peer.address, IGNORED, PATIENT), place === 'timeouts' ? expiring() : answered()]

@@ -73,7 +73,6 @@ export class ImportSender {
   }
 
   async #send(chunk: readonly ImportLine[]): Promise<SendResult[]> {
-    const limits = (): SendOptions => inBulk(new Bulk(), { timeoutMs: SEND_TIMEOUT_MS })
     // Their names decide their queues.
     if (this.#hasLiteTopics || chunk.some(({ message }) => message.liteTopic !== undefined)) {
       this.#hasLiteTopics = true
@@ -121,4 +120,9 @@ export class ImportSender {
     this.#targets.set(key, target)
     return target
   }
+}
+
+/** The options of one call, which waits for a quota as long as that takes. */
+function limits(): SendOptions {
+  return inBulk(new Bulk(), { timeoutMs: SEND_TIMEOUT_MS })
 }
