@@ -191,6 +191,7 @@ impl NativeChannels {
     /// Sends the entries of a batch (`rocketmq_codec::message::sends`): in one frame if the broker takes that and they
     /// are several, and otherwise in Apache's request for each. Each gets a completion with its index.
     #[napi(catch_unwind)]
+    #[allow(clippy::too_many_arguments, reason = "an object would be built and read for each batch")]
     pub fn send(
         &self,
         channel: u32,
