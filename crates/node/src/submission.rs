@@ -57,7 +57,7 @@ impl<'a> Envelope<'a> {
         let (lane, mode, code) = (reader.u32()?, reader.u32()?, reader.i32()?);
         let terms = Terms {
             lane: if lane == NONE { Lane::Control } else { Lane::Bulk(lane) },
-            timeout: timeout.filter(|_| mode != MODE_ONEWAY),
+            timeout: if mode == MODE_ONEWAY { None } else { timeout },
             is_patient: mode == MODE_PATIENT,
             is_long_poll: matches!(code, POP_MESSAGE | POP_LITE_MESSAGE | NOTIFICATION | READ_MESSAGES),
             key: (token != NONE).then_some(token),

@@ -92,19 +92,19 @@ pub(super) fn add_send(
         front.access.config().authentication_enabled && !user.is_some_and(|user| user.is_super());
     let is_oneway = request.is_oneway();
     // A one-way sender would learn neither of a wait nor of a refusal.
-    let producer_id = header.producer_id.as_deref().filter(|_| !is_oneway);
+    let producer_id = if is_oneway { None } else { header.producer_id.as_deref() };
     let obeys_waits = producer_id.is_some();
     if let (Some(producer_id), Some(sequence)) = (producer_id, header.series.and_then(Sequence::of_series)) {
         send.options.numbered = Some(Numbered { user: user.map(|user| user.name()), producer_id, sequence });
     }
     // The timeout only limits the delay of a response.
-    let timeout = header.timeout.filter(|_| !obeys_waits);
+    let timeout = if obeys_waits { None } else { header.timeout };
     let time_left = timeout.map(|ms| Duration::from_millis(ms.clamp(0, i32::MAX.into()).unsigned_abs()));
     let sender =
         Sender { account: session.quotas.account.as_ref(), peer: send.peer, group: &header.producer_group, is_oneway };
     let quotas = SendQuotas::of(core, &sender, send.topic, time_left);
     if !is_oneway {
-        let series = header.series.filter(|_| send.options.numbered.is_none());
+        let series = if send.options.numbered.is_some() { None } else { header.series };
         session.quotas.admit_send(core, quotas.as_ref(), &send, series, obeys_waits)?;
     } else if let Some(quotas) = &quotas
         && !session.quotas.admit_oneway(core, quotas, &send, &front.slowed_oneways)?

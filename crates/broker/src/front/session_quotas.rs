@@ -56,7 +56,10 @@ impl SessionQuotas {
             Some(series) => self.check_in_series(series, check),
             None => check(),
         };
-        checked.inspect_err(|_| self.refusal_due = quotas.filter(|_| !obeys_waits).map(SendQuotas::refusal_due))
+        if checked.is_err() {
+            self.refusal_due = if obeys_waits { None } else { quotas.map(SendQuotas::refusal_due) };
+        }
+        checked
     }
 
     fn check_in_series(&self, series: i32, check: impl FnOnce() -> Result<(), Refusal>) -> Result<(), Refusal> {

@@ -46,7 +46,10 @@ impl<H: ChannelHandler> Channel<H> {
         let Some(wire) = self.open(connection, started_ms) else { return };
         self.write_queued();
         self.run(&wire, check).await;
-        let Some(linger) = linger.filter(|_| wire.in_flight.lock().unconfirmed_oneway.is_some()) else { return };
+        let Some(linger) = linger else { return };
+        if wire.in_flight.lock().unconfirmed_oneway.is_none() {
+            return;
+        }
         tokio::select! {
             // After an error, there is nothing left to wait for.
             _ = linger.until_peer_closes() => {}
@@ -107,7 +110,7 @@ impl<H: ChannelHandler> Channel<H> {
         let connection = self.secure(socket, &self.address).await?;
         // That name leads to no other machine, and the mock servers of users' tests expect only requests.
         let is_local = self.address.starts_with("localhost:");
-        let check = NameCheck::new(resolver, &self.address, connection.peer().ip()).filter(|_| !is_local);
+        let check = if is_local { None } else { NameCheck::new(resolver, &self.address, connection.peer().ip()) };
         if let Some(check) = &check {
             let mut greeting = Vec::new();
             check.greet(needs_own_name, &mut greeting).map_err(|error| error.to_string())?;

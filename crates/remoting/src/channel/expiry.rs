@@ -78,7 +78,7 @@ impl<H: ChannelHandler> Channel<H> {
             if is_held {
                 timing.note_held_until(sweep.now_ms);
             }
-            let progress = in_flight.as_mut().filter(|_| !is_held).map(|in_flight| &mut in_flight.progress);
+            let progress = if is_held { None } else { in_flight.as_mut().map(|in_flight| &mut in_flight.progress) };
             let extended_ms = progress.as_ref().map(|progress| progress.deadline_ms(u64::MAX, timing));
             if sweep.is_due(extended_ms.unwrap_or(timing.deadline_ms())) {
                 is_dead |= progress.is_some_and(|progress| progress.note_timeout(*timing, sweep.now_ms));
