@@ -22,6 +22,7 @@ import type { ProducerOptions } from '../../../ts/producer/options.js'
 import { Producer } from '../../../ts/producer/producer.js'
 import type { Instrumentation } from '../../../ts/telemetry/opentelemetry.js'
 import { instrument } from '../../../ts/telemetry/opentelemetry.js'
+import { timers } from '../../../ts/timers.js'
 import type { FakeSend } from '../../support/fakes/fake-remoting.js'
 import { FakeRemoting, settle } from '../../support/fakes/fake-remoting.js'
 
@@ -167,7 +168,9 @@ describe('instrument()', () => {
     )
   })
 
-  it('counts messages that are batched automatically', async () => {
+  it('counts messages that are batched automatically', async t => {
+    // Both sends wait for the route, and share a request only if they then have the same time left.
+    t.mock.method(timers, 'now', () => 0)
     instrumentation = instrument({ tracerProvider, meterProvider })
     await using at = await scene(storedPair, { autoBatch: true })
     await Promise.all([at.producer.send(MESSAGE), at.producer.send(MESSAGE)])
