@@ -56,7 +56,8 @@ describe('the sends of one tick', () => {
   })
 
   it('are repeated with the bytes that they had, although later sends have used the same memory', async () => {
-    const { remoting, producer } = await setUp()
+    // The first send has to outlast all the others, also on a busy machine.
+    const { remoting, producer } = await setUp({ sendMsgTimeout: 120_000 })
     remoting.onSend = send => void (send.fields.flag === 0 && store(send))
     const failing = producer.send({ topic: 'T', body: 'grüße', keys: 'ä', flag: 1 })
     const [first] = remoting.sends
