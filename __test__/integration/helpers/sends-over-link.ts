@@ -14,7 +14,7 @@ import type { TextMessage, Way } from './ways-to-send.js'
 const TOPIC = 'Rows'
 /** At 2 Mbit/s this takes twice the default timeout. */
 const BYTES = 1_500_000
-const BODY_BYTES = 3_000
+export const BODY_BYTES = 3_000
 
 /** The tests mostly wait for their links. */
 export const CONCURRENTLY = { concurrency: 12 }
@@ -46,6 +46,20 @@ export function brokenTwice(fault: LinkFault): Conditions {
       const broken = await strike(transfer, fault, connections)
       await strike(transfer, fault, connections)
       return broken.length > 0
+    }
+  }
+}
+
+/** The first request is lost, so the client does not know yet what kind of broker it has. */
+export function brokenAtFirst(breaks: 'reset' | 'silence', bytes = 20 * BODY_BYTES): Conditions {
+  return {
+    shape: { mbits: 100 },
+    bytes,
+    async disturb(_transfer, server) {
+      const connection = await server.nextToBroker()
+      connection.silence()
+      if (breaks === 'reset') connection.client.once('data', () => connection.reset())
+      return true
     }
   }
 }

@@ -1,14 +1,27 @@
 /** Every way of sending over a link that is long, slows down, or breaks connections. */
 import { describe, it } from 'node:test'
 import { LINK_FAULTS, type LinkFault } from '../../support/link-faults.js'
-import { CONCURRENTLY, DISTANT, SLOWING_DOWN, brokenTwice, sendOverLink } from '../helpers/sends-over-link.js'
-import { BULK_WAYS, FALLIBLE_WAYS, WAYS } from '../helpers/ways-to-send.js'
+import {
+  CONCURRENTLY,
+  DISTANT,
+  SLOWING_DOWN,
+  brokenAtFirst,
+  brokenTwice,
+  sendOverLink
+} from '../helpers/sends-over-link.js'
+import { BULK_WAYS, FALLIBLE_WAYS, WAYS, type Way } from '../helpers/ways-to-send.js'
 
 describe('messages are stored once and in order', CONCURRENTLY, () => {
   for (const fault of Object.keys(LINK_FAULTS) as LinkFault[]) {
     for (const [name, way] of Object.entries({ ...BULK_WAYS, ...FALLIBLE_WAYS })) {
       it(`by ${name} after a ${fault}`, () => sendOverLink(way, brokenTwice(fault)))
     }
+  }
+
+  for (const [name, way] of Object.entries<Way>(BULK_WAYS)) {
+    if (way.producer?.tunnel) continue
+    it(`by ${name} whose first connection is reset`, () => sendOverLink(way, brokenAtFirst('reset')))
+    it(`by ${name} whose first connection is silent`, () => sendOverLink(way, brokenAtFirst('silence')))
   }
 
   for (const [name, way] of Object.entries(WAYS)) {

@@ -1,6 +1,15 @@
 /** Every way of sending over a slow link, and a sample of link-sends-matrix.test.ts. */
 import { describe, it } from 'node:test'
-import { CONCURRENTLY, DISTANT, SLOW, SLOWING_DOWN, brokenTwice, sendOverLink } from '../helpers/sends-over-link.js'
+import {
+  BODY_BYTES,
+  CONCURRENTLY,
+  DISTANT,
+  SLOW,
+  SLOWING_DOWN,
+  brokenAtFirst,
+  brokenTwice,
+  sendOverLink
+} from '../helpers/sends-over-link.js'
 import { BULK_WAYS, FALLIBLE_WAYS, WAYS } from '../helpers/ways-to-send.js'
 
 describe('messages are stored once and in order', CONCURRENTLY, () => {
@@ -14,6 +23,13 @@ describe('messages are stored once and in order', CONCURRENTLY, () => {
   it('by a stream at 200 ms', () => sendOverLink(BULK_WAYS['a stream of compressed bodies'], DISTANT))
 
   it('by sendBatch() through resets', () => sendOverLink(BULK_WAYS['sendBatch() with keys'], brokenTwice('reset')))
+
+  it('by a stream with keys whose first connection is reset', () =>
+    sendOverLink(BULK_WAYS['a stream with keys'], brokenAtFirst('reset')))
+
+  // So small a request gets no transit time, and would time out before a heartbeat finds the connection dead.
+  it('by a stream of one message whose first connection is silent', () =>
+    sendOverLink(BULK_WAYS['a stream'], brokenAtFirst('silence', BODY_BYTES)))
 
   it('by single sends whose old connection delivers late', () =>
     sendOverLink(FALLIBLE_WAYS['single sends without retries'], brokenTwice('reset with late delivery')))

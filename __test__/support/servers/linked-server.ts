@@ -8,11 +8,19 @@ export type LinkedServer = Awaited<ReturnType<typeof startBehindLink>>
 
 const portOf = (address: string): number => Number(address.split(':')[1])
 
+class WatchedProxy extends TcpProxy {
+  onConnection: ((connection: Connection) => void) | undefined
+
+  protected override intercept(connection: Connection): void {
+    this.onConnection?.(connection)
+  }
+}
+
 /** With `allowTunnels`, the clients must set `tunnel`, or they reach the broker directly. */
 export async function startBehindLink(shape: LinkShape, options: ServerOptions = {}) {
   const link = new NetworkLink()
   link.shape(shape)
-  const toBroker = await new TcpProxy().listen()
+  const toBroker = await new WatchedProxy().listen()
   const toNameServer = await new TcpProxy().listen()
   const proxies = [toBroker, toNameServer]
   for (const proxy of proxies) proxy.link = link
@@ -29,6 +37,8 @@ export async function startBehindLink(shape: LinkShape, options: ServerOptions =
     link,
     /** Those that are open now, to the broker and to the name server. */
     connections: (): Connection[] => proxies.flatMap(({ connections }) => [...connections]),
+    /** Resolves with the next connection that leads straight to the broker, before any byte has passed. */
+    nextToBroker: () => new Promise<Connection>(resolve => (toBroker.onConnection = resolve)),
     async [Symbol.asyncDispose]() {
       for (const proxy of proxies) proxy[Symbol.dispose]()
       await direct.shutdown()

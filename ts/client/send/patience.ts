@@ -23,14 +23,14 @@ export class Patience {
     this.#deadline = deadline
   }
 
-  /** @param isOwnBroker whether the broker recognizes a retry */
-  attemptFailed(error: RocketMQError, tookMs: number, isOwnBroker: boolean, window: Window | undefined): void {
+  /** @param isSafeToRepeat whether a retry cannot store it twice */
+  attemptFailed(error: RocketMQError, tookMs: number, isSafeToRepeat: boolean, window: Window | undefined): void {
     const isSameOutage = this.#lastError !== undefined && waitsForBroker(this.#lastError) && waitsForBroker(error)
     this.#lastError = error
     // After a timeout, as when a NAT has dropped the connection, a new one may work. That is tried only if it is safe.
-    if (error instanceof TimeoutError && !isOwnBroker) return
+    if (error instanceof TimeoutError && !isSafeToRepeat) return
     // A broker that is down refuses at once, whereas a dead connection may also be found by a shorter request.
-    const wasSilent = isOwnBroker && !(error instanceof BrokerError) && tookMs >= this.#deadline.timeoutMs / 4
+    const wasSilent = isSafeToRepeat && !(error instanceof BrokerError) && tookMs >= this.#deadline.timeoutMs / 4
     const isExcused = wasSilent && ++this.#silences <= MAX_SILENCES
     if (!isSameOutage || isExcused) this.#deadline.renew()
     else if (concernsAllSends(error)) this.#deadline.renew(window?.servedAtMs ?? 0)

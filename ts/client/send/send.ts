@@ -191,7 +191,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   get isPinned(): boolean {
-    if (this.isBulk && this.#failedBroker?.isOwn === true) return false
+    if (this.isBulk && this.#isSafeToRepeat) return false
     return this.hasQueue && this.#content.deduplicationIds === undefined
   }
 
@@ -230,8 +230,8 @@ export class Send implements LineSend, RetryState, AbortListener {
     if (this.#isStopped) return true
     if (this.#stage === 'queued' && this.#isCompressing) return false
     if (this.#lookup === 'pending') return false
-    const guardsOrder = this.isOvertaken || (this.isBulk && this.keepsPlace)
-    const missing = findMissing(this.#sender, this.#content, this.#place.mq, guardsOrder, () => this.#lookupMs)
+    const judgesRetry = this.isOvertaken || this.isBulk
+    const missing = findMissing(this.#sender, this.#content, this.#place.mq, judgesRetry, () => this.#lookupMs)
     if (missing === undefined) {
       this.#lookup = undefined
       return this.#stage === 'route' || this.#isAdmitted()
@@ -352,6 +352,11 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.#sender.outletOf(this.#place.brokerName).quotas
   }
 
+  /** A retry cannot store it twice if only a lookup has failed so far, or if the broker recognizes a retry. */
+  get #isSafeToRepeat(): boolean {
+    return !this.isRepeated || this.#failedBroker?.isOwn === true
+  }
+
   /** Whether an earlier send of its bulk has failed. */
   get #isStopped(): boolean {
     return this.#plan.bulk?.hasFailedBefore(this.serial) === true
@@ -383,7 +388,7 @@ export class Send implements LineSend, RetryState, AbortListener {
       window!.servedAtMs = timers.now()
     }
     const tookMs = timers.now() - this.#attemptStartMs
-    this.#patience!.attemptFailed(error, tookMs, this.#failedBroker?.isOwn === true, window)
+    this.#patience!.attemptFailed(error, tookMs, this.#isSafeToRepeat, window)
   }
 
   /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
@@ -519,12 +524,12 @@ export class Send implements LineSend, RetryState, AbortListener {
     // A hook may have aborted it.
     if (this.isEnded) return
     const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
+    this.#attemptStartMs = timers.now()
+    this.#firstAttemptMs ??= this.#attemptStartMs
     const outlivesSend = this.#isProbe && bulk === undefined && leftMs < MIN_PROBE_MS
     const requestMs = attemptTimeoutMs(sender.settings, this, outlivesSend ? MIN_PROBE_MS : leftMs)
     const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
     const transitMs = bulk === undefined ? Math.min(requestMs, MAX_TRANSIT_MS) : MAX_BULK_TRANSIT_MS
-    this.#attemptStartMs = timers.now()
-    this.#firstAttemptMs ??= this.#attemptStartMs
     const ageMs = Math.ceil(earlierAgeMs + this.#attemptStartMs - this.#firstAttemptMs + transitMs)
     const unusual = this.#mayHaveArrived ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
     const isOneway = this.mode === 'oneway'

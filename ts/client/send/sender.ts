@@ -155,7 +155,7 @@ export class Sender {
     if (address === undefined || !this.#takesAsItIs(address, content)) return undefined
     const { features, windows } = this.instance
     const { bulk } = plan
-    if (bulk !== undefined && !place.mayMove && features.of(address) === undefined) return undefined
+    if (bulk !== undefined && features.of(address) === undefined) return undefined
     const window = bulk !== undefined || mode === 'oneway' ? windows.of(address) : undefined
     if (bulk !== undefined) bulk.window = window
     if (!isAdmitted(window, this.outletOf(place.brokerName).quotas, content.topic, mode)) return undefined
