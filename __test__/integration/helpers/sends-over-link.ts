@@ -1,6 +1,7 @@
 /** Sends over a link, and checks that each message is stored once, unaltered, and in the order of its key. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Admin } from '../../../ts/index.js'
 import { startProducer } from '../../support/clients/clients.js'
 import { LONG_MS } from '../../support/clients/pulling.js'
@@ -8,6 +9,7 @@ import { storedIn } from '../../support/clients/stored.js'
 import { type LinkFault, type Transfer, progresses, strike } from '../../support/link-faults.js'
 import type { LinkShape } from '../../support/network-link.js'
 import { type LinkedServer, startBehindLink } from '../../support/servers/linked-server.js'
+import type { Connection } from '../../support/tcp-proxy.js'
 import { until } from '../../support/until.js'
 import type { TextMessage, Way } from './ways-to-send.js'
 
@@ -56,11 +58,24 @@ export function brokenAtFirst(breaks: 'reset' | 'silence', bytes = 20 * BODY_BYT
     shape: { mbits: 100 },
     bytes,
     async disturb(_transfer, server) {
-      const connection = await server.nextToBroker()
+      const connection = await new Promise<Connection>(resolve => server.onBrokerConnection(resolve))
       connection.silence()
       if (breaks === 'reset') connection.client.once('data', () => connection.reset())
       return true
     }
+  }
+}
+
+/** Each connection to the broker passes its first bytes after more than half of the default timeout. */
+export const SLOW_HANDSHAKES: Conditions = {
+  shape: { mbits: 100 },
+  bytes: 20 * BODY_BYTES,
+  async disturb(_transfer, server) {
+    server.onBrokerConnection(connection => {
+      connection.silence()
+      void sleep(1_700).then(() => connection.deliverLate())
+    })
+    return true
   }
 }
 

@@ -5,6 +5,7 @@ import {
   CONCURRENTLY,
   DISTANT,
   SLOWING_DOWN,
+  SLOW_HANDSHAKES,
   brokenAtFirst,
   brokenTwice,
   sendOverLink
@@ -22,6 +23,7 @@ describe('messages are stored once and in order', CONCURRENTLY, () => {
     if (way.producer?.tunnel) continue
     it(`by ${name} whose first connection is reset`, () => sendOverLink(way, brokenAtFirst('reset')))
     it(`by ${name} whose first connection is silent`, () => sendOverLink(way, brokenAtFirst('silence')))
+    it(`by ${name} with slow handshakes`, () => sendOverLink(way, SLOW_HANDSHAKES))
   }
 
   for (const [name, way] of Object.entries(WAYS)) {

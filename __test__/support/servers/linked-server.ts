@@ -37,8 +37,8 @@ export async function startBehindLink(shape: LinkShape, options: ServerOptions =
     link,
     /** Those that are open now, to the broker and to the name server. */
     connections: (): Connection[] => proxies.flatMap(({ connections }) => [...connections]),
-    /** Resolves with the next connection that leads straight to the broker, before any byte has passed. */
-    nextToBroker: () => new Promise<Connection>(resolve => (toBroker.onConnection = resolve)),
+    /** The listener gets each new connection that leads straight to the broker, before any byte has passed. */
+    onBrokerConnection: (listener: (connection: Connection) => void): void => void (toBroker.onConnection = listener),
     async [Symbol.asyncDispose]() {
       for (const proxy of proxies) proxy[Symbol.dispose]()
       await direct.shutdown()

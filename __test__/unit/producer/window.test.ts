@@ -235,12 +235,47 @@ describe('a stream that fails', () => {
     await settle()
     const lists = Promise.allSettled(rows(10, { orderingKey: 'k' }).map(row => producer.sendBatch([row])))
     await settle()
-    const timeout = new TimeoutError('no response', 1_500)
-    remoting.answers.set(RequestCode.HEART_BEAT, () => pause(1_500).then(() => timeout))
+    const timeout = new TimeoutError('no response', 3_000)
+    remoting.answers.set(RequestCode.HEART_BEAT, () => pause(3_000).then(() => timeout))
     remoting.closeHandler('a:10911', 'silent')
     for (const { pending } of remoting.sends) pending.onFailed(timeout)
-    await assert.rejects(time(stream), /3 attempts in 3\d{3} ms/)
-    assert.ok((await time(Promise.all([lists, producer.shutdown()]))) < 11_000)
+    const streamMs = await time(assert.rejects(stream, /no response/))
+    const allMs = streamMs + (await time(Promise.all([lists, producer.shutdown()])))
+    assert.ok(streamMs >= 9_000 && allMs < 14_000, `${streamMs} and ${allMs} ms`)
+  })
+})
+
+describe('a stream that has sent nothing yet', () => {
+  it('outlasts a balancer that closes every connection for a while', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    shape(remoting, 2_500, 1)
+    const backAtMs = Date.now() + 2_000
+    remoting.answers.set(RequestCode.HEART_BEAT, () =>
+      Date.now() < backAtMs ? new ConnectionError('reset', 'a:10911') : { extFields: OURS }
+    )
+    remoting.closeHandler('a:10911', 'reset')
+    await time(pipeline(rows(30, { orderingKey: 'k' }), producer.asWritable()))
+    assert.equal(remoting.sends.length, 30)
+  })
+
+  it('outlasts a silent connection to the name server', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    shape(remoting, 2_500, 1)
+    remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, async () => {
+      await pause(3_100)
+      remoting.route({ V: { a: 4 } })
+      return new TimeoutError('no response', 3_000)
+    })
+    await time(pipeline(rows(30, { topic: 'V' }), producer.asWritable()))
+    assert.equal(remoting.sends.length, 30)
+  })
+
+  it('fails within five timeouts if no name server responds', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    const timeout = new TimeoutError('no response', 3_000)
+    remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, () => pause(3_000).then(() => timeout))
+    const stream = pipeline(rows(30, { topic: 'V' }), producer.asWritable())
+    assert.ok((await time(assert.rejects(stream, /no name server responds/))) <= 15_100)
   })
 })
 

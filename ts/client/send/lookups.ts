@@ -1,3 +1,4 @@
+import { ConnectionError, TimeoutError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { isLiteHalf } from './content.js'
 import type { Sender } from './sender.js'
@@ -30,9 +31,17 @@ export function findMissing(
   const needsVersion = known === undefined && needsFeatures
   const needsKind = known?.isOwn === undefined && content.liteTopic !== undefined
   if (needsVersion || (needsKind && isLiteHalf(content))) {
-    return () => features.learnMore(address, settings.producerGroup, timeoutMs())
+    return () => features.learnMore(address, settings.producerGroup, timeoutMs()).catch(throwAsOutage)
   }
   // The send reports what is wrong with the connection, and the next one asks again.
   if (needsKind) features.learnMore(address, settings.producerGroup, BACKGROUND_TIMEOUT_MS).catch(() => undefined)
   return undefined
+}
+
+/** The lost request had no message in it. So the send was not attempted, and may wait for another connection. */
+function throwAsOutage(error: unknown): never {
+  const details = { cause: error, outage: true }
+  if (error instanceof ConnectionError) throw new ConnectionError(error.message, error.address, details)
+  if (!(error instanceof TimeoutError)) throw error
+  throw new TimeoutError(error.message, error.timeoutMs, { ...details, address: error.address })
 }

@@ -23,30 +23,30 @@ export class Patience {
     this.#deadline = deadline
   }
 
-  /** @param isSafeToRepeat whether a retry cannot store it twice */
-  attemptFailed(error: RocketMQError, tookMs: number, isSafeToRepeat: boolean, window: Window | undefined): void {
+  /** @param isOwnBroker whether the broker recognizes a retry */
+  attemptFailed(error: RocketMQError, tookMs: number, isOwnBroker: boolean, window: Window | undefined): void {
     const isSameOutage = this.#lastError !== undefined && waitsForBroker(this.#lastError) && waitsForBroker(error)
     this.#lastError = error
     // After a timeout, as when a NAT has dropped the connection, a new one may work. That is tried only if it is safe.
-    if (error instanceof TimeoutError && !isSafeToRepeat) return
+    if (error instanceof TimeoutError && !error.outage && !isOwnBroker) return
     // A broker that is down refuses at once, whereas a dead connection may also be found by a shorter request.
-    const wasSilent = isSafeToRepeat && !(error instanceof BrokerError) && tookMs >= this.#deadline.timeoutMs / 4
+    const wasSilent = isOwnBroker && !(error instanceof BrokerError) && tookMs >= this.#deadline.timeoutMs / 4
     const isExcused = wasSilent && ++this.#silences <= MAX_SILENCES
     if (!isSameOutage || isExcused) this.#deadline.renew()
     else if (concernsAllSends(error)) this.#deadline.renew(window?.servedAtMs ?? 0)
   }
 
-  /** Its time has run out while it waited. @param hasMaster whether its broker's address is known */
-  waitEnded(line: Line | undefined, hasMaster: boolean, window: Window | undefined): void {
-    if (this.#waitsForTurn(line, hasMaster)) this.#deadline.renew()
+  /** Its time has run out while it waited. @param hasPeer whether it knows the server that it waits for */
+  waitEnded(line: Line | undefined, hasPeer: boolean, window: Window | undefined): void {
+    if (this.#waitsForTurn(line, hasPeer)) this.#deadline.renew()
     else this.#deadline.renew(window?.servedAtMs ?? 0)
   }
 
-  #waitsForTurn(line: Line | undefined, hasMaster: boolean): boolean {
+  #waitsForTurn(line: Line | undefined, hasPeer: boolean): boolean {
     const cause = line?.cause
     if (cause === undefined || (cause instanceof BrokerError && !waitsForBroker(cause))) {
       this.#expiries = 0
-      return hasMaster
+      return hasPeer
     }
     // The failure may be only a moment old, and the first of the line may still outlast its silences.
     if (++this.#expiries <= 1 + MAX_SILENCES) {

@@ -191,7 +191,7 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   get isPinned(): boolean {
-    if (this.isBulk && this.#isSafeToRepeat) return false
+    if (this.isBulk && this.#failedBroker?.isOwn === true) return false
     return this.hasQueue && this.#content.deduplicationIds === undefined
   }
 
@@ -352,11 +352,6 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.#sender.outletOf(this.#place.brokerName).quotas
   }
 
-  /** A retry cannot store it twice if only a lookup has failed so far, or if the broker recognizes a retry. */
-  get #isSafeToRepeat(): boolean {
-    return !this.isRepeated || this.#failedBroker?.isOwn === true
-  }
-
   /** Whether an earlier send of its bulk has failed. */
   get #isStopped(): boolean {
     return this.#plan.bulk?.hasFailedBefore(this.serial) === true
@@ -388,7 +383,7 @@ export class Send implements LineSend, RetryState, AbortListener {
       window!.servedAtMs = timers.now()
     }
     const tookMs = timers.now() - this.#attemptStartMs
-    this.#patience!.attemptFailed(error, tookMs, this.#isSafeToRepeat, window)
+    this.#patience!.attemptFailed(error, tookMs, this.#failedBroker?.isOwn === true, window)
   }
 
   /** The attempt before it was lost or refused. This one is repeated in its turn, which uses up no retry. */
@@ -397,8 +392,9 @@ export class Send implements LineSend, RetryState, AbortListener {
     this.#attemptAgain(this.#place.mq!, error)
   }
 
-  /** A lookup leaves time for another broker. */
+  /** A lookup leaves time for another broker. A bulk send gets new time for that. */
   get #lookupMs(): number {
+    if (this.isBulk) return this.#deadline.timeoutMs
     return attemptTimeoutMs(this.#sender.settings, this, Math.ceil(this.#deadline.timeoutMs / 2))
   }
 
@@ -524,12 +520,12 @@ export class Send implements LineSend, RetryState, AbortListener {
     // A hook may have aborted it.
     if (this.isEnded) return
     const content = this.#dropsPriority ? withoutProperties(observed, [MessageConst.PRIORITY]) : observed
-    this.#attemptStartMs = timers.now()
-    this.#firstAttemptMs ??= this.#attemptStartMs
     const outlivesSend = this.#isProbe && bulk === undefined && leftMs < MIN_PROBE_MS
     const requestMs = attemptTimeoutMs(sender.settings, this, outlivesSend ? MIN_PROBE_MS : leftMs)
     const earlierAgeMs = unusualFields?.retryAgeMs ?? 0
     const transitMs = bulk === undefined ? Math.min(requestMs, MAX_TRANSIT_MS) : MAX_BULK_TRANSIT_MS
+    this.#attemptStartMs = timers.now()
+    this.#firstAttemptMs ??= this.#attemptStartMs
     const ageMs = Math.ceil(earlierAgeMs + this.#attemptStartMs - this.#firstAttemptMs + transitMs)
     const unusual = this.#mayHaveArrived ? { ...unusualFields, retryAgeMs: ageMs } : unusualFields
     const isOneway = this.mode === 'oneway'
@@ -640,10 +636,12 @@ export class Send implements LineSend, RetryState, AbortListener {
   }
 
   #onWaitOver(): void {
-    if (this.#patience === undefined || this.#stage === 'type' || this.#stage === 'route') return this.#onTimeout()
     const { bulk } = this.#plan
+    const awaitsRoute = this.#stage === 'route'
+    if (this.#patience === undefined || this.#stage === 'type' || (awaitsRoute && !bulk)) return this.#onTimeout()
     const window = this.#admission.window ?? bulk?.window
-    if (this.#stage !== 'room') this.#patience.waitEnded(this.#line, this.address !== undefined, window)
+    // The lookup of a route ends by its own timeout.
+    if (this.#stage !== 'room') this.#patience.waitEnded(this.#line, awaitsRoute || this.address !== undefined, window)
     else if (bulk !== undefined) this.#deadline.renew()
     if (this.#deadline.leftMs <= 0) return this.#onTimeout()
     this.#watch()
