@@ -245,6 +245,27 @@ describe('a stream that fails', () => {
   })
 })
 
+describe('a stream whose requests get no response', () => {
+  it('outlasts two silent connections, although each also takes a retry with it', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    remoting.onSend = send => {
+      const attempt = remoting.sends.length
+      if (attempt > 4) return respond(send, 0)
+      if (attempt % 2 === 0) return send.pending.onFailed(new ConnectionError('closed as silent', 'a:10911'))
+      timers.setTimeout(() => send.pending.onFailed(new TimeoutError('no response', 3_000)), 3_000)
+    }
+    await time(pipeline(rows(1), producer.asWritable()))
+    assert.equal(remoting.sends.length, 5)
+  })
+
+  it('fails after five timeouts if the broker responds only to heartbeats', async t => {
+    const { remoting, producer, time } = await setUp(t)
+    remoting.onSend = ({ pending }) =>
+      void timers.setTimeout(() => pending.onFailed(new TimeoutError('no response', 3_000)), 3_000)
+    await assert.rejects(time(pipeline(rows(1), producer.asWritable())), /5 attempts in 15\d{3} ms/)
+  })
+})
+
 describe('a stream that has sent nothing yet', () => {
   it('outlasts a balancer that closes every connection for a while', async t => {
     const { remoting, producer, time } = await setUp(t)

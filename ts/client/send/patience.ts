@@ -23,6 +23,14 @@ export class Patience {
     this.#deadline = deadline
   }
 
+  /**
+   * How many of its failures were silences that it outlasts. These use up no retry, because a retry may be lost with
+   * the same connection, before that is closed.
+   */
+  get excusedFailures(): number {
+    return Math.min(this.#silences, MAX_SILENCES)
+  }
+
   /** @param isOwnBroker whether the broker recognizes a retry */
   attemptFailed(error: RocketMQError, tookMs: number, isOwnBroker: boolean, window: Window | undefined): void {
     const isSameOutage = this.#lastError !== undefined && waitsForBroker(this.#lastError) && waitsForBroker(error)

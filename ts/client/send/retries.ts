@@ -28,9 +28,11 @@ export interface RetryState {
   /** Whether it is repeated however often a rate refuses it. */
   readonly waitsForQuota: boolean
   readonly attempts: readonly SendAttempt[] | undefined
+  /** How many of those do not count, unless retries are turned off. */
+  readonly excusedFailures?: number
 }
 
-type RetryCount = Pick<RetryState, 'mode' | 'isPinned' | 'attempts'>
+type RetryCount = Pick<RetryState, 'mode' | 'isPinned' | 'attempts' | 'excusedFailures'>
 
 /** Whether a send that has time left is attempted again after this error, which is among its attempts. */
 export function mayRetry(config: SendSettings, send: RetryState, error: RocketMQError, leftMs: number): boolean {
@@ -57,10 +59,11 @@ export function attemptTimeoutMs(config: SendSettings, send: RetryCount, leftMs:
 }
 
 /** How many attempts may follow the next one. */
-function retriesLeft(config: SendSettings, { mode, isPinned, attempts }: RetryCount): number {
+function retriesLeft(config: SendSettings, { mode, isPinned, attempts, excusedFailures = 0 }: RetryCount): number {
   const getsOneAttempt = mode === 'promise' && isPinned && config.retriesFixedQueues !== true
   const allowed = mode === 'oneway' || getsOneAttempt ? 0 : configuredRetries(config, mode)
-  return allowed - (attempts?.filter(({ error }) => !waitsForBroker(error) && !isOverRate(error)).length ?? 0)
+  const used = attempts?.filter(({ error }) => !waitsForBroker(error) && !isOverRate(error)).length ?? 0
+  return (allowed === 0 ? 0 : allowed + excusedFailures) - used
 }
 
 function configuredRetries(config: SendSettings, mode: SendMode): number {

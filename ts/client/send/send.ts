@@ -195,6 +195,10 @@ export class Send implements LineSend, RetryState, AbortListener {
     return this.hasQueue && this.#content.deduplicationIds === undefined
   }
 
+  get excusedFailures(): number {
+    return this.#patience?.excusedFailures ?? 0
+  }
+
   get waitsForQuota(): boolean {
     const { bulk } = this.#plan
     return bulk?.waitsForQuota === true && (bulk.outlastsShutdown || !this.#sender.isClosing)
