@@ -249,8 +249,7 @@ export class RemotingClient {
 
   /**
    * Says that an entry without an outcome, or `ALL_ENTRIES`, was aborted. If it is still queued it is not sent, and
-   * fails
-   * later as an outage.
+   * fails later as an outage.
    */
   withdraw(address: string, token: number, entry: number): void {
     const channel = this.#channels.get(address)

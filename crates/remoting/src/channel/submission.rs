@@ -138,8 +138,7 @@ impl<H: ChannelHandler> Channel<H> {
     }
 
     /// Calls `fail_part` if the request with this key is still queued. That reports the failure for the part that is
-    /// not
-    /// to be sent, and returns whether nothing is left. The request is then dropped without a further outcome.
+    /// not to be sent, and returns whether nothing is left. The request is then dropped without a further outcome.
     pub fn withdraw(self: &Arc<Self>, key: u32, fail_part: impl FnOnce(&mut H::Request, Failure) -> bool) {
         let mut state = self.state.lock();
         let Some((ticket, request)) = state.queue.find(key) else { return };
