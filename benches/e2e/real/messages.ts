@@ -2,7 +2,8 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { IN_FLIGHT, REAL_TOPIC, type Row } from './rows.js'
 
-const BODIES = 64
+/** Bodies repeat only after this many bytes, which is further back than any compression of batches or connections looks. */
+const POOL_BYTES = 8 * 1024 * 1024
 /** The lines of an order whose JSON has about 1 KiB, and about 8 KiB. */
 const LINES = { small: 9, large: 75 }
 const TAGS = ['created', 'paid', 'packed', 'shipped', 'delivered', 'refunded', 'cancelled', 'returned']
@@ -26,10 +27,14 @@ function order(lineCount: number): Buffer {
   return Buffer.from(JSON.stringify({ id: randomUUID(), lines }))
 }
 
+function poolOf(newBody: () => Buffer): Buffer[] {
+  return Array.from({ length: Math.ceil(POOL_BYTES / newBody().length) }, newBody)
+}
+
 /** The request for a row, with new bodies. */
 export function requestFor(row: Row): RowRequest {
   const lines = row.large ? LINES.large : LINES.small
-  const bodies = row.shape === 'bare' ? [randomBytes(1_024)] : Array.from({ length: BODIES }, () => order(lines))
+  const bodies = poolOf(() => (row.shape === 'bare' ? randomBytes(1_024) : order(lines)))
   const { inFlight = IN_FLIGHT } = row
   return { row, topic: REAL_TOPIC, inFlight, bodies: bodies.map(body => body.toString('base64')) }
 }
