@@ -7,10 +7,13 @@ import type { Options } from './runner/options.js'
 import { present, saveResults } from './runner/results-file.js'
 import { Run } from './runner/run.js'
 import type { Results } from './runner/scenario.js'
+import { runWrapped } from './runner/wrapped.js'
 import { SCENARIOS } from './scenarios.js'
 
 async function runScenario(name: string, options: Options): Promise<void> {
   const scenario = SCENARIOS[name]!
+  const wrapper = await scenario.wrapper?.()
+  if (wrapper !== undefined) return runWrapped(wrapper, name, options)
   const run = new Run<unknown>(name, options)
   try {
     await scenario.run(run)

@@ -3,11 +3,13 @@ import { clusterScenario } from './cluster.js'
 import { deduplication } from './deduplication.js'
 import { drain } from './e2e/drain.js'
 import { memory } from './e2e/memory.js'
+import { nodeClients } from './e2e/node-clients/scenario.js'
 import { pairs } from './e2e/pairs.js'
 import { production } from './e2e/production/scenario.js'
 import { real, replicated } from './e2e/real/scenario.js'
 import { sustained } from './e2e/real/sustained.js'
 import { secure } from './e2e/secure.js'
+import { wire } from './e2e/wire/scenario.js'
 import { features } from './features/scenario.js'
 import { grpc } from './grpc.js'
 import { links } from './links/scenario.js'
@@ -26,6 +28,7 @@ import { workloads } from './workloads/scenario.js'
 /** By their names on the command line. */
 export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   real,
+  'node-clients': nodeClients,
   production,
   replicated,
   drain,
@@ -48,5 +51,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario<unknown>>> = {
   quotas,
   tunnel,
   links,
+  wire,
   memory
 }

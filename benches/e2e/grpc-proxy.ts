@@ -6,9 +6,11 @@ import { OwnedProcess, TemporaryDirectory } from '../../__test__/support/owned.j
 import { repositoryRoot } from '../../__test__/support/repository.js'
 import { installPackages } from '../install-packages.js'
 
+export const NODEJS_CLIENT = 'rocketmq-client-nodejs@1.0.8'
+
 /** The directory of the package; npm installs it there on first use. */
 export function nodejsClient(): Promise<string> {
-  return installPackages(['rocketmq-client-nodejs@1.0.8'])
+  return installPackages([NODEJS_CLIENT])
 }
 
 /** Apache's proxy in a process of its own. */

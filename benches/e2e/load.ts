@@ -117,10 +117,21 @@ export class Load implements AsyncDisposable {
 
   /** Apache's client for Node.js: nodejs-load-client.ts. It only sends. */
   private static async nodejs(nameServer: string, topic: string, bodyBytes: number): Promise<Load> {
-    const program = [join(__dirname, 'nodejs-load-client.js'), await nodejsClient()]
+    const packageDirectory = await nodejsClient()
     const proxy = await GrpcProxy.start(nameServer)
-    const load = [...program, proxy.address, topic, String(bodyBytes)]
-    return new Load(new LineProcess("Apache's load client for Node.js", process.execPath, load), undefined, proxy)
+    return new Load(Load.grpc(packageDirectory, proxy.address, topic, bodyBytes).process, undefined, proxy)
+  }
+
+  /** The same client for a gRPC server that runs already. */
+  static grpc(packageDirectory: string, endpoints: string, topic: string, bodyBytes: number): Load {
+    const load = [join(__dirname, 'nodejs-load-client.js'), packageDirectory, endpoints, topic, String(bodyBytes)]
+    return new Load(new LineProcess("Apache's load client for Node.js", process.execPath, load))
+  }
+
+  /** NATS's client: node-clients/nats-load-client.ts. It has only `prepare` and `saturate`. */
+  static nats(node: string, packageDirectory: string, server: string): Load {
+    const program = join(__dirname, 'node-clients', 'nats-load-client.js')
+    return new Load(new LineProcess("NATS's load client", node, [program, packageDirectory, server]))
   }
 
   /** Kafka's client: real/kafka-load-client.ts. It has only `prepare` and `saturate`. */
@@ -135,7 +146,7 @@ export class Load implements AsyncDisposable {
   }
 
   /** `node-rdkafka`: production/librdkafka-load-client.ts. @param access the file of the CA, user and password */
-  static librdkafka(packageDirectory: string, brokers: string, access: string[]): Load {
+  static librdkafka(packageDirectory: string, brokers: string, access: string[] = []): Load {
     const program = join(__dirname, 'production', 'librdkafka-load-client.js')
     return new Load(new LineProcess('node-rdkafka', process.execPath, [program, packageDirectory, brokers, ...access]))
   }

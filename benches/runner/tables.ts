@@ -64,3 +64,14 @@ export function tablesByMeasurement(results: Results): string {
     .map(measurement => table(results, measurement, rowsOf(measurement)))
     .join('\n')
 }
+
+/** The table of a run with one measurement, with a row for each system and a column for each figure. */
+export function tableBySystem(results: Results): string {
+  const [measurement = ''] = measurementsOf(results)
+  const labels = labelsOf(results.samples)
+  const cellsOf = (system: string) => labels.map(label => figure([medianOf(results, measurement, system, label)]))
+  return markdownTable(
+    [measurement, ...labels],
+    results.systems.map(system => [system, ...cellsOf(system)])
+  )
+}

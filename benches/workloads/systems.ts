@@ -105,12 +105,16 @@ export function installNats(): Promise<NatsInstallation | string> {
   return nats
 }
 
-/** Starts JetStream. @throws Error if it cannot be installed */
+/** Starts nats-server with JetStream. */
+export function startJetStreamServer({ command }: Program) {
+  return program(command, (port, path) => ['-a', '127.0.0.1', '-p', port, '-js', '-sd', path])
+}
+
+/** Starts JetStream for the package `nats`. @throws Error if it cannot be installed */
 export async function startNats() {
   const installed = await installNats()
   if (typeof installed === 'string') throw new Error(installed)
-  const server = await program(installed.command, (port, path) => ['-a', '127.0.0.1', '-p', port, '-js', '-sd', path])
-  return { ...server, client: installed.client }
+  return { ...(await startJetStreamServer(installed)), client: installed.client }
 }
 
 const ourClient = (nameServer: string) => Load.node('rocketmq', nameServer)

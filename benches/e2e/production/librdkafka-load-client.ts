@@ -1,6 +1,6 @@
 /**
  * `node-rdkafka` as a load, with the requests "prepare", "saturate", "follow" and "followed" of load-client.ts.
- * Arguments: PACKAGE_DIRECTORY BROKERS CA_FILE USER PASSWORD.
+ * Arguments: PACKAGE_DIRECTORY BROKERS [CA_FILE USER PASSWORD].
  */
 import { type EventEmitter, once } from 'node:events'
 import { createRequire } from 'node:module'
@@ -37,18 +37,18 @@ type Request =
 
 const [packageDirectory = '', brokers, caFile, username, password] = process.argv.slice(2)
 const { Producer, KafkaConsumer } = createRequire(__filename)(packageDirectory) as Kafka
-const connection = {
-  'bootstrap.servers': brokers,
+const security = {
   'security.protocol': 'sasl_ssl',
   'ssl.ca.location': caFile,
   'sasl.mechanisms': 'PLAIN',
   'sasl.username': username,
   'sasl.password': password
 }
+const connection = { 'bootstrap.servers': brokers, ...(caFile === undefined ? {} : security) }
 /** This process is paused while other systems are measured. */
 const SURVIVES_PAUSES = { 'session.timeout.ms': 1_800_000, 'max.poll.interval.ms': 1_800_000 }
 /** As librdkafka's introduction advises for throughput. With the default of 5 ms, its batches have only a few messages. */
-const TUNED_PRODUCER = { 'linger.ms': 100, 'socket.nagle.disable': true }
+const TUNED_PRODUCER = { 'linger.ms': 100, 'socket.nagle.disable': true, 'enable.idempotence': true }
 /** With the default of a second, a consumer whose queue was full would rest that long. */
 const TUNED_CONSUMER = { 'fetch.queue.backoff.ms': 10 }
 
@@ -59,7 +59,7 @@ async function connect(client: Client): Promise<void> {
 
 /** Its batches have up to 1 MB by default. */
 async function startSender(request: RowRequest): Promise<Sender> {
-  const producer = new Producer({ ...connection, ...TUNED_PRODUCER, 'enable.idempotence': true, dr_cb: true })
+  const producer = new Producer({ ...connection, ...(request.row.librdkafka ?? TUNED_PRODUCER), dr_cb: true })
   producer.on('delivery-report', (error: Error | null, { opaque }: { opaque: Report }) => opaque(error))
   await connect(producer)
   producer.setPollInterval(1)

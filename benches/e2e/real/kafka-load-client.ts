@@ -3,10 +3,10 @@
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { serveRequests } from '../serve-requests.js'
 import { type RowRequest, bodiesOf, customerOf, keyOf, tagOf, tenantOf } from './messages.js'
 import type { Row } from './rows.js'
-import { type Sender, saturate } from './saturate.js'
+import type { Sender } from './saturate.js'
+import { serveSender } from './serve-sender.js'
 
 /** What is used of the package. */
 interface Kafka {
@@ -17,8 +17,6 @@ interface Kafka {
   }
   Producer: new (options: object) => { send(options: object): Promise<object> }
 }
-
-type Request = ({ readonly op: 'prepare' } & RowRequest) | { readonly op: 'saturate'; readonly seconds: number }
 
 const ALL_REPLICAS = -1
 const COMPRESSION = { ZLIB: 'gzip', LZ4: 'lz4' }
@@ -68,13 +66,4 @@ async function startSender(request: RowRequest): Promise<Sender> {
   return { callsInFlight: request.inFlight / kafkaCall, messagesPerCall: kafkaCall, send }
 }
 
-async function main(): Promise<void> {
-  let sender: Sender | undefined
-  await serveRequests(async (request: Request) => {
-    if (request.op === 'prepare') sender = await startSender(request)
-    return request.op === 'saturate' ? saturate(sender!, request.seconds) : null
-  })
-  process.exit(0)
-}
-
-void main()
+void serveSender(startSender)

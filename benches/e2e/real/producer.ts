@@ -83,10 +83,11 @@ function streamSender(producer: Producer, inFlight: number, nextMessage: () => M
 /** Starts a producer that lives as long as its process. */
 export async function startSender(connection: Connection, request: RowRequest): Promise<Sender> {
   const { shape, autoBatch, batchBytes, enableTrace, compressType, openTelemetry, transaction } = request.row
-  const { call, namespace, emptyHook } = request.row
+  const { call, namespace, emptyHook, wireCompression } = request.row
   if (openTelemetry) (await import('./sampled-tracing.js')).traceSampled(0.01)
   const compression = compressType === undefined ? UNCOMPRESSED : { compressType }
-  const ofRow = { autoBatch, batchMaxBytes: batchBytes, enableTrace, namespace, ...compression }
+  const wire = wireCompression && { wireCompression }
+  const ofRow = { autoBatch, batchMaxBytes: batchBytes, enableTrace, namespace, ...compression, ...wire }
   const options = { ...connection, ...ofRow, producerGroup: 'real', sendMsgTimeout: 20_000 }
   const message = shapesOf(request)[shape]
   const calls = { callsInFlight: request.inFlight, messagesPerCall: 1 }

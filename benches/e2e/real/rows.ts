@@ -28,12 +28,18 @@ export interface Row {
   readonly large?: true
   /** Without it, no body is compressed. `ZLIB` is the producers' default. */
   readonly compressType?: 'ZLIB' | 'LZ4'
+  /** Our producer compresses its whole connection. */
+  readonly wireCompression?: true
+  /** Settings of `node-rdkafka`'s producer, in place of those for `production`. */
+  readonly librdkafka?: Readonly<Record<string, number | boolean>>
   /** Set if it runs only with our client on our broker. */
   readonly onlyOurs?: true
   /** Set if Java's client has nothing like it. */
   readonly notInJava?: true
   /** Messages in each `send()` of Kafka's client for Node.js, which does not batch separate calls. Unset if Kafka has nothing like this row. */
   readonly kafkaCall?: number
+  /** Messages in each batch of NATS's client. */
+  readonly natsBatch?: number
 }
 
 /** The usual message of an application. */

@@ -6,19 +6,15 @@ import { ROWS_OPTION, chooseRows } from '../../runner/rows.js'
 import type { Run } from '../../runner/run.js'
 import type { Figures, Scenario, System } from '../../runner/scenario.js'
 import { tablesByFigure } from '../../runner/tables.js'
-import { warmMemory } from '../../warm-memory.js'
 import { checkRoom, gibOfMeasure } from '../disk.js'
 import { cpuSecondsOfAll } from '../process-usage.js'
-import { requestFor } from './messages.js'
+import { CLIENT_CPU, RATE, SERVER_CPU, type Started, measureRow, warmUp } from './measure.js'
 import { AUTO_BATCH, EVENT, REAL_TOPIC, ROWS, type Row, isReadLater, topicsOf } from './rows.js'
-import { noteFailures, rateOf } from './saturate.js'
-import { INSTALL, type Installed, type Server, type SystemName, TITLES } from './systems.js'
+import { rateOf } from './saturate.js'
+import { INSTALL, type Server, type SystemName, TITLES } from './systems.js'
 
-const RATE = 'Messages a second'
 /** Unmeasured sends before each row, in which V8 compiles the client and a JVM the code that is special to the row. */
 const LEAD_IN_SECONDS = { native: 1, jvm: 2, limit: 0.2 }
-/** The page cache that a second of sends takes at most. */
-const WARM_GIB_A_SECOND = { native: 0.3, jvm: 0.3, limit: 1.2 }
 /** The files of a system, and what it keeps of each second: the rows that are not freed, on up to three nodes. */
 const GIB_AT_START = 2
 const GIB_A_SECOND = 0.5
@@ -34,12 +30,6 @@ const NOTES: Partial<Record<SystemName, string>> = {
   replicated: 'One replica group. The CPU of the server is that of all nodes.'
 }
 
-interface Started {
-  readonly title: string
-  readonly installed: Installed
-  readonly server: Server
-}
-
 /** Waits up to 5 s for the work that a row has left behind, such as commits. */
 async function settle({ pids }: Server): Promise<void> {
   for (let tries = 0; tries < 20; tries++) {
@@ -49,46 +39,21 @@ async function settle({ pids }: Server): Promise<void> {
   }
 }
 
-async function measure(run: Run, { title, installed, server }: Started, row: Row): Promise<Figures | undefined> {
+async function measure(run: Run, started: Started, row: Row): Promise<Figures | undefined> {
+  const { installed, server } = started
   if (!installed.has(row)) return undefined
-  const seconds = run.options.number('seconds')
-  const leadIn = Math.min(LEAD_IN_SECONDS[installed.kind], seconds)
-  checkRoom(gibOfMeasure({ seconds }))
   if (row.topics !== undefined) await server.createTopics?.(topicsOf(row))
   if (row.namespace !== undefined) await server.createTopics?.([`${row.namespace}%${REAL_TOPIC}`])
-  const figures = await server.withLoad(async load => {
-    await load.prepare(requestFor(row))
-    if (!run.options.quick) warmMemory((leadIn + seconds) * WARM_GIB_A_SECOND[installed.kind])
-    await load.saturate(leadIn)
-    const before = { client: cpuSecondsOfAll(load.pids), server: cpuSecondsOfAll(server.pids) }
-    const sent = await load.saturate(seconds)
-    noteFailures(run, `${title}, ${row.name}`, sent)
-    return {
-      [RATE]: rateOf(sent),
-      'Client CPU a message, µs': ((cpuSecondsOfAll(load.pids) - before.client) / sent.acked) * 1e6,
-      'Main thread CPU a message, µs': sent.mainThreadSeconds && (sent.mainThreadSeconds / sent.acked) * 1e6,
-      'Server CPU a message, µs': ((cpuSecondsOfAll(server.pids) - before.server) / sent.acked) * 1e6,
-      'Event loop delay, p99 in ms': sent.loopDelayP99Ms
-    }
-  })
+  const leadIn = Math.min(LEAD_IN_SECONDS[installed.kind], run.options.number('seconds'))
+  const { sent, perMessage } = await measureRow(run, started, row, leadIn)
   await (isReadLater(row) ? settle(server) : server.free?.())
-  return figures
-}
-
-/** Lets the JVMs compile what single sends need, and batched ones if they are measured. */
-async function warmUp(run: Run, { title, server }: Started, rows: readonly Row[]): Promise<void> {
-  const warmUpRows = rows.some(row => row.autoBatch) ? [EVENT, AUTO_BATCH] : [EVENT]
-  await server.withLoad(async load => {
-    for (const row of warmUpRows) {
-      await load.prepare(requestFor(row))
-      await run.warmUp(`${title} (${row.name})`, async seconds => {
-        checkRoom(gibOfMeasure({ seconds }))
-        const sent = await load.saturate(seconds)
-        await server.free?.()
-        return rateOf(sent)
-      })
-    }
-  })
+  return {
+    [RATE]: rateOf(sent),
+    [CLIENT_CPU]: perMessage[CLIENT_CPU],
+    'Main thread CPU a message, µs': sent.mainThreadSeconds && (sent.mainThreadSeconds / sent.acked) * 1e6,
+    [SERVER_CPU]: perMessage[SERVER_CPU],
+    'Event loop delay, p99 in ms': sent.loopDelayP99Ms
+  }
 }
 
 async function compare(run: Run): Promise<void> {
@@ -99,6 +64,7 @@ async function compare(run: Run): Promise<void> {
   checkRoom(gibOfMeasure({ seconds }) + names.length * (GIB_AT_START + seconds * GIB_A_SECOND))
   // A JVM stays warm from round to round, unless a round would inherit the timers of the one before.
   const keepsJvms = !rows.some(isReadLater)
+  const warmUpRows = rows.some(row => row.autoBatch) ? [EVENT, AUTO_BATCH] : [EVENT]
 
   const systems: System<Started>[] = []
   for (const name of names) {
@@ -112,7 +78,7 @@ async function compare(run: Run): Promise<void> {
       async start(owned) {
         const started = { title, installed, server: await installed.start() }
         owned.push(started.server)
-        if (installed.kind === 'jvm') await warmUp(run, started, rows)
+        if (installed.kind === 'jvm') await warmUp(run, started, warmUpRows)
         return started
       },
       pausedPids: ({ server }) => server.pausedPids

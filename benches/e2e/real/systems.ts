@@ -45,11 +45,11 @@ export interface Installed {
   start(): Promise<Server>
 }
 
-const NODE = `Node.js ${process.version}`
-const APACHE = `Apache RocketMQ ${PEER_VERSION}`
+export const NODE = `Node.js ${process.version}`
+export const APACHE = `Apache RocketMQ ${PEER_VERSION}`
 
 /** In Node.js each row gets a new process: tracing is global, and V8 optimizes for the objects that it has seen. */
-function eachInNew(start: () => Load | Promise<Load>): Server['withLoad'] {
+export function eachInNew(start: () => Load | Promise<Load>): Server['withLoad'] {
   return async work => {
     await using load = await start()
     return await work(load)
@@ -63,7 +63,7 @@ async function createTopics(server: Parameters<typeof createTopic>[0], topics: r
   await Promise.all(topics.map(topic => createTopic(server, topic)))
 }
 
-async function withOurClient(server: BenchServer): Promise<Server> {
+export async function withOurClient(server: BenchServer): Promise<Server> {
   await createTopic(server, REAL_TOPIC)
   return {
     get pids() {
@@ -125,7 +125,7 @@ async function startReplicated(): Promise<Server> {
 }
 
 const startMixed = async () => withOurClient(await startApache())
-const everyRow = () => true
+export const everyRow = () => true
 
 /** Each installs what its system needs, or rejects. */
 export const INSTALL: Record<SystemName, () => Promise<Installed>> = {

@@ -1,0 +1,69 @@
+/** One row of real messages on one system: the warm-up, and the measurement. */
+import type { Run } from '../../runner/run.js'
+import type { Figures } from '../../runner/scenario.js'
+import { warmMemory } from '../../warm-memory.js'
+import { checkRoom, gibOfMeasure } from '../disk.js'
+import { cpuSecondsOfAll } from '../process-usage.js'
+import { requestFor } from './messages.js'
+import type { Row } from './rows.js'
+import { type Saturation, noteFailures, rateOf } from './saturate.js'
+import type { Installed, Server } from './systems.js'
+
+export const RATE = 'Messages a second'
+export const CLIENT_CPU = 'Client CPU a message, µs'
+export const SERVER_CPU = 'Server CPU a message, µs'
+
+/** The page cache that a second of sends takes at most. */
+const WARM_GIB_A_SECOND = { native: 0.3, jvm: 0.3, limit: 1.2 }
+
+export interface Started {
+  readonly title: string
+  readonly installed: Installed
+  readonly server: Server
+}
+
+/** Reads totals that only grow, each by the label of its figure for one message. */
+export type Counters = () => Readonly<Record<string, number>>
+
+/** Sends a row for `--seconds`, after a lead-in that is not measured. `perMessage` has the CPU times and the counters. */
+export function measureRow(
+  run: Run,
+  { title, installed, server }: Started,
+  row: Row,
+  leadInSeconds: number,
+  counters?: Counters
+): Promise<{ sent: Saturation; perMessage: Figures }> {
+  const seconds = run.options.number('seconds')
+  const leadIn = run.options.quick ? Math.min(leadInSeconds, seconds) : leadInSeconds
+  checkRoom(gibOfMeasure({ seconds }))
+  return server.withLoad(async load => {
+    const totals: Counters = () => ({
+      ...counters?.(),
+      [CLIENT_CPU]: cpuSecondsOfAll(load.pids) * 1e6,
+      [SERVER_CPU]: cpuSecondsOfAll(server.pids) * 1e6
+    })
+    await load.prepare(requestFor(row))
+    if (!run.options.quick) warmMemory((leadIn + seconds) * WARM_GIB_A_SECOND[installed.kind])
+    await load.saturate(leadIn)
+    const before = totals()
+    const sent = await load.saturate(seconds)
+    const shares = Object.entries(totals()).map(([label, total]) => [label, (total - before[label]!) / sent.acked])
+    noteFailures(run, `${title}, ${row.name}`, sent)
+    return { sent, perMessage: Object.fromEntries(shares) }
+  })
+}
+
+/** Lets the JVMs compile what these rows need. */
+export async function warmUp(run: Run, { title, server }: Started, rows: readonly Row[]): Promise<void> {
+  await server.withLoad(async load => {
+    for (const row of rows) {
+      await load.prepare(requestFor(row))
+      await run.warmUp(`${title} (${row.name})`, async seconds => {
+        checkRoom(gibOfMeasure({ seconds }))
+        const sent = await load.saturate(seconds)
+        await server.free?.()
+        return rateOf(sent)
+      })
+    }
+  })
+}
