@@ -82,25 +82,24 @@ pub(crate) fn overwrite(bytes: &mut [u8], at: usize, value: &[u8]) {
     }
 }
 
-/// Calls `at` with each position of `byte`, and with the end. Scans eight bytes at a time: the gaps are too short for a
-/// vectorised search to pay off.
+/// Calls `at` with the position of each byte below 4, and with the end. Scans eight bytes at a time: the gaps are too
+/// short for a vectorised search to pay off.
 #[inline]
-pub(crate) fn each_place(bytes: &[u8], byte: u8, mut at: impl FnMut(usize)) {
+pub(crate) fn each_low_byte(bytes: &[u8], mut at: impl FnMut(usize)) {
     const ONES: u64 = 0x0101_0101_0101_0101;
     const LOW_BITS: u64 = ONES * 0x7F;
     let (words, tail) = bytes.as_chunks::<8>();
-    for (index, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word) ^ (ONES * u64::from(byte));
-        // The top bit of each byte that is zero, and of no other.
+    // The end looks like a zero byte.
+    let last_word = tail.iter().rev().fold(u64::MAX << 8, |word, byte| word << 8 | u64::from(*byte));
+    for index in 0..=words.len() {
+        let word = words.get(index).map_or(last_word, |word| u64::from_le_bytes(*word)) & (ONES * 0xFC);
+        // The top bit of each byte that is zero now, and of no other.
         let mut found = !(((word & LOW_BITS) + LOW_BITS) | word | LOW_BITS);
         while found != 0 {
             at(index * 8 + found.trailing_zeros() as usize / 8);
             found &= found - 1;
         }
     }
-    let tail_at = bytes.len() - tail.len();
-    tail.iter().enumerate().filter(|(_, other)| **other == byte).for_each(|(index, _)| at(tail_at + index));
-    at(bytes.len());
 }
 
 /// The position of the first of two byte values. Scans eight bytes at a time: the strings are too short for a

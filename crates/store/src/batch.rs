@@ -2,18 +2,18 @@
 
 use std::ops::Range;
 
-use rocketmq_codec::message::properties::{PROPERTY_SEPARATOR, name};
+use rocketmq_codec::message::properties::PROPERTY_SEPARATOR;
 use rocketmq_codec::message::{
     MAX_PROPERTIES_BYTES, MAX_TOPIC_BYTES, RecordError, RecordFields, RecordParts, body_crc, decode_record,
-    encode_record, properties, sys_flag,
+    encode_record, sys_flag,
 };
 
 use crate::keys::{IndexedFields, TopicHash};
-use crate::light::{self, names_light_queue};
+use crate::light::names_light_queue;
 use crate::message::{Arrival, PutMessage, PutOutcome};
 use crate::record::{BLANK_BYTES, has_queue_offset};
 use crate::tags::TagsCode;
-use crate::{PutError, StoreConfig};
+use crate::{PutError, StoreConfig, StoreProperties};
 
 /// How much larger than its body a record may be (`MessageExtEncoder#encode`).
 const RECORD_OVERHEAD_BYTES: usize = 64 * 1024;
@@ -143,7 +143,12 @@ impl PutBatch {
 
     /// Its records. They have their positions once they are stored.
     pub fn records(&self) -> impl Iterator<Item = RecordParts<'_>> {
-        self.entries.iter().filter_map(|entry| RecordParts::of(self.bytes.get(entry.record.clone())?).ok())
+        (0..self.len()).filter_map(|index| self.record(index))
+    }
+
+    /// The record of message `index`.
+    pub fn record(&self, index: usize) -> Option<RecordParts<'_>> {
+        RecordParts::of(self.bytes.get(self.entries.get(index)?.record.clone())?).ok()
     }
 
     /// The offsets of message `index` after a successful put; `None` if there is no such message.
@@ -169,17 +174,18 @@ impl PutBatch {
         &mut self,
         config: &StoreConfig,
         message: &PutMessage<'_>,
+        found: StoreProperties<'_>,
         joined: bool,
         max_body: usize,
     ) -> Result<usize, PutError> {
         check_len(message.body.len(), max_body)?;
-        if message.properties.as_bytes().contains(&0) {
+        // Without an early end, so that it is vectorized.
+        if message.properties.bytes().fold(false, |has_zero, byte| has_zero | (byte == 0)) {
             let at = message.properties.bytes().position(|byte| byte == 0).unwrap_or_default();
             return Err(PutError::ZeroInProperties { at });
         }
         let body_crc = body_crc(message.body);
-        let names = [name::UNIQ_KEY, name::KEYS, name::TAGS, name::INNER_NUM, light::QUEUES];
-        let [unique_key, keys, tags, inner_num, light_queues] = properties::get_each(message.properties, names);
+        let StoreProperties { unique_key, keys, tags, inner_num, light_queues } = found;
         check_kind(message, inner_num, light_queues)?;
         let start = self.bytes.len();
         let fields = RecordFields {

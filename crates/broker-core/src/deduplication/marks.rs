@@ -1,13 +1,13 @@
 //! The properties by which the broker recognizes a message that it has stored already. The indexes are derived from these alone.
 
-use std::fmt::Write;
-
-use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::message::properties::{self, PROPERTY_SEPARATOR, name};
 use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, RecordParts};
 use rocketmq_codec::{Refusal, response_code};
 use twox_hash::XxHash3_64 as Hash;
 
 use super::release;
+use crate::message::duplicates::RecordKeys;
+use crate::message::parsed_properties::SentIds;
 use crate::meta::deduplication::Policy;
 use crate::names;
 
@@ -22,7 +22,7 @@ pub(super) const LATE_ORIGINAL_MS: i64 = 15 * 60_000;
 
 /// The value of [`name::DEDUPLICATION`].
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Stamp {
+pub(crate) struct Stamp {
     /// Of the id, or of the content if there is no id.
     digest: u64,
     /// 0 until a half message is committed.
@@ -33,43 +33,72 @@ pub(super) struct Stamp {
 
 impl Stamp {
     fn parse(value: &[u8]) -> Option<Self> {
-        let mut parts = str::from_utf8(value).ok()?.split(',');
-        let mut next = || u64::from_str_radix(parts.next()?, 16).ok();
+        let mut parts = value.split(|byte| *byte == b',');
+        let mut next = || parse_hex(parts.next()?);
         Some(Self { digest: next()?, since_ms: next()?.try_into().ok()?, window_ms: next()?.try_into().ok()? })
+    }
+
+    fn key(self, topic: &[u8]) -> u64 {
+        Hash::oneshot_with_seed(self.digest, topic)
+    }
+
+    fn window_end_ms(self) -> Option<i64> {
+        (self.since_ms > 0).then(|| self.since_ms.saturating_add(self.window_ms))
     }
 
     fn append_to(self, text: &mut String) {
         properties::append(text, name::DEDUPLICATION, "");
         text.pop();
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{:x},{:x},{:x}\u{2}", self.digest, self.since_ms, self.window_ms);
+        for number in [self.digest, self.since_ms.cast_unsigned(), self.window_ms.cast_unsigned()] {
+            push_hex(text, number);
+            text.push(',');
+        }
+        text.pop();
+        text.push(PROPERTY_SEPARATOR);
     }
 }
 
+const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
+
+/// As the format `{:x}`, in a fraction of its time. Every message with an id has three such numbers.
+fn push_hex(text: &mut String, number: u64) {
+    let digits: [u8; 16] = std::array::from_fn(|at| HEX_DIGITS[(number >> (60 - 4 * at)) as usize % 16]);
+    let leading_zeros = (number.leading_zeros() as usize / 4).min(15);
+    text.push_str(str::from_utf8(&digits[leading_zeros..]).unwrap_or_default());
+}
+
+/// A digest has digits and letters at random, so a branch between them would mostly be mispredicted.
+fn parse_hex(digits: &[u8]) -> Option<u64> {
+    let value_of = |digit: u8| (digit & 0xF) + 9 * (digit >> 6);
+    let is_digit = |digit: u8| HEX_DIGITS[usize::from(value_of(digit)) % 16] == digit;
+    let are_digits = digits.iter().fold(true, |are_digits, digit| are_digits & is_digit(*digit));
+    let number = digits.iter().fold(0, |number, digit| number << 4 | u64::from(value_of(*digit)));
+    (are_digits && (1..=16).contains(&digits.len())).then_some(number)
+}
+
 /// What marks the messages of one send.
-pub(crate) struct Marker {
+pub(crate) struct Marker<'a> {
     pub(crate) policy: Policy,
     pub(crate) now_ms: i64,
     pub(crate) is_half: bool,
     pub(crate) is_retry: bool,
+    pub(crate) ids: SentIds<'a>,
 }
 
-/// Whether a message may have an id or a stamp.
-#[inline]
-pub(crate) fn may_be_marked(text: &str) -> bool {
-    // The name of the id begins with that of the stamp.
-    text.contains(name::DEDUPLICATION)
-}
-
-impl Marker {
-    /// Adds the marks to `stored`, the properties that are made from `sent`. Returns whether the message has to be looked up by its
-    /// stamp.
-    pub(crate) fn mark(&self, sent: &str, flag: i32, body: &[u8], stored: &mut String) -> Result<bool, Refusal> {
+impl Marker<'_> {
+    /// Adds the marks to `stored`, the properties that are made from `sent`. Returns the stamp, if the message has to be
+    /// looked up by it.
+    pub(crate) fn mark(
+        &self,
+        sent: &str,
+        flag: i32,
+        body: &[u8],
+        stored: &mut String,
+    ) -> Result<Option<Stamp>, Refusal> {
         if self.is_retry {
             mark_retried(stored, self.now_ms);
         }
-        let [id, given, unique] =
-            properties::get_each(sent, [name::DEDUPLICATION_ID, name::DEDUPLICATION, name::UNIQ_KEY]);
+        let SentIds { deduplication_id: id, stamp: given, has_unique_key } = self.ids;
         if given.is_some() {
             properties::remove(stored, name::DEDUPLICATION);
         }
@@ -79,16 +108,30 @@ impl Marker {
                 return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
             }
             Some(id) => Hash::oneshot(id.as_bytes()),
-            None if self.policy.covers_retries && unique.is_some() => content_digest(sent, flag, body),
-            None => return Ok(false),
+            None if self.policy.covers_retries && has_unique_key => content_digest(sent, flag, body),
+            None => return Ok(None),
         };
         // Only a message that was received from a broker has a stamp. With another id it is a new one, and without an id the stamp is
         // a part of its content.
         let has_same_id = |given: &str| Stamp::parse(given.as_bytes()).is_some_and(|stamp| stamp.digest == digest);
         let is_copy = given.is_some_and(|given| given == COPY || has_same_id(given));
         let since_ms = if is_copy || self.is_half { 0 } else { self.now_ms };
-        Stamp { digest, since_ms, window_ms: if is_copy { 0 } else { self.policy.window_ms } }.append_to(stored);
-        Ok(!is_copy)
+        let stamp = Stamp { digest, since_ms, window_ms: if is_copy { 0 } else { self.policy.window_ms } };
+        stamp.append_to(stored);
+        Ok((!is_copy).then_some(stamp))
+    }
+
+    /// The keys of the record that it has given this stamp, which save a pass over that. `None` unless it is the first
+    /// attempt of an ordinary send.
+    pub(crate) fn keys(&self, stamp: Stamp, topic: &str, born_timestamp: i64, unique: &str) -> Option<RecordKeys> {
+        let is_ordinary = !self.is_retry && !self.is_half && stamp.window_ms > 0;
+        is_ordinary.then(|| RecordKeys {
+            stamp: Some(stamp.key(topic.as_bytes())),
+            send: Some(send_key(born_timestamp, unique.as_bytes())),
+            window_end_ms: stamp.window_end_ms(),
+            has_id: self.ids.deduplication_id.is_some(),
+            ..RecordKeys::default()
+        })
     }
 }
 
@@ -189,9 +232,17 @@ impl<'a> Marked<'a> {
         self.record.topic == names::TRANS_HALF_TOPIC.as_bytes()
     }
 
-    /// The key of its stamp.
-    pub(super) fn stamp_key(&self) -> Option<u64> {
-        Some(Hash::oneshot_with_seed(self.stamp?.digest, self.topic))
+    pub(super) fn keys(&self) -> RecordKeys {
+        RecordKeys {
+            stamp: self.stamp.map(|stamp| stamp.key(self.topic)),
+            send: self.send_key(),
+            window_end_ms: self.stamp.and_then(Stamp::window_end_ms),
+            retried_ms: self.retried_ms,
+            has_id: self.id.is_some(),
+            has_copy_id: self.copy_id.is_some(),
+            is_half: self.is_half(),
+            is_failure: str::from_utf8(self.topic).is_ok_and(names::holds_failed_messages),
+        }
     }
 
     pub(super) fn send_key(&self) -> Option<u64> {
@@ -201,14 +252,6 @@ impl<'a> Marked<'a> {
     /// `None` unless it has a deduplication id.
     pub(super) fn release_key(&self) -> Option<u64> {
         self.id.and(self.unique).map(|unique| release::key(self.topic, unique))
-    }
-
-    /// The keys by which later messages find it, each with the time at which that ends.
-    pub(super) fn entries(&self) -> impl Iterator<Item = (u64, i64)> + use<> {
-        let until = |stamp: Stamp| (stamp.since_ms > 0).then(|| stamp.since_ms.saturating_add(stamp.window_ms));
-        let by_stamp = self.stamp.and_then(until).and_then(|until| Some((self.stamp_key()?, until)));
-        let by_send = self.retried_ms.and_then(|time| Some((self.send_key()?, time.saturating_add(LATE_ORIGINAL_MS))));
-        by_stamp.into_iter().chain(by_send)
     }
 
     /// Whether its stamp repeats that of `first`. A window that was shortened since counts at once.
@@ -237,5 +280,23 @@ impl<'a> Marked<'a> {
             properties::bytes_of_each(marked.record.properties, delays).map(|it| it.map(Hash::oneshot))
         };
         self.unique == first.unique && self.record.body == first.record.body && delay_of(self) == delay_of(first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_numbers_of_a_stamp_are_plain_hexadecimal() {
+        for number in [0, 9, 0xa, 0x10, 0x0123_4567_89ab_cdef, u64::MAX] {
+            let mut text = String::new();
+            push_hex(&mut text, number);
+            assert_eq!(text, format!("{number:x}"));
+            assert_eq!(parse_hex(text.as_bytes()), Some(number));
+        }
+        for text in ["", "copy", "1 ", "g", "\u{e9}", "10000000000000000"] {
+            assert_eq!(parse_hex(text.as_bytes()), None, "{text}");
+        }
     }
 }

@@ -28,7 +28,7 @@ use crate::error::{Attempt, store_error};
 use crate::index::{self, Entry, Files, Lookups, Restoration};
 use crate::lanes::blocking::check_may_block;
 use crate::message::batch::Batch;
-use crate::message::duplicates::{Checks, Duplicate};
+use crate::message::duplicates::{Checks, Duplicate, RecordKeys};
 use crate::message::half_message;
 use crate::meta::Meta;
 use crate::meta::deduplication::DEFAULT_WINDOW_MS;
@@ -235,18 +235,21 @@ impl Deduplication {
                 return store(batch);
             }
         }
+        read_keys(batch);
+        let checks = &batch.checks;
         let (mut index, duplicates) = self.search(&mut batch.lookups, |index, lookups| {
             if checks.has_stamps {
                 self.check_index(index)?;
             }
-            self.duplicates(index, lookups, &batch.records, checks)
+            self.duplicates(index, lookups, (&batch.records, &batch.keys), checks)
         })?;
         let index = &mut *index;
         batch.leave_out(duplicates);
         let stored = store(batch)?;
         batch.locate_first_copies();
         if has_marks {
-            batch.records.records().for_each(|record| add(index, &record));
+            read_keys(batch);
+            batch.records.records().zip(&batch.keys).for_each(|(record, keys)| add_keys(index, keys, &record));
             self.publish(index);
         }
         if index.should_be_written() {
@@ -259,7 +262,7 @@ impl Deduplication {
         &self,
         index: &Index,
         lookups: &mut Lookups,
-        records: &PutBatch,
+        (records, keys): (&PutBatch, &[RecordKeys]),
         checks: &Checks,
     ) -> Result<Vec<Duplicate>, Refusal> {
         let (store, now_ms) = (&*self.store, self.clock.now_ms());
@@ -272,7 +275,7 @@ impl Deduplication {
             while recent.read_more(store, range, 0, self.clock.uptime()).map_err(store_error)? {}
         }
         let expects_originals = self.expects_originals();
-        Search { store, index, lookups, recent, checks, expects_originals, now_ms }.duplicates(records)
+        Search { store, index, lookups, recent, checks, expects_originals, now_ms }.duplicates(records, keys)
     }
 
     pub(crate) fn has_index_files(&self) -> bool {
@@ -285,7 +288,7 @@ impl Deduplication {
         let now_ms = reached_ms(&*self.clock, self.cluster_clock.as_deref(), &self.store);
         let from = self.store.position_at_time(needed_from_ms(meta, now_ms))?;
         let offer = |restoration: &mut Restoration, record: &RecordParts<'_>| {
-            entries_of(&Marked::of(*record), record).for_each(|entry| restoration.offer(entry));
+            entries_of(&Marked::of(*record).keys(), record).for_each(|entry| restoration.offer(entry));
         };
         if !restoration.read_log(&self.store, from, offer, is_stopping)? {
             return Ok(None);
@@ -351,18 +354,34 @@ fn needed_from_ms(meta: &Meta, now_ms: i64) -> i64 {
     now_ms.saturating_sub(windows.fold(DEFAULT_WINDOW_MS, i64::max))
 }
 
-fn add(index: &mut Index, record: &RecordParts<'_>) {
-    let marked = Marked::of(*record);
-    index.facts.retry_ms = index.facts.retry_ms.max(marked.retried_ms.unwrap_or_default());
-    if let Some(stamp) = marked.stamp {
-        index.facts.window_end_ms = index.facts.window_end_ms.max(stamp.since_ms.saturating_add(stamp.window_ms));
+/// Reads the keys of the records that a batch does not have them for. An ordinary send brings its own.
+fn read_keys(Batch { records, keys, .. }: &mut Batch) {
+    if keys.len() < records.len() {
+        keys.reserve(records.len() - keys.len());
+        keys.extend(records.records().skip(keys.len()).map(|record| Marked::of(record).keys()));
     }
-    entries_of(&marked, record).for_each(|entry| index.insert(entry, seconds(record.store_timestamp())));
+    debug_assert!(
+        records.records().map(|record| Marked::of(record).keys()).eq(keys.iter().copied()),
+        "a walk through the log finds the same keys"
+    );
 }
 
-fn entries_of<'a>(marked: &Marked<'_>, record: &RecordParts<'a>) -> impl Iterator<Item = Entry> + use<'a> {
+fn add(index: &mut Index, record: &RecordParts<'_>) {
+    add_keys(index, &Marked::of(*record).keys(), record);
+}
+
+fn add_keys(index: &mut Index, keys: &RecordKeys, record: &RecordParts<'_>) {
+    index.facts.retry_ms = index.facts.retry_ms.max(keys.retried_ms.unwrap_or_default());
+    index.facts.window_end_ms = index.facts.window_end_ms.max(keys.window_end_ms.unwrap_or_default());
+    entries_of(keys, record).for_each(|entry| index.insert(entry, seconds(record.store_timestamp())));
+}
+
+/// The keys by which later messages find a record, each with the time at which that ends.
+fn entries_of<'a>(keys: &RecordKeys, record: &RecordParts<'a>) -> impl Iterator<Item = Entry> + use<'a> {
     let position = record.physical_offset();
-    marked.entries().chain(release::entries(record)).map(move |(key, until_ms)| Entry {
+    let by_stamp = keys.stamp.zip(keys.window_end_ms);
+    let by_send = keys.send.zip(keys.retried_ms.map(|time_ms| time_ms.saturating_add(LATE_ORIGINAL_MS)));
+    by_stamp.into_iter().chain(by_send).chain(release::entries(record)).map(move |(key, until_ms)| Entry {
         key,
         position,
         until: seconds(until_ms).saturating_add(1),

@@ -1,7 +1,6 @@
 //! Decides which records of a batch are stored already.
 
 use std::cell::Cell;
-use std::collections::HashMap;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::message::{RecordParts, decode_record};
@@ -11,10 +10,9 @@ use super::marks::Marked;
 use super::recent::Recent;
 use super::{Index, release};
 use crate::error::store_error;
-use crate::index::Lookups;
-use crate::message::duplicates::{Checks, Duplicate, FirstCopy};
+use crate::index::{KeyMap, Lookups};
+use crate::message::duplicates::{Checks, Duplicate, FirstCopy, RecordKeys};
 use crate::message::half_message::checks;
-use crate::names;
 
 pub(super) struct Search<'a> {
     pub(super) store: &'a MessageStore,
@@ -29,61 +27,62 @@ pub(super) struct Search<'a> {
 
 impl Search<'_> {
     /// In the order of the batch.
-    pub(super) fn duplicates(&mut self, batch: &PutBatch) -> Result<Vec<Duplicate>, Refusal> {
+    pub(super) fn duplicates(&mut self, batch: &PutBatch, keys: &[RecordKeys]) -> Result<Vec<Duplicate>, Refusal> {
         let (mut duplicates, mut positions) = (Vec::new(), Vec::new());
-        // The earlier new records of the batch, by their keys.
-        let mut earlier = HashMap::new();
-        for (at, record) in batch.records().enumerate() {
-            let marked = Marked::of(record);
-            let is_skippable = marked.id.is_some() && self.checks.skippable_halves.binary_search(&at).is_ok();
+        // The indexes of the earlier new records of the batch, by their keys.
+        let mut earlier = KeyMap::with_capacity_and_hasher(keys.len(), Default::default());
+        for (at, own) in keys.iter().enumerate() {
+            let is_skippable = own.has_id && self.checks.skippable_halves.binary_search(&at).is_ok();
             // The commit of a half message is checked in any case.
-            let waits_for_commit = marked.is_half() && !is_skippable;
+            let waits_for_commit = own.is_half && !is_skippable;
             // Consumers send each failure of a message with the same ids.
-            let is_failure = str::from_utf8(marked.topic).is_ok_and(names::holds_failed_messages);
-            let by_stamp = marked.stamp_key().filter(|_| !waits_for_commit && !is_failure);
-            let by_send = (marked.retried_ms.is_some() || self.expects_originals).then(|| marked.send_key()).flatten();
-            let by_send = by_send.filter(|_| !is_failure || marked.copy_id.is_some());
-            if by_stamp.is_none() && by_send.is_none() {
-                continue;
-            }
+            let by_stamp = own.stamp.filter(|_| !waits_for_commit && !own.is_failure);
+            let has_attempts = own.retried_ms.is_some() || self.expects_originals;
+            let by_send = own.send.filter(|_| has_attempts && (!own.is_failure || own.has_copy_id));
+            let marked_at = |index| batch.record(index).map(Marked::of);
             let mut found = None;
             if let Some(key) = by_send {
-                found = self.earlier_attempt(&marked, key, &mut positions)?;
+                self.look_up(key, own.retried_ms.is_some() && !self.checks.is_commit, &mut positions);
+                if !positions.is_empty()
+                    && let Some(marked) = marked_at(at)
+                {
+                    found = self.earlier_attempt(&marked, &positions)?;
+                }
             }
             if let Some(key) = by_stamp.filter(|_| found.is_none()) {
                 self.look_up(key, false, &mut positions);
-                found = self.holder_of_id(&marked, &positions)?;
+                if !positions.is_empty()
+                    && let Some(marked) = marked_at(at)
+                {
+                    found = self.holder_of_id(&marked, &positions)?;
+                }
             }
-            let keys = by_stamp.into_iter().chain(by_send.filter(|_| self.checks.retry_age_ms.is_some()));
-            let in_batch = keys.clone().filter_map(|key| earlier.get(&key).copied()).find(|(_, first)| {
-                let first = Marked::of(*first);
-                marked.repeats(&first, self.now_ms) || (by_send.is_some() && marked.is_attempt_of(&first))
+            let shared = by_stamp.into_iter().chain(by_send.filter(|_| self.checks.retry_age_ms.is_some()));
+            let in_batch = shared.clone().filter_map(|key| earlier.get(&key).copied()).find_map(|index| {
+                let (marked, first) = (marked_at(at)?, marked_at(index)?);
+                let is_same =
+                    marked.repeats(&first, self.now_ms) || (by_send.is_some() && marked.is_attempt_of(&first));
+                is_same.then_some((index, first.record))
             });
             let (first, in_batch) = match (found, in_batch) {
                 (Some(first), _) => (first, None),
                 (None, Some((index, first))) => (FirstCopy::of(&first).unwrap_or_default(), Some(index)),
                 (None, None) => {
                     // A half message takes its id only with its commit.
-                    earlier.extend(
-                        keys.filter(|key| !marked.is_half() || Some(*key) == by_send).map(|key| (key, (at, record))),
-                    );
+                    shared
+                        .filter(|key| !own.is_half || Some(*key) == by_send)
+                        .for_each(|key| _ = earlier.insert(key, at));
                     continue;
                 }
             };
-            let is_repeat = first.unique_id().map(str::as_bytes) != marked.unique;
+            let is_repeat = first.unique_id().map(str::as_bytes) != marked_at(at).and_then(|marked| marked.unique);
             duplicates.push(Duplicate { index: at, in_batch, is_repeat, first });
         }
         Ok(duplicates)
     }
 
-    fn earlier_attempt(
-        &mut self,
-        marked: &Marked<'_>,
-        key: u64,
-        positions: &mut Vec<i64>,
-    ) -> Result<Option<FirstCopy>, Refusal> {
+    fn earlier_attempt(&self, marked: &Marked<'_>, positions: &[i64]) -> Result<Option<FirstCopy>, Refusal> {
         let is_retry = marked.retried_ms.is_some() && !self.checks.is_commit;
-        self.look_up(key, is_retry, positions);
         // A producer that was asked about the first half message may roll it back, because its transaction has not begun. So the retry
         // is stored too, and only one of the two commits is.
         let was_checked = |first: &Marked<'_>| {

@@ -127,16 +127,16 @@ pub(crate) fn is_for(message_properties: &[u8], topic: &str, group: &str) -> boo
     }
 }
 
-/// Marks a message that a client sends to a retry topic as one for the pulls of its group. Returns whether that changed it.
-pub(crate) fn mark_as_sent(message_properties: &mut String, topic: &Topic) -> bool {
+/// Marks a message that a client sends to a retry topic as one for the pulls of its group.
+pub(crate) fn mark_as_sent(message_properties: &mut String, topic: &Topic) {
     let is_ambiguous =
         pop_owners(topic).next().is_some() && properties::get(message_properties, name::RETRY_TOPIC).is_none();
     if is_ambiguous {
         properties::append(message_properties, name::RETRY_TOPIC, topic.name());
     }
     // A dead letter that is sent back starts anew, and must not be dropped by an earlier purge.
-    let had_position = properties::remove(message_properties, name::FIRST_POSITION);
-    properties::remove(message_properties, name::ORIGIN_GROUP) || had_position || is_ambiguous
+    properties::remove(message_properties, name::FIRST_POSITION);
+    properties::remove(message_properties, name::ORIGIN_GROUP);
 }
 
 /// The topic that a send to a retry topic means by its origin, if that is another. Java's orderly consumer leaves out its namespace.

@@ -5,6 +5,7 @@
 
 mod files;
 mod filter;
+mod key_map;
 mod lookups;
 mod restoration;
 mod run;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 pub(crate) use files::Files;
 pub(crate) use files::{discard, verify};
+pub(crate) use key_map::KeyMap;
 pub(crate) use lookups::Lookups;
 pub(crate) use restoration::Restoration;
 use rocketmq_codec::message::RecordParts;

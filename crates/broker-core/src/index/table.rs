@@ -1,7 +1,6 @@
 //! The latest entries, in memory.
 
-use std::collections::HashMap;
-
+use super::key_map::KeyMap;
 use super::run::Entry;
 
 /// Position and end.
@@ -9,10 +8,10 @@ type Place = (i64, u32);
 
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    latest: HashMap<u64, Place>,
+    latest: KeyMap<Place>,
     /// The earlier ones of a key, which few have. Only the records tell which one counts: the later may be the broker's own copy, and
     /// the earlier may be of a deleted topic.
-    earlier: HashMap<u64, Vec<Place>>,
+    earlier: KeyMap<Vec<Place>>,
     len: usize,
 }
 

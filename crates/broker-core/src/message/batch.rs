@@ -4,7 +4,7 @@ use rocketmq_codec::message::properties::name;
 use rocketmq_codec::message::{HostAddr, MAX_PROPERTIES_BYTES, MessageRecord, lite, properties};
 use rocketmq_store::{MessageStore, PutBatch, PutError, PutMessage, PutOutcome, QueueHandle};
 
-use super::duplicates::{Checks, Duplicate};
+use super::duplicates::{Checks, Duplicate, RecordKeys};
 use crate::index::Lookups;
 use crate::meta::topic::Topic;
 use crate::names;
@@ -116,6 +116,8 @@ pub(crate) struct Batch {
     /// The term in which the numbers of its attempts were checked, if it has any.
     pub(crate) sequence_term: Option<u32>,
     pub(crate) checks: Checks,
+    /// Of the first records, as far as they are known.
+    pub(crate) keys: Vec<RecordKeys>,
     /// What deduplication needs from its files.
     pub(crate) lookups: Lookups,
     /// In the order of their indexes, which count all records that were added.
@@ -172,6 +174,8 @@ impl Batch {
             self.puts.remove(*index, records[*index].record.len(), is_half.then_some(&first.topic));
         }
         self.records.remove(duplicates.iter().map(|duplicate| duplicate.index));
+        // They are read again, which is rare.
+        self.keys.clear();
         self.duplicates = duplicates;
     }
 
@@ -203,7 +207,7 @@ impl Batch {
 
     pub(crate) fn clear(&mut self) {
         if self.records.byte_len() > KEEP_BYTES {
-            self.records = PutBatch::new();
+            (self.records, self.keys) = Default::default();
         } else {
             self.records.clear();
         }
@@ -211,6 +215,7 @@ impl Batch {
         self.has_lite = false;
         self.sequence_term = None;
         self.checks = Checks::default();
+        self.keys.clear();
         self.lookups = Lookups::default();
         self.duplicates = Vec::new();
     }

@@ -26,6 +26,23 @@ pub(crate) struct Checks {
     pub(crate) skippable_halves: Vec<usize>,
 }
 
+/// What deduplication has read from a record. A record that no other has a key in common with is not read again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct RecordKeys {
+    /// The key of its stamp, and the key that all attempts of its send share.
+    pub(crate) stamp: Option<u64>,
+    pub(crate) send: Option<u64>,
+    /// Until when it holds its stamp. A half message holds none before its commit.
+    pub(crate) window_end_ms: Option<i64>,
+    /// When it was stored by a retry.
+    pub(crate) retried_ms: Option<i64>,
+    pub(crate) has_id: bool,
+    pub(crate) has_copy_id: bool,
+    pub(crate) is_half: bool,
+    /// It is for a retry or dead letter topic.
+    pub(crate) is_failure: bool,
+}
+
 /// A record that was left out of its batch.
 #[derive(Debug)]
 pub struct Duplicate {

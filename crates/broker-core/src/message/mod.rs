@@ -9,4 +9,3 @@ pub(crate) mod origin;
 pub(crate) mod parsed_properties;
 pub(crate) mod queue_entries;
 pub(crate) mod sender_properties;
-pub(crate) mod stored_properties;

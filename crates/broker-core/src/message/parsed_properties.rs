@@ -1,10 +1,10 @@
 //! What the broker changes in the properties of a message that is sent to it
 //! (`SendMessageProcessor#sendMessage`, `AbstractSendMessageProcessor#buildMsgContext`).
 
-use rocketmq_codec::message::properties::{self, name};
+use rocketmq_codec::message::properties::{self, PROPERTY_SEPARATOR, name};
+use rocketmq_store::StoreProperties;
 
 use super::sender_properties::Setter;
-use super::stored_properties::StoredProperties;
 
 /// Property that picks the queue by a number.
 pub(crate) const PRIORITY: &str = "_SYS_MSG_PRIORITY_";
@@ -32,6 +32,46 @@ pub(crate) struct ParsedProperties {
     pub(crate) priority: Option<i32>,
 }
 
+/// All that the broker needs of the properties of a sent message, so that it passes over them once.
+#[derive(Debug, Default)]
+pub(crate) struct SentProperties<'a> {
+    pub(crate) parsed: ParsedProperties,
+    pub(crate) for_store: StoreProperties<'a>,
+    pub(crate) ids: SentIds<'a>,
+}
+
+/// What deduplication needs of them.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct SentIds<'a> {
+    pub(crate) deduplication_id: Option<&'a str>,
+    /// The broker's stamp, on a message that was received before.
+    pub(crate) stamp: Option<&'a str>,
+    pub(crate) has_unique_key: bool,
+}
+
+impl<'a> SentIds<'a> {
+    pub(crate) fn of(text: &'a str) -> Self {
+        let mut ids = Self::default();
+        properties::for_each(text, |name, value, _| ids.note(name, value));
+        ids
+    }
+
+    #[inline]
+    fn note(&mut self, name: &str, value: &'a str) {
+        match name {
+            name::DEDUPLICATION_ID => self.deduplication_id = Some(value),
+            name::DEDUPLICATION => self.stamp = Some(value),
+            name::UNIQ_KEY => self.has_unique_key = true,
+            _ => {}
+        }
+    }
+
+    /// Whether the message has an id or a stamp.
+    pub(crate) fn is_marked(&self) -> bool {
+        self.deduplication_id.is_some() || self.stamp.is_some()
+    }
+}
+
 /// Properties added to every message: region, trace switch, cluster.
 #[derive(Debug)]
 pub(crate) struct BrokerProperties {
@@ -53,21 +93,37 @@ impl BrokerProperties {
 
     /// Writes the properties as they are stored into `out`, which is emptied first: the sender's without those that it may
     /// not set, then the broker's. A missing UNIQ_KEY is left to the caller.
-    pub(crate) fn edit(&self, source: &str, sender: Setter, out: &mut StoredProperties) -> ParsedProperties {
-        let mut parsed = ParsedProperties::default();
-        out.reset(source.len() + self.text.len() + 64);
-        for (name, value) in properties::iter(source) {
+    pub(crate) fn edit<'a>(&self, source: &'a str, sender: Setter, out: &mut String) -> SentProperties<'a> {
+        let mut sent = SentProperties::default();
+        out.clear();
+        // Neighbours that are kept are copied together, which usually is all of them.
+        let mut kept = 0..0;
+        properties::for_each(source, |name, value, entry| {
             if !sender.may_set(name) {
-                continue;
+                return;
             }
-            parsed.note(name, value);
-            let is_invalid_priority = name == PRIORITY && parsed.priority.is_none();
-            if !is_invalid_priority {
-                out.push(name, value);
+            sent.parsed.note(name, value);
+            if name == PRIORITY && sent.parsed.priority.is_none() {
+                return;
             }
-        }
-        out.push_encoded(&self.text);
-        parsed
+            sent.for_store.note(name, value);
+            sent.ids.note(name, value);
+            if entry.start != kept.end + 1 || kept.is_empty() {
+                append_entries(out, &source[kept.clone()]);
+                kept.start = entry.start;
+            }
+            kept.end = entry.end;
+        });
+        append_entries(out, &source[kept]);
+        out.push_str(&self.text);
+        sent
+    }
+}
+
+fn append_entries(out: &mut String, entries: &str) {
+    if !entries.is_empty() {
+        out.push_str(entries);
+        out.push(PROPERTY_SEPARATOR);
     }
 }
 
@@ -82,6 +138,7 @@ impl ParsedProperties {
     }
 
     /// Records a property. Of several with one name, the last counts.
+    #[inline]
     fn note(&mut self, name: &str, value: &str) {
         match name {
             name::WAIT => self.no_wait = !value.eq_ignore_ascii_case("true"),
@@ -102,36 +159,42 @@ impl ParsedProperties {
 mod tests {
     use super::*;
 
-    fn edit(source: &str) -> (StoredProperties, ParsedProperties) {
-        let mut out = StoredProperties::default();
-        out.push("left", "over");
-        let parsed = BrokerProperties::new("R", true, "C").edit(source, Setter::Producer, &mut out);
-        (out, parsed)
+    fn edit(source: &str) -> (String, SentProperties<'_>) {
+        let mut out = "left over".to_owned();
+        let sent = BrokerProperties::new("R", true, "C").edit(source, Setter::Producer, &mut out);
+        (out, sent)
     }
 
     #[test]
     fn the_broker_adds_its_own_and_removes_what_only_it_may_set() {
         let source = "UNIQ_KEY\u{1}ABC\u{2}POP_CK\u{1}x\u{2}CLUSTER\u{1}other\u{2}TAGS\u{1}TagA\u{2}empty\u{1}\u{2}";
-        let (out, _) = edit(source);
+        let (out, sent) = edit(source);
         assert_eq!(
             out.as_str(),
             "UNIQ_KEY\u{1}ABC\u{2}TAGS\u{1}TagA\u{2}MSG_REGION\u{1}R\u{2}TRACE_ON\u{1}true\u{2}CLUSTER\u{1}C\u{2}"
         );
-        assert_eq!(out.uniq_key(), Some("ABC"));
+        assert_eq!(sent.for_store.unique_key, Some("ABC"));
     }
 
     #[test]
     fn the_last_property_may_lack_its_separator() {
-        let (out, parsed) = edit("WAIT\u{1}false\u{2}DELAY\u{1}3");
+        let (out, SentProperties { parsed, .. }) = edit("WAIT\u{1}false\u{2}DELAY\u{1}3");
         assert!(out.as_str().starts_with("WAIT\u{1}false\u{2}DELAY\u{1}3\u{2}MSG_REGION\u{1}"), "{out:?}");
         assert_eq!((parsed.delay_level, parsed.no_wait), (3, true));
     }
 
     #[test]
+    fn malformed_entries_are_left_out_wherever_they_are() {
+        let (out, _) = edit("\u{2}a\u{1}1\u{2}\u{2}b\u{1}2\u{1}3\u{2}none\u{2}\u{1}x\u{2}c\u{1}\u{3}\u{2}d\u{1}");
+        assert!(out.starts_with("a\u{1}1\u{2}b\u{1}2\u{1}3\u{2}c\u{1}\u{3}\u{2}MSG_REGION\u{1}"), "{out:?}");
+    }
+
+    #[test]
     fn what_decides_the_handling_is_noticed() {
-        let (_, parsed) = edit("TRAN_MSG\u{1}true\u{2}TIMER_DELAY_SEC\u{1}5\u{2}_SYS_MSG_PRIORITY_\u{1}2\u{2}");
+        let (_, SentProperties { parsed, .. }) =
+            edit("TRAN_MSG\u{1}true\u{2}TIMER_DELAY_SEC\u{1}5\u{2}_SYS_MSG_PRIORITY_\u{1}2\u{2}");
         assert!(parsed.is_half && parsed.is_timer);
         assert_eq!(parsed.priority, Some(2));
-        assert_eq!(edit("").1, ParsedProperties::default());
+        assert_eq!(edit("").1.parsed, ParsedProperties::default());
     }
 }

@@ -30,6 +30,7 @@ impl Setter {
         }
     }
 
+    #[inline]
     pub(crate) fn may_set(self, property: &str) -> bool {
         let least_trusted = match property {
             name::CLUSTER

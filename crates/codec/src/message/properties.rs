@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use crate::bytes::{each_place, find_either, text};
+use crate::bytes::{each_low_byte, find_either, text};
 
 /// Between name and value.
 pub const NAME_VALUE_SEPARATOR: char = '\u{1}';
@@ -139,7 +139,7 @@ pub mod name {
 /// Names and values in order.
 #[inline]
 pub fn iter(properties: &str) -> impl Iterator<Item = (&str, &str)> {
-    // Every message that is sent passes here, and `str::split` takes several times as long for entries this short.
+    // `str::split` takes several times as long for entries this short.
     let (ends_name, ends_value) = (NAME_VALUE_SEPARATOR as u8, PROPERTY_SEPARATOR as u8);
     let mut rest = properties;
     std::iter::from_fn(move || {
@@ -170,29 +170,50 @@ pub fn bytes_of_each<'a, const N: usize>(properties: &'a [u8], names: [&str; N])
     find_each(properties, names).map(|found| properties.get(found?))
 }
 
-/// Inlined so that the names and their lengths are constants: each message passes here twice.
+/// Inlined so that the names and their lengths are constants.
 #[inline]
 fn find_each<const N: usize>(properties: &[u8], names: [&str; N]) -> [Option<Range<usize>>; N] {
-    let (mut start, mut found) = (0, [const { None }; N]);
-    each_place(properties, PROPERTY_SEPARATOR as u8, |end| {
-        let entry = properties.get(start..end).unwrap_or_default();
-        for (name, found) in names.iter().zip(&mut found) {
-            let value = start + name.len() + 1..end;
-            if has_name(entry, name.as_bytes()) && !value.is_empty() {
-                *found = Some(value);
+    let mut found = [const { None }; N];
+    each_entry(properties, |name, value| {
+        let name = properties.get(name).unwrap_or_default();
+        for (wanted, found) in names.iter().zip(&mut found) {
+            if name == wanted.as_bytes() {
+                *found = Some(value.clone());
             }
         }
-        start = end + 1;
     });
     found
 }
 
+/// As [`iter`], in less time. `visit` also gets the range from the start of the name to the end of the value.
 #[inline]
-fn has_name(entry: &[u8], name: &[u8]) -> bool {
-    // Two bytes rule out most other names.
-    entry.first() == name.first()
-        && entry.get(name.len()) == Some(&(NAME_VALUE_SEPARATOR as u8))
-        && entry.starts_with(name)
+pub fn for_each<'a>(properties: &'a str, mut visit: impl FnMut(&'a str, &'a str, Range<usize>)) {
+    each_entry(properties.as_bytes(), |name, value| {
+        let entry = name.start..value.end;
+        if let (Some(name), Some(value)) = (properties.get(name), properties.get(value)) {
+            visit(name, value, entry);
+        }
+    });
+}
+
+/// Calls `visit` with the ranges of each name and its value.
+#[inline]
+fn each_entry(properties: &[u8], mut visit: impl FnMut(Range<usize>, Range<usize>)) {
+    let (mut start, mut name_end) = (0, None);
+    let separate = |at: usize| match properties.get(at).copied().map(char::from) {
+        Some(NAME_VALUE_SEPARATOR) => name_end = name_end.or(Some(at)),
+        Some(PROPERTY_SEPARATOR) | None => {
+            if let Some(name_end) = name_end.take()
+                && start < name_end
+                && name_end + 1 < at
+            {
+                visit(start..name_end, name_end + 1..at);
+            }
+            start = at + 1;
+        }
+        Some(_) => {}
+    };
+    each_low_byte(properties, separate);
 }
 
 /// Appends a property, with the separator that may be missing before it.

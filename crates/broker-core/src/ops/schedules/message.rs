@@ -8,7 +8,6 @@ use rocketmq_codec::message::properties::{self, NAME_VALUE_SEPARATOR, PROPERTY_S
 use rocketmq_codec::{Refusal, excerpt, response_code};
 
 use crate::context::Core;
-use crate::deduplication::marks::may_be_marked;
 use crate::message::parsed_properties::{PRIORITY, ParsedProperties};
 use crate::message::sender_properties::Setter;
 use crate::meta::schedules::{Schedule, Template};
@@ -33,7 +32,11 @@ pub(super) fn check_properties(template: &Template) -> Result<(), String> {
         let is_plain =
             ParsedProperties { priority: None, ..ParsedProperties::of(&text) } == ParsedProperties::default();
         let is_set_later = [name::UNIQ_KEY, name::SCHEDULE, name::SCHEDULE_DUE_MS, name::SCHEDULE_MISSED];
-        if !is_plain || !Setter::Producer.may_set(key) || may_be_marked(key) || is_set_later.contains(&key.as_str()) {
+        if !is_plain
+            || !Setter::Producer.may_set(key)
+            || key.contains(name::DEDUPLICATION)
+            || is_set_later.contains(&key.as_str())
+        {
             return Err(format!("its message cannot have the property {key}", key = excerpt(key)));
         }
     }

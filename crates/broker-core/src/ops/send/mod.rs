@@ -22,15 +22,14 @@ use self::check::{check_lite, check_send, concerns_lite, queue_of_sent, static_q
 use self::recall::RecallHandle;
 pub use self::request::{SendOptions, SendRequest};
 use crate::context::Core;
-use crate::deduplication::marks::{Marker, mark_failed, may_be_marked};
+use crate::deduplication::marks::{Marker, mark_failed};
 use crate::error::store_error;
 use crate::lanes::blocking::would_block;
 use crate::message::batch::{Batch, Fate, make_fit};
-use crate::message::duplicates::Checks;
+use crate::message::duplicates::{Checks, RecordKeys};
 pub use crate::message::duplicates::{Duplicate, FirstCopy};
-use crate::message::parsed_properties::{PRIORITY, ParsedProperties};
+use crate::message::parsed_properties::{PRIORITY, ParsedProperties, SentIds, SentProperties};
 use crate::message::sender_properties::Setter;
-use crate::message::stored_properties::StoredProperties;
 use crate::meta::topic::{Topic, TopicWait};
 use crate::names;
 use crate::ops::quotas::sizes;
@@ -54,7 +53,7 @@ pub struct SendBatch {
     /// The topic of the last send, with the topic table's generation before it was looked up.
     topic: Option<(u64, Arc<Topic>)>,
     /// Properties of the current message, as they are stored.
-    properties: StoredProperties,
+    properties: String,
     /// Round robin for sends that name no queue.
     next_queue: u32,
 }
@@ -270,14 +269,15 @@ impl SendBatch {
         mut queue_id: i32,
     ) -> Result<AddedSend, Refusal> {
         let sender = Setter::of_send(request.topic, request.options.is_ordinary_user);
-        let mut parsed = core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
+        let mut sent = core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
+        let parsed = &mut sent.parsed;
         if let Some(schedule) = schedule::properties_for(core, request, request.properties, request.body)? {
-            self.properties.push_encoded(&schedule);
+            self.properties.push_str(&schedule);
         }
 
         let mut dead_letters = None;
         if request.topic.starts_with(names::RETRY_GROUP_TOPIC_PREFIX) {
-            dead_letters = retry_topic::prepare(core, request, topic, &mut parsed, &mut self.properties)?;
+            dead_letters = retry_topic::prepare(core, request, topic, parsed, &mut self.properties)?;
         }
         if dead_letters.is_some() {
             queue_id = 0;
@@ -285,26 +285,30 @@ impl SendBatch {
         let topic = dead_letters.as_deref().unwrap_or(topic);
 
         if parsed.is_lite || topic.is_lite() {
-            check_lite(core, topic, self.properties.text_mut())?;
+            check_lite(core, topic, &mut self.properties)?;
             self.batch.has_lite |= topic.is_lite();
         }
-        self.apply_start_time(request, topic, &mut parsed)?;
+        self.apply_start_time(request, topic, parsed)?;
         if let Some(priority) = parsed.priority {
             if parsed.is_ordered || topic.static_share(&core.meta).is_some() {
-                properties::remove(self.properties.text_mut(), PRIORITY);
+                properties::remove(&mut self.properties, PRIORITY);
             } else {
                 queue_id = priority.min(topic.config().write_queue_nums - 1);
             }
         }
-        let uniq_key = self.keep_uniq_key(core);
-        self.mark_for_deduplication(core, request, topic, parsed.is_half)?;
-        let index = self.push_single(core, request, &parsed, topic, queue_id)?;
+        let uniq_key = self.keep_uniq_key(core, sent.for_store.unique_key);
+        let keys = self.mark_for_deduplication(core, request, topic, &sent)?;
+        let index = self.push_single(core, request, &sent, topic, queue_id)?;
+        if self.batch.keys.len() == index {
+            self.batch.keys.extend(keys);
+        }
+        let parsed = sent.parsed;
         if parsed.is_half && request.options.skips_committed {
             self.batch.checks.skippable_halves.push(index);
         }
 
         let recall_handle = if parsed.is_timer {
-            RecallHandle::text_for(&core.meta.config().broker_name, self.properties.as_str())
+            RecallHandle::text_for(&core.meta.config().broker_name, &self.properties)
         } else {
             None
         };
@@ -333,45 +337,51 @@ impl SendBatch {
             let remark = "__STARTDELIVERTIME must be a time in milliseconds since the epoch";
             return Err(Refusal::new(response_code::MESSAGE_ILLEGAL, remark));
         }
-        self.properties.set(properties::name::TIMER_DELIVER_MS, time_ms);
+        properties::set(&mut self.properties, properties::name::TIMER_DELIVER_MS, time_ms);
         parsed.is_timer = true;
         Ok(())
     }
 
     /// Copies the message's unique id for its response, generating one if it is missing. Returns its range in
     /// `uniq_keys`.
-    fn keep_uniq_key(&mut self, core: &Core) -> Range<usize> {
+    fn keep_uniq_key(&mut self, core: &Core, sent: Option<&str>) -> Range<usize> {
         let start = self.uniq_keys.len();
-        if let Some(id) = self.properties.uniq_key() {
+        if let Some(id) = sent {
             self.uniq_keys.push_str(id);
         } else {
             let id = core.unique_ids.next(core.clock.now_ms());
-            self.properties.push(properties::name::UNIQ_KEY, &id);
+            properties::append(&mut self.properties, properties::name::UNIQ_KEY, &id);
             self.uniq_keys.push_str(&id);
         }
         start..self.uniq_keys.len()
     }
 
     /// Adds the properties by which a duplicate of the message is recognized, and notes what the append has to look up.
+    /// Returns the keys of its record, if they are known without reading that.
     fn mark_for_deduplication(
         &mut self,
         core: &Core,
         request: &SendRequest<'_>,
         topic: &Topic,
-        is_half: bool,
-    ) -> Result<(), Refusal> {
+        sent: &SentProperties<'_>,
+    ) -> Result<Option<RecordKeys>, Refusal> {
         let options = &request.options;
-        if let Some(marker) = marker(core, topic, request, is_half, request.properties) {
-            let has_stamp = marker.mark(request.properties, options.flag, request.body, self.properties.text_mut())?;
-            add_checks(core, &mut self.batch.checks, request, has_stamp)?;
-        } else if options.copy_id.is_some() && names::holds_failed_messages(request.topic) {
+        if let Some(marker) = marker(core, topic, request, sent.parsed.is_half, sent.ids) {
+            let stamp = marker.mark(request.properties, options.flag, request.body, &mut self.properties)?;
+            add_checks(core, &mut self.batch.checks, request, stamp.is_some())?;
+            let known = stamp.zip(sent.for_store.unique_key);
+            return Ok(
+                known.and_then(|(stamp, unique)| marker.keys(stamp, topic.name(), request.born_timestamp, unique))
+            );
+        }
+        if options.copy_id.is_some() && names::holds_failed_messages(request.topic) {
             let retried_ms = options.retry_age_ms.is_some().then(|| core.clock.now_ms());
-            let is_marked = mark_failed(self.properties.text_mut(), options.copy_id, retried_ms);
+            let is_marked = mark_failed(&mut self.properties, options.copy_id, retried_ms);
             if is_marked {
                 add_checks(core, &mut self.batch.checks, request, false)?;
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Encodes the message for its queue, or for the one in which it waits for its time or its commit. Returns its
@@ -380,11 +390,11 @@ impl SendBatch {
         &mut self,
         core: &Core,
         request: &SendRequest<'_>,
-        parsed: &ParsedProperties,
+        SentProperties { parsed, for_store, .. }: &SentProperties<'_>,
         topic: &Topic,
         queue_id: i32,
     ) -> Result<usize, Refusal> {
-        let properties = self.properties.text_mut();
+        let properties = &mut self.properties;
         let waits_in = queue_of_sent(core, parsed, request, topic.name(), queue_id, properties)?;
         if waits_in.is_some() {
             sizes::check_waiting(core, topic.name())?;
@@ -401,10 +411,16 @@ impl SendBatch {
         let queue = queue.map_err(|error| core.writer.queue_refused(error))?;
         let message = PutMessage { properties, ..message_to(core, &queue, request, topic) };
         let bytes_before = self.batch.records.byte_len();
-        let index = self.batch.records.push(&core.store, &message).map_err(|error| core.writer.put_refused(error))?;
+        // Of what the store acts on, the broker only adds a missing unique key and removes the place in a lite topic.
+        let pushed = if for_store.unique_key.is_some() && for_store.light_queues.is_none() {
+            self.batch.records.push_parsed(&core.store, &message, *for_store)
+        } else {
+            self.batch.records.push(&core.store, &message)
+        };
+        let index = pushed.map_err(|error| core.writer.put_refused(error))?;
         self.check_sequence(core, request).inspect_err(|_| self.batch.records.truncate(index))?;
         if waits_in.is_some() {
-            sizes::charge_waiting(core, topic.name(), request.body.len() + self.properties.as_str().len());
+            sizes::charge_waiting(core, topic.name(), request.body.len() + self.properties.len());
         }
 
         let bytes = self.batch.records.byte_len() - bytes_before;
@@ -448,9 +464,10 @@ impl SendBatch {
             return Err(core.writer.message_illegal());
         }
         let sender = Setter::of_send(request.topic, request.options.is_ordinary_user);
-        let parsed = core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
+        let SentProperties { parsed, for_store, .. } =
+            core.broker_properties.load().edit(request.properties, sender, &mut self.properties);
         let uniq_key_start = self.uniq_keys.len();
-        if let Some(id) = self.properties.uniq_key() {
+        if let Some(id) = for_store.unique_key {
             self.uniq_keys.push_str(id);
         }
         let uniq_key = uniq_key_start..self.uniq_keys.len();
@@ -506,9 +523,9 @@ impl SendBatch {
             if concerns_lite(topic, &properties) {
                 check_lite(core, topic, properties.to_mut())?;
             }
-            if let Some(marker) = marker(core, topic, request, false, &properties) {
-                let has_stamp = marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;
-                add_checks(core, &mut self.batch.checks, request, has_stamp)?;
+            if let Some(marker) = marker(core, topic, request, false, SentIds::of(&element.properties)) {
+                let stamp = marker.mark(&element.properties, element.flag, element.body, properties.to_mut())?;
+                add_checks(core, &mut self.batch.checks, request, stamp.is_some())?;
             }
             let message = PutMessage { flag: element.flag, body: element.body, properties: &properties, ..common };
             let pushed = if index == 0 {
@@ -551,14 +568,20 @@ pub fn prepare_retry(core: &Core, age_ms: u64) -> Result<bool, Refusal> {
 
 /// `None` for a message that deduplication leaves alone. Failed messages are sent again on purpose.
 #[inline]
-fn marker(core: &Core, topic: &Topic, request: &SendRequest<'_>, is_half: bool, properties: &str) -> Option<Marker> {
+fn marker<'a>(
+    core: &Core,
+    topic: &Topic,
+    request: &SendRequest<'_>,
+    is_half: bool,
+    ids: SentIds<'a>,
+) -> Option<Marker<'a>> {
     let policy = topic.deduplication();
     let is_retry = request.options.retry_age_ms.is_some();
-    let is_concerned = is_retry || policy.covers_retries || may_be_marked(properties);
+    let is_concerned = is_retry || policy.covers_retries || ids.is_marked();
     if !is_concerned || names::holds_failed_messages(request.topic) {
         return None;
     }
-    Some(Marker { policy, now_ms: core.clock.now_ms(), is_half, is_retry })
+    Some(Marker { policy, now_ms: core.clock.now_ms(), is_half, is_retry, ids })
 }
 
 /// Adds to the `checks` of a batch those that one more marked message needs.

@@ -10,7 +10,6 @@ use super::request::SendRequest;
 use crate::context::Core;
 use crate::group::{attempts, retries};
 use crate::message::parsed_properties::ParsedProperties;
-use crate::message::stored_properties::StoredProperties;
 use crate::meta::topic::Topic;
 use crate::names;
 use crate::ops::quotas::creations::using_groups;
@@ -21,7 +20,7 @@ pub(super) fn prepare(
     request: &SendRequest<'_>,
     retry_topic: &Topic,
     parsed: &mut ParsedProperties,
-    stored: &mut StoredProperties,
+    stored: &mut String,
 ) -> Result<Option<Arc<Topic>>, Refusal> {
     // The copy inherits WAIT=false from an earlier send-back, but the consumer moves its offset past the original when
     // it gets the response. If that did not wait for the disk and the slaves, a failover could drop the copy, and the
@@ -30,22 +29,22 @@ pub(super) fn prepare(
     if let Some(origin) = properties::get(request.properties, name::RETRY_TOPIC)
         && let Some(in_namespace) = retries::origin_in_namespace(&core.meta, request.topic, origin)
     {
-        stored.set(name::RETRY_TOPIC, &in_namespace);
+        properties::set(stored, name::RETRY_TOPIC, &in_namespace);
     }
     let dead_letters = dead_letter_topic(core, retry_topic, request)?;
-    let origin = properties::get(stored.as_str(), name::RETRY_TOPIC);
+    let origin = properties::get(stored, name::RETRY_TOPIC);
     if dead_letters.is_some() {
         if let Some(origin) = origin {
             count_dead_letter(core, request.topic, origin);
         }
         parsed.delay_level = 0;
-        stored.set(name::DELAY, "-1");
+        properties::set(stored, name::DELAY, "-1");
         return Ok(dead_letters);
     }
     if let Some(origin) = origin {
         core.meta.topics.inherit_retention(retry_topic, origin);
     }
-    stored.edit(|text| retries::mark_as_sent(text, retry_topic));
+    retries::mark_as_sent(stored, retry_topic);
     Ok(None)
 }
 
