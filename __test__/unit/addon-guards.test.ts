@@ -35,10 +35,10 @@ describe('the addon catches panics', () => {
     }
   })
 
-  it('in the work behind every promise', () => {
+  it('in the work behind every promise, and in the state of every function', () => {
     const files = sources
-      .filter(({ text }) => /AsyncTask|create_deferred|env\.spawn/.test(text))
+      .filter(({ text }) => /AsyncTask|create_deferred|create_function|env\.spawn/.test(text))
       .map(({ file }) => file)
-    assert.deepEqual(files, ['guard.rs'], 'create promises with guard::promise')
+    assert.deepEqual(files, ['guard.rs'], 'use guard::promise and guard::bound')
   })
 })

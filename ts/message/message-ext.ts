@@ -1,3 +1,5 @@
+// The global is a getter, which every read of a body would call.
+import { Buffer } from 'node:buffer'
 import { type InspectOptions, inspect } from 'node:util'
 import Long from 'long'
 import { ProtocolError } from '../errors.js'
@@ -179,7 +181,10 @@ export class MessageExt {
 
   /** The body. It stays valid for good. Keeping it, or posting it to a worker thread, does not take its whole response along. */
   get body(): Buffer {
-    return (this.#body ??= withoutNeighbours(this.bodyView))
+    if (this.#body !== undefined) return this.#body
+    const view = this.bodyView
+    // It is quicker to ask the buffer for its length than its memory.
+    return (this.#body = 2 * view.length <= this.#buffer.length ? copyOf(view) : withoutNeighbours(view))
   }
 
   /** @internal The body without a copy, for code that does not keep it. */
@@ -465,7 +470,10 @@ function bufferOf(view: DataView, at: number, length: number): Buffer {
 
 /** A view keeps all the memory behind it, and `postMessage()` copies all that. So it is copied, unless it is most of that memory. */
 export function withoutNeighbours(view: Buffer): Buffer {
-  if (2 * view.length > view.buffer.byteLength) return view
+  return 2 * view.length > view.buffer.byteLength ? view : copyOf(view)
+}
+
+function copyOf(view: Buffer): Buffer {
   const copy = Buffer.allocUnsafe(view.length)
   copy.set(view)
   return copy

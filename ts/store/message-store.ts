@@ -25,7 +25,7 @@ import { FlushWaiter } from './flush-waiter.js'
 import { type Host, hostBytes, splitHost } from './host.js'
 import { type MessageStoreOptions, STORE_OPTIONS, type StoreSettings } from './options.js'
 import { PutWriter } from './put-writer.js'
-import { FROM_STORE, RecordReader } from './record-reader.js'
+import { FROM_STORE, type Read, type ReadResult, RecordReader } from './record-reader.js'
 import {
   GET_STATUSES,
   type GetMessageResult,
@@ -74,6 +74,8 @@ export class MessageStore {
   /** Whether the store was opened with `readOnly`. */
   readonly readOnly: boolean
   readonly #native: NativeMessageStore
+  readonly #put: ReturnType<NativeMessageStore['bindPut']>
+  readonly #query: ReturnType<NativeMessageStore['bindQuery']>
   readonly #log: string
   readonly #logLock: NativeLock | undefined
   readonly #host: Host
@@ -81,7 +83,7 @@ export class MessageStore {
   readonly #syncFlushTimeoutMs: number
   /** Undefined while a put uses it: a getter of its message may put another one. */
   #writer: PutWriter | undefined = new PutWriter()
-  readonly #reader = new RecordReader()
+  readonly #reader: RecordReader
   readonly #flush: FlushWaiter
   /**
    * Topic handles. Per-queue handles would add an indirection, which is an extra memory access when there are many
@@ -103,6 +105,9 @@ export class MessageStore {
     this.#log = log
     this.#logLock = logLock
     this.#native = native
+    this.#put = native.bindPut()
+    this.#query = native.bindQuery()
+    this.#reader = new RecordReader((into, at) => native.take(into, at))
     this.directory = settings.directory
     this.readOnly = settings.readOnly
     this.#host = hostBytes('storeHost', settings.storeHost)
@@ -304,9 +309,7 @@ export class MessageStore {
     checkTime('begin', begin)
     checkTime('end', end)
     const count = limit('maxCount', maxCount)
-    const { messages, next, min } = this.#read((into, at) =>
-      this.#native.query(topic, key, count, begin, end, into, at)
-    )
+    const { messages, next, min } = this.#read((into, at) => this.#query(topic, key, count, begin, end, into, at))
     return { messages, indexLastUpdateTimestamp: min.toNumber(), indexLastUpdatePhyOffset: next }
   }
 
@@ -458,7 +461,7 @@ export class MessageStore {
 
   #store(writer: PutWriter): void {
     try {
-      this.#native.put(writer.bytes, writer.used)
+      this.#put(writer.bytes, writer.used)
     } catch (error) {
       throw storeError(error)
     }
@@ -466,8 +469,12 @@ export class MessageStore {
     this.#waits = writer.waits
   }
 
-  #read(read: (into: Buffer, at: number) => number, isGiven = true): ReturnType<RecordReader['result']> {
-    return attempt(() => this.#reader.result(read, (into, at) => this.#native.take(into, at)), isGiven)
+  #read(read: Read, isGiven = true): ReadResult {
+    try {
+      return this.#reader.result(read)
+    } catch (error) {
+      throw storeError(error, isGiven)
+    }
   }
 
   /** The handle of a message's topic. The put creates its queue if necessary. */
@@ -535,10 +542,10 @@ function rethrow(thrown: unknown): never {
   throw storeError(thrown)
 }
 
-function attempt<T>(call: () => T, isGiven = true): T {
+function attempt<T>(call: () => T): T {
   try {
     return call()
   } catch (error) {
-    throw storeError(error, isGiven)
+    throw storeError(error)
   }
 }

@@ -23,24 +23,31 @@ export interface ReadResult {
   readonly max: Long
 }
 
+/** Writes a header and records into the buffer at the position if they fit, and returns their length. */
+export type Read = (into: Buffer, at: number) => number
+
 /** Provides buffer space for reads, and decodes their results. */
 export class RecordReader {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
   #view = viewOf(this.#slab)
   #used = 0
+  #lastBytes = 0
+  readonly #take: Read
 
-  /**
-   * @param read writes the header and records into the buffer at the position, and returns their length; if they do not
-   * fit, `take` is called with enough space
-   */
-  result(read: (into: Buffer, at: number) => number, take: (into: Buffer, at: number) => number): ReadResult {
-    let bytes = read(this.#slab, this.#used)
+  /** @param take writes the result of a read that did not fit */
+  constructor(take: Read) {
+    this.#take = take
+  }
+
+  result(read: Read): ReadResult {
+    // A result that does not fit is copied twice more, and it is usually as large as the one before.
+    if (this.#lastBytes > this.#slab.length - this.#used) this.#newSlab(SLAB_BYTES)
+    const bytes = read(this.#slab, this.#used)
     if (bytes > this.#slab.length - this.#used) {
-      this.#slab = Buffer.allocUnsafeSlow(Math.max(bytes, SLAB_BYTES))
-      this.#view = viewOf(this.#slab)
-      this.#used = 0
-      bytes = take(this.#slab, 0)
+      this.#newSlab(Math.max(bytes, SLAB_BYTES))
+      this.#take(this.#slab, 0)
     }
+    this.#lastBytes = bytes < SLAB_BYTES ? bytes : 0
     const view = this.#view
     const at = this.#used
     this.#used = at + bytes
@@ -51,6 +58,12 @@ export class RecordReader {
       min: longAt(view, at + 16),
       max: longAt(view, at + 24)
     }
+  }
+
+  #newSlab(bytes: number): void {
+    this.#slab = Buffer.allocUnsafeSlow(bytes)
+    this.#view = viewOf(this.#slab)
+    this.#used = 0
   }
 }
 

@@ -1,7 +1,7 @@
 /** The message store with no broker, as a program embeds it. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { closeSync, openSync, readdirSync, rmSync, statfsSync, writeSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, rmSync, statfsSync, truncateSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
@@ -191,6 +191,32 @@ describe('MessageStore', () => {
     for (const wrong of [{ key: '' }, { key: 'a', maxCount: 0 }, { topic: 5 as unknown as string, key: 'a' }]) {
       assert.throws(() => store.query({ topic: 'T', ...wrong }), InvalidArgumentError)
     }
+  })
+
+  it('finds messages in their order, also if some are compressed or larger than a read has room for', async () => {
+    using directory = new TemporaryDirectory()
+    await using store = await MessageStore.open({ directory: directory.path })
+    const texts = ['plain', 'compressed', 'large'.repeat(100_000), 'last']
+    for (const text of texts) {
+      const compressed = { body: compressBody('ZLIB', Buffer.from(text)), sysFlag: MessageSysFlag.COMPRESSED }
+      store.append({ topic: 'T', keys: 'k', body: text, ...(text === 'compressed' && compressed) })
+    }
+    const found = store.query({ topic: 'T', key: 'k' }).messages.map(({ body }) => body.toString())
+    assert.deepEqual(found, texts)
+  })
+
+  it('fails a lookup, and goes on, if its index file was truncated under it', async () => {
+    using directory = new TemporaryDirectory()
+    {
+      await using store = await MessageStore.open({ directory: directory.path })
+      store.append({ topic: 'T', body: 'x', keys: 'k' })
+    }
+    await using store = await MessageStore.open({ directory: directory.path })
+    assert.equal(store.query({ topic: 'T', key: 'k' }).messages.length, 1)
+    const index = join(directory.path, 'index')
+    truncateSync(join(index, readdirSync(index)[0]!), 0)
+    assert.throws(() => store.query({ topic: 'T', key: 'k' }), { name: 'StoreError', message: /cannot read .*index/ })
+    assert.equal(store.get({ topic: 'T', offset: 0 }).messages.length, 1)
   })
 
   it('finds and gives back topics that are not ASCII', async () => {

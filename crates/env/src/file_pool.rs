@@ -13,6 +13,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 
 use crate::fs::{DirEntry, DiskSpace, DriveId, File, Fs, Map, Metadata, OpenMode};
+use crate::random_reads::FallibleMap;
 
 /// A file system that keeps at most a number of its files open, those used last (second chance).
 ///
@@ -132,6 +133,10 @@ impl File for PooledFile {
 
     fn map(&self) -> io::Result<Option<Map>> {
         self.file()?.map()
+    }
+
+    fn map_guarded(&self) -> io::Result<Option<Box<dyn FallibleMap>>> {
+        self.file()?.map_guarded()
     }
 
     fn may_have_data(&self, offset: u64) -> io::Result<bool> {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 #[cfg(any(test, feature = "fault-fs"))]
 use crate::fault_fs::FaultMap;
 use crate::prefetch::prefetch_bytes;
+use crate::random_reads::FallibleMap;
 
 /// The unit in which zeros are written. A file system with large folios allocates that many pages at once; larger allocations
 /// come from memory that a hypervisor may have reclaimed, which costs ten times as much.
@@ -221,6 +222,12 @@ pub trait File: Send + Sync + Debug {
     /// Maps the whole file, at its current length, shared and read-only. `None` where that is not supported.
     fn map(&self) -> io::Result<Option<Map>>;
 
+    /// As [`map`](File::map), for reads that fail instead of killing the process if the file has shrunk or cannot be
+    /// read.
+    fn map_guarded(&self) -> io::Result<Option<Box<dyn FallibleMap>>> {
+        Ok(None)
+    }
+
     /// Reserves disk space for `len` bytes from `offset`, which must lie within the file, and changes nothing that can be
     /// read: writes there cannot run out of space any more, and syncing them costs less. False where that is not supported.
     fn allocate(&self, _offset: u64, _len: u64) -> io::Result<bool> {
@@ -361,9 +368,9 @@ impl Map {
         let _ = unsafe { self.raw.unchecked_advise(memmap2::UncheckedAdvice::DontNeed) };
     }
 
-    /// Prefetches `len` bytes at `offset`, at most 512, where supported.
+    /// Prefetches `len` bytes at `offset`, where supported.
     pub fn prefetch(&self, offset: usize, len: usize) {
-        let len = len.min(512).min(self.raw.len().saturating_sub(offset));
+        let len = len.min(self.raw.len().saturating_sub(offset));
         prefetch_bytes(self.raw.as_ptr().wrapping_add(offset), len);
     }
 

@@ -11,6 +11,8 @@ pub mod event_loop;
 mod fault_fs;
 mod file_pool;
 mod fs;
+#[cfg(target_os = "linux")]
+mod guarded_map;
 mod host;
 #[cfg(debug_assertions)]
 mod lateness;
@@ -29,6 +31,7 @@ mod parker;
 mod pauses;
 mod prefetch;
 mod priority;
+mod random_reads;
 mod sharing_violation;
 mod syncs;
 mod system_clock;
@@ -52,6 +55,7 @@ pub use parker::{Parker, Unparker};
 pub use pauses::Pauses;
 pub use prefetch::{prefetch, prefetch_bytes};
 pub use priority::lower_thread_priority;
+pub use random_reads::{FallibleMap, RandomReads};
 pub use system_clock::SystemClock;
 pub use timers::TimerId;
 pub use virtual_clock::VirtualClock;

@@ -195,6 +195,14 @@ impl File for fs::File {
     }
 
     #[cfg(target_os = "linux")]
+    fn map_guarded(&self) -> io::Result<Option<Box<dyn crate::FallibleMap>>> {
+        if os::holes_take_space(self)? {
+            return Ok(None);
+        }
+        Ok(crate::guarded_map::GuardedMap::new(self)?.map(|map| Box::new(map) as _))
+    }
+
+    #[cfg(target_os = "linux")]
     fn allocate(&self, offset: u64, len: u64) -> io::Result<bool> {
         os::fallocate(self, 0, offset, len)
     }

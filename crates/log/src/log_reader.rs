@@ -91,12 +91,23 @@ impl Cursor<'_> {
         offset - offset % segment_bytes + segment_bytes
     }
 
-    /// Prefetches `len` bytes at `offset`. Has no effect outside the file of the last read.
-    pub fn prefetch(&self, offset: u64, len: usize) {
-        if let Some(segment) = &self.current
-            && let Some(in_segment) = offset.checked_sub(segment.base())
-        {
-            segment.prefetch(in_segment, len);
+    /// Prefetches `len` bytes at `offset`.
+    #[inline]
+    pub fn prefetch(&mut self, offset: u64, len: usize) {
+        self.move_to(offset);
+        if let Some(segment) = &self.current {
+            segment.prefetch(offset - segment.base(), len);
+        }
+    }
+
+    /// Makes the file that holds `offset` the current one, if there is one.
+    #[inline]
+    fn move_to(&mut self, offset: u64) {
+        let files = self.log.files();
+        let holds =
+            |segment: &Arc<Segment>| segment.base() <= offset && offset - segment.base() < files.segment_bytes();
+        if !self.current.as_ref().is_some_and(holds) {
+            self.current = files.segment_at(offset);
         }
     }
 
@@ -112,10 +123,7 @@ impl Cursor<'_> {
         }
         let files = self.log.files();
         let segment_bytes = files.segment_bytes();
-        let is_current = |segment: &Arc<Segment>| segment.base() <= offset && offset - segment.base() < segment_bytes;
-        if !self.current.as_ref().is_some_and(is_current) {
-            self.current = files.segment_at(offset);
-        }
+        self.move_to(offset);
         let Some(segment) = &self.current else { return Ok(None) };
         let in_segment = offset - segment.base();
         if in_segment + len as u64 > segment_bytes {

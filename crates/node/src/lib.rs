@@ -24,6 +24,7 @@ mod server;
 mod store;
 mod store_inspect;
 mod store_put;
+mod store_read;
 mod store_topics;
 mod submission;
 mod threads;

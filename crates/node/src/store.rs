@@ -1,5 +1,6 @@
 //! The message store as JavaScript drives it, without a broker: puts and gets cross once a call.
 
+use std::cell::RefCell;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,18 +9,19 @@ use napi::bindgen_prelude::{BigInt, Buffer, BufferSlice, Function};
 use napi::{Env, Error, Result, Status, Task};
 use napi_derive::napi;
 use parking_lot::Mutex;
-use rocketmq_codec::message::{MessageRecord, decode_record, is_plain};
+use rocketmq_codec::message::decode_record;
 use rocketmq_env::{Clock, Fs, OsFs, SystemClock};
 use rocketmq_store::{
-    Boundary, FlushDiskType, FlushError, GetResult, HostAddr, IndexKey, MessageStore, PutBatch, QueueHandle,
-    StoreConfig, StoreError, TagFilter,
+    Boundary, FlushDiskType, FlushError, GetResult, HostAddr, MessageStore, PutBatch, QueueHandle, StoreConfig,
+    StoreError, TagFilter,
 };
 
 use crate::failure::{failure, invalid};
-use crate::guard::{Promised, guard_finalizer, promise};
-use crate::inflate::{Bounds, Inflated, inflate};
+use crate::guard::{Promised, bound, guard_finalizer, promise};
+use crate::inflate::Bounds;
 use crate::recovery::{NativeRecoveryProgress, OnRecovery};
 use crate::store_put::{push_all, write_outcomes};
+use crate::store_read::{Reads, make_readable};
 use crate::store_topics::Topics;
 
 /// A read ends early once its inflated bodies have this size, unless it has asked for more.
@@ -70,24 +72,11 @@ pub struct NativeLogPositions {
 pub struct NativeMessageStore {
     store: Arc<MessageStore>,
     host: HostAddr,
-    topics: Mutex<Topics>,
-    batch: Mutex<PutBatch>,
-    answer: Mutex<Answer>,
+    topics: Arc<Mutex<Topics>>,
+    reads: Arc<Mutex<Reads>>,
 }
 
 guard_finalizer!(NativeMessageStore);
-
-/// What a read found, until JavaScript has room for it.
-#[derive(Default)]
-struct Answer {
-    stored: Vec<u8>,
-    /// Head and records, ready to be read.
-    bytes: Vec<u8>,
-}
-
-/// Bytes of the header before the records:
-/// `u64 status | i64 next | i64 min | i64 max`, little endian.
-const HEAD_BYTES: usize = 32;
 
 /// An error of the store, as that of the caller where it is.
 pub fn store_failure(error: &StoreError) -> Error {
@@ -118,15 +107,20 @@ impl NativeMessageStore {
         Ok(found.map_or(NONE, |_there| self.topics.lock().add(&topic)))
     }
 
-    /// Stores the messages in the first `used` bytes, all or none, and writes over them where they went.
-    #[napi(catch_unwind)]
-    pub fn put(&self, mut messages: BufferSlice<'_>, used: u32) -> Result<()> {
-        let mut batch = self.batch.lock();
-        batch.clear();
-        let bytes = messages.get(..used as usize).ok_or_else(|| Error::new(Status::InvalidArg, "used is too large"))?;
-        push_all(&mut batch, &self.store, &mut self.topics.lock(), self.host, bytes)?;
-        let ticket = self.store.put(&mut batch).map_err(|error| store_failure(&error))?;
-        write_outcomes(&batch, ticket, &mut messages)
+    /// The function that stores the messages in the first `used` bytes, all or none, and writes over them where they went.
+    #[napi(catch_unwind, ts_return_type = "(messages: Buffer, used: number) => void")]
+    pub fn bind_put<'env>(&self, env: &'env Env) -> Result<Function<'env, (), ()>> {
+        let state = (Arc::clone(&self.store), self.host, Arc::clone(&self.topics), RefCell::new(PutBatch::new()));
+        bound(env, "put", state, |(store, host, topics, batch), call| {
+            let (mut messages, used): (BufferSlice<'_>, u32) = (call.get(0)?, call.get(1)?);
+            let batch = &mut *batch.borrow_mut();
+            batch.clear();
+            let bytes =
+                messages.get(..used as usize).ok_or_else(|| Error::new(Status::InvalidArg, "used is too large"))?;
+            push_all(batch, store, &mut topics.lock(), *host, bytes)?;
+            let ticket = store.put(batch).map_err(|error| store_failure(&error))?;
+            write_outcomes(batch, ticket, &mut messages)
+        })
     }
 
     /// Writes a head and messages of a queue to `into` from `at` on, if there is room; returns how many bytes they are. What
@@ -148,36 +142,16 @@ impl NativeMessageStore {
         let topics = self.topics.lock();
         let topic = known(&topics, topic)?;
         let filter = tags.map(|tags| TagFilter::exact(&tags));
-        let mut answer = self.answer.lock();
-        answer.stored.clear();
-        let (offset, count) = (join(offset_low, offset_high), max_count as usize);
-        let bytes = max_bytes as usize;
-        let mut room = Room { bytes: into.get_mut(at as usize..).unwrap_or_default(), used: HEAD_BYTES };
-        let found = self.store.get_each(
-            topic,
-            queue_id,
-            offset,
-            count,
-            bytes,
-            filter.as_ref().map(|tags| tags as _),
-            |parts| {
-                let record = parts.record;
-                // In order: behind one that needs work or room come all others.
-                let is_placed = answer.stored.is_empty() && is_plain(record) && room.push(record);
-                if !is_placed {
-                    answer.stored.extend_from_slice(record);
-                }
-            },
-        );
+        let mut reads = self.reads.lock();
+        let mut read = reads.begin(&mut into, at);
+        let (offset, count, bytes) = (join(offset_low, offset_high), max_count as usize, max_bytes as usize);
+        let filter = filter.as_ref().map(|tags| tags as _);
+        let found = self.store.get_each(topic, queue_id, offset, count, bytes, filter, |parts| read.push(parts.record));
         let found = found.map_err(|error| store_failure(&error))?;
-        if answer.stored.is_empty() && room.write_head(&found) {
-            return length(room.used);
-        }
         // The records of a light queue have their offsets in another topic, so they cannot say where a shorter read would go on.
-        let has_own_offsets = decode_record(&answer.stored, false).is_ok_and(|(record, _)| record.topic == topic);
+        let has_own_offsets = decode_record(read.stored(), false).is_ok_and(|(record, _)| record.topic == topic);
         let bounds = if has_own_offsets { Bounds::until(bytes.max(INFLATED_BYTES)) } else { Bounds::ALL };
-        answer.fill(room.placed(), found, bounds, |record| record.queue_offset)?;
-        answer.write(into, at)
+        read.finish(found, bounds, |record| record.queue_offset)
     }
 
     /// The same for records of the commit log from a position on; the head has the log's bounds.
@@ -188,31 +162,30 @@ impl NativeMessageStore {
         high: i32,
         max_count: u32,
         max_bytes: u32,
-        into: BufferSlice<'_>,
+        mut into: BufferSlice<'_>,
         at: u32,
     ) -> Result<u32> {
-        let mut answer = self.answer.lock();
-        answer.stored.clear();
+        let mut reads = self.reads.lock();
+        let mut read = reads.begin(&mut into, at);
         let (max_count, max_bytes) = (max_count as usize, max_bytes as usize);
-        let read = self.store.records_from(join(low, high), max_count, max_bytes, &mut answer.stored);
-        let read = read.map_err(|error| store_failure(&error))?;
+        let found = self.store.records_from(join(low, high), max_count, max_bytes, read.stored());
+        let found = found.map_err(|error| store_failure(&error))?;
         let result = GetResult {
             status: rocketmq_store::GetStatus::Found,
-            next_begin_offset: read.next_physical_offset,
+            next_begin_offset: found.next_physical_offset,
             min_offset: self.store.min_physical_offset(),
             max_offset: self.store.max_physical_offset(),
-            count: read.count,
-            bytes: answer.stored.len(),
+            count: found.count,
+            bytes: read.stored().len(),
             is_damaged: false,
         };
-        answer.fill(&[], result, Bounds::until(max_bytes.max(INFLATED_BYTES)), |record| record.physical_offset)?;
-        answer.write(into, at)
+        read.finish(result, Bounds::until(max_bytes.max(INFLATED_BYTES)), |record| record.physical_offset)
     }
 
     /// What the last read found no room for.
     #[napi(catch_unwind)]
-    pub fn take(&self, into: BufferSlice<'_>, at: u32) -> Result<u32> {
-        self.answer.lock().write(into, at)
+    pub fn take(&self, mut into: BufferSlice<'_>, at: u32) -> Result<u32> {
+        self.reads.lock().take(&mut into, at)
     }
 
     /// The record that begins at a position of the commit log, its body inflated.
@@ -226,41 +199,20 @@ impl NativeMessageStore {
         Ok(Some(record.into()))
     }
 
-    /// As `get`, for the newest messages with a key or unique key that were stored between two times. The head has the place
-    /// and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
-    #[napi(catch_unwind)]
-    #[allow(clippy::too_many_arguments, reason = "an object would cost more than the lookup")]
-    pub fn query(
-        &self,
-        topic: String,
-        key: String,
-        max_count: u32,
-        begin: f64,
-        end: f64,
-        into: BufferSlice<'_>,
-        at: u32,
-    ) -> Result<u32> {
-        #[expect(clippy::cast_possible_truncation, reason = "a time beyond i64 is as good as its end")]
-        let (begin, end) = (begin as i64, end as i64);
-        let found = self.store.query(&topic, IndexKey::Key(&key), max_count as usize, begin, end);
-        let found = found.map_err(|error| store_failure(&error))?;
-        let mut answer = self.answer.lock();
-        answer.stored.clear();
-        for &offset in &found.physical_offsets {
-            // A missing message was just deleted.
-            self.store.record_at(offset, &mut answer.stored).map_err(|error| store_failure(&error))?;
-        }
-        let result = GetResult {
-            status: rocketmq_store::GetStatus::Found,
-            next_begin_offset: found.index_last_update_phy_offset,
-            min_offset: found.index_last_update_timestamp,
-            max_offset: 0,
-            count: found.physical_offsets.len(),
-            bytes: answer.stored.len(),
-            is_damaged: false,
-        };
-        answer.fill(&[], result, Bounds::ALL, |record| record.physical_offset)?;
-        answer.write(into, at)
+    /// The function that does as `get`, for the newest messages with a key or unique key that were stored between two times.
+    /// The head has the place and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
+    #[napi(
+        catch_unwind,
+        ts_return_type = "(topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number) => number"
+    )]
+    pub fn bind_query<'env>(&self, env: &'env Env) -> Result<Function<'env, (), u32>> {
+        bound(env, "query", (Arc::clone(&self.store), Arc::clone(&self.reads)), |(store, reads), call| {
+            let (topic, key, max_count): (String, String, u32) = (call.get(0)?, call.get(1)?, call.get(2)?);
+            #[expect(clippy::cast_possible_truncation, reason = "a time beyond i64 is as good as its end")]
+            let times = (call.get::<f64>(3)? as i64, call.get::<f64>(4)? as i64);
+            let (mut into, at): (BufferSlice<'_>, u32) = (call.get(5)?, call.get(6)?);
+            reads.lock().look_up(store, (&topic, &key), max_count as usize, times, (&mut into, at))
+        })
     }
 
     /// The offset of a queue that a time stands for.
@@ -327,98 +279,6 @@ fn known(topics: &Topics, topic: u32) -> Result<&str> {
     topics.name(topic).ok_or_else(|| Error::new(Status::InvalidArg, "unknown topic"))
 }
 
-/// As [`inflate`], but a malformed record is an error. An intact record whose inner batch cannot be unwrapped comes as
-/// it is stored, so that it does not hide the records behind it.
-fn make_readable<'a>(stored: &'a [u8], bounds: Bounds, out: &mut Vec<u8>) -> Result<Inflated<'a>> {
-    let start = out.len();
-    let mut rest = stored;
-    loop {
-        let enough_bytes = bounds.enough_bytes.saturating_sub(out.len() - start);
-        let inflated = inflate(rest, None, Bounds { enough_bytes, ..bounds }, out);
-        let Some(error) = &inflated.error else { return Ok(inflated) };
-        let Ok((_, length)) = decode_record(inflated.rest, false) else { return Err(failure(error)) };
-        let (record, behind) = inflated.rest.split_at(length);
-        out.extend_from_slice(record);
-        rest = behind;
-    }
-}
-
-/// The part of JavaScript's buffer that an answer goes to.
-struct Room<'a> {
-    bytes: &'a mut [u8],
-    used: usize,
-}
-
-impl Room<'_> {
-    /// Copies a record behind those before; false if there is no room.
-    fn push(&mut self, record: &[u8]) -> bool {
-        let Some(target) = self.bytes.get_mut(self.used..self.used + record.len()) else { return false };
-        target.copy_from_slice(record);
-        self.used += record.len();
-        true
-    }
-
-    /// The records that were copied.
-    fn placed(&self) -> &[u8] {
-        self.bytes.get(HEAD_BYTES..self.used).unwrap_or_default()
-    }
-
-    /// False if there is no room.
-    fn write_head(&mut self, result: &GetResult) -> bool {
-        let target = self.bytes.first_chunk_mut();
-        target.map(|target| *target = head(result)).is_some()
-    }
-}
-
-fn head(result: &GetResult) -> [u8; HEAD_BYTES] {
-    let words = [
-        result.status as i64 | i64::from(result.is_damaged) << 8,
-        result.next_begin_offset,
-        result.min_offset,
-        result.max_offset,
-    ];
-    let mut head = [0; HEAD_BYTES];
-    for (target, word) in head.as_chunks_mut().0.iter_mut().zip(words) {
-        *target = word.to_le_bytes();
-    }
-    head
-}
-
-fn length(bytes: usize) -> Result<u32> {
-    u32::try_from(bytes).map_err(|_large| Error::new(Status::InvalidArg, "a read of more than 4 GiB"))
-}
-
-impl Answer {
-    /// Makes head and readable records of plain ones and of what is stored behind them.
-    /// If they pass the bounds, the next read begins at the `position` of the first record that was left.
-    fn fill(
-        &mut self,
-        plain: &[u8],
-        mut result: GetResult,
-        bounds: Bounds,
-        position: fn(&MessageRecord<'_>) -> i64,
-    ) -> Result<()> {
-        self.bytes.clear();
-        self.bytes.resize(HEAD_BYTES, 0);
-        self.bytes.extend_from_slice(plain);
-        if let Some(left) = make_readable(&self.stored, bounds, &mut self.bytes)?.next_record() {
-            result.next_begin_offset = position(&left);
-        }
-        if let Some(target) = self.bytes.first_chunk_mut() {
-            *target = head(&result);
-        }
-        Ok(())
-    }
-
-    fn write(&self, mut into: BufferSlice<'_>, at: u32) -> Result<u32> {
-        let start = at as usize;
-        if let Some(target) = into.get_mut(start..start + self.bytes.len()) {
-            target.copy_from_slice(&self.bytes);
-        }
-        length(self.bytes.len())
-    }
-}
-
 /// Opens a store; recovery runs off the main thread.
 #[napi(catch_unwind, ts_return_type = "Promise<NativeMessageStore>")]
 pub fn open_message_store(
@@ -477,13 +337,7 @@ impl Task for OpenStore {
         let open = if options.read_only { MessageStore::open_read_only } else { MessageStore::open };
         let store = open(config, fs, clock).map_err(|error| store_failure(&error))?;
         let host = HostAddr { ip, port: options.port };
-        Ok(NativeMessageStore {
-            store,
-            host,
-            topics: Mutex::default(),
-            batch: Mutex::default(),
-            answer: Mutex::default(),
-        })
+        Ok(NativeMessageStore { store, host, topics: Arc::default(), reads: Arc::default() })
     }
 
     fn resolve(&mut self, _: Env, output: NativeMessageStore) -> Result<NativeMessageStore> {

@@ -19,6 +19,7 @@ impl Background {
             let began = self.clock.uptime();
             self.commit_log.log.files().release_maps(MAPPED_READ_BYTES);
             self.history.integrity.checksums.release_maps(MAPPED_READ_BYTES);
+            self.index.release_pages();
             self.dispatcher.catch_up();
             // The queues record write failures, which block puts until a retry here succeeds.
             let written = self.settle().and_then(|()| self.retry_if_disk_full(|| self.queues.write_tails_if_due()));

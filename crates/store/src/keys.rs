@@ -38,7 +38,9 @@ impl IndexKey<'_> {
     pub(crate) fn is_in(self, properties: &[u8]) -> bool {
         let named = IndexedFields::of(properties);
         // Invalid UTF-8 is indexed, and so matched, in the form that Java decodes it to.
-        let is = |found: &[u8], wanted: &str| String::from_utf8_lossy(found) == wanted;
+        let is = |found: &[u8], wanted: &str| {
+            found == wanted.as_bytes() || !found.is_ascii() && String::from_utf8_lossy(found) == wanted
+        };
         match self {
             Self::Key(key) => named.keys().any(|found| is(found, key)),
             Self::Unique(key) => named.unique_key.is_some_and(|found| is(found, key)),

@@ -23,8 +23,10 @@ struct Prefetch {
 /// The hardware prefetcher handles the rest of the record, if it is read at all.
 const PREFETCH_HEADS: Prefetch = Prefetch { units: 6, bytes: 128 };
 
-/// Kept small: each record spans several cache lines, and the CPU limits outstanding fetches.
-const PREFETCH_WHOLE: Prefetch = Prefetch { units: 4, bytes: 512 };
+/// A check begins with the lengths at both ends of a record, so a usual one is fetched whole. The CPU limits its
+/// outstanding fetches, so that is done for few records.
+const PREFETCH_WHOLE: Prefetch = Prefetch { units: 2, bytes: PREFETCHED_RECORD_BYTES };
+pub(crate) const PREFETCHED_RECORD_BYTES: usize = 1_536;
 
 /// Most bytes a get may return whatever is configured or requested (`DefaultMessageStore#MAX_PULL_MSG_SIZE`).
 const MAX_PULL_BYTES: usize = 128 << 20;
@@ -114,11 +116,10 @@ pub(crate) fn get(
             return Ok(GetResult { status: GetStatus::OffsetFoundNull, next_begin_offset: file_end, ..state.result });
         }
         for (index, bytes) in buffer[..read].iter().enumerate() {
-            // Prefetching starts only after the first record, once the reader has the file.
-            let from = if index == 1 { 2 } else { index + prefetch.units };
+            let from = if index == 0 { 0 } else { index + prefetch.units };
             let to = index + 1 + prefetch.units;
-            for ahead in &buffer[from.min(read)..to.min(read)] {
-                checker.prefetch(Unit::decode(ahead), prefetch.bytes);
+            for ahead in buffer[from.min(read)..to.min(read)].iter().map(Unit::decode) {
+                checker.prefetch(ahead.physical_offset, prefetch.bytes.min(ahead.size as usize));
             }
             if !state.take(&mut checker, Unit::decode(bytes), &mut each)? {
                 break 'chunks;

@@ -368,19 +368,19 @@ impl MessageStore {
         self.query_where(topic, key.into(), max_count, (begin_ms, end_ms), |_| true)
     }
 
-    /// As [`query`](Self::query), for the records that are `wanted`. The others do not count toward the limit. `wanted` must not
-    /// read from the store.
+    /// As [`query`](Self::query), for the records that are `wanted`. The others do not count toward the limit.
+    /// `wanted` sees every record of the result, in no particular order, and must not read from the store.
     pub fn query_where(
         &self,
         topic: &str,
         key: IndexKey<'_>,
         max_count: usize,
         range @ (begin_ms, end_ms): (i64, i64),
-        wanted: impl Fn(&RecordParts<'_>) -> bool,
+        mut wanted: impl FnMut(&RecordParts<'_>) -> bool,
     ) -> Result<QueryResult, StoreError> {
         self.while_open(|| {
             let (integrity, mut checker) = (&self.history.integrity, self.history.integrity.checker());
-            let is_it = |record: &RecordParts<'_>| {
+            let mut is_it = |record: &RecordParts<'_>| {
                 let is_in_time = (begin_ms..=end_ms).contains(&record.store_timestamp());
                 is_in_time
                     && *record.topic == *topic.as_bytes()
@@ -389,9 +389,12 @@ impl MessageStore {
                     && wanted(record)
             };
             let mut repairing = None;
-            let mut is_match = |offset| match integrity.with_record(&mut checker, offset, is_it) {
-                Err(StoreError::Log(error)) => Err(error),
-                found => Ok(found.map_err(|error| repairing = Some(error)) == Ok(Some(true))),
+            let mut is_match = |offset| {
+                checker.prefetch(offset, read::PREFETCHED_RECORD_BYTES);
+                match integrity.with_record(&mut checker, offset, &mut is_it) {
+                    Err(StoreError::Log(error)) => Err(error),
+                    found => Ok(found.map_err(|error| repairing = Some(error)) == Ok(Some(true))),
+                }
             };
             let mut result = self.background.index.query((topic, key), max_count, range, &mut is_match)?;
             drop(checker);

@@ -348,7 +348,7 @@ impl Archive {
         (topic, key): (&str, IndexKey<'_>),
         max_count: usize,
         (begin_ms, end_ms): (i64, i64),
-        is_match: impl Fn(&RecordParts<'_>) -> bool,
+        mut is_match: impl FnMut(&RecordParts<'_>) -> bool,
     ) -> Result<Vec<i64>, StoreError> {
         let overlaps = |run: &Run| run.last.store_timestamp >= begin_ms && run.first.store_timestamp <= end_ms;
         let is_in_time = |object: &&Arc<Object>| object.description.runs.iter().any(overlaps);
@@ -368,7 +368,8 @@ impl Archive {
                         break;
                     }
                     if object.record(findings, *number, &mut record)? {
-                        found.extend(RecordParts::of(&record).ok().filter(&is_match).map(|it| it.physical_offset()));
+                        found
+                            .extend(RecordParts::of(&record).ok().filter(&mut is_match).map(|it| it.physical_offset()));
                     }
                 }
             }

@@ -196,11 +196,11 @@ impl History {
         wanted: (&str, IndexKey<'_>),
         max_count: usize,
         times: (i64, i64),
-        is_match: impl Fn(&RecordParts<'_>) -> bool,
+        mut is_match: impl FnMut(&RecordParts<'_>) -> bool,
         found: &mut Vec<i64>,
     ) -> Result<(), StoreError> {
         // A file that is copied and not yet deleted is in both.
-        let is_new = |record: &RecordParts<'_>| is_match(record) && !found.contains(&record.physical_offset());
+        let is_new = |record: &RecordParts<'_>| !found.contains(&record.physical_offset()) && is_match(record);
         let mut older = self.archive.query(
             &self.integrity.findings,
             wanted,

@@ -54,7 +54,7 @@ impl ActiveFile {
             return Err(error);
         }
         let slots = vec![0; layout.slots as usize];
-        Ok(Self::new(IndexFile { path, file, layout, header }, slots))
+        Ok(Self::new(IndexFile::new(path, file, layout, header), slots))
     }
 
     /// Resumes a file that is not full.
@@ -82,6 +82,10 @@ impl ActiveFile {
 
     pub(super) fn header(&self) -> &Header {
         &self.file.header
+    }
+
+    pub(super) fn file(&self) -> &IndexFile {
+        &self.file
     }
 
     pub(super) fn is_full(&self) -> bool {

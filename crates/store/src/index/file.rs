@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rocketmq_env::File;
+use rocketmq_env::{File, RandomReads};
 use rocketmq_log::{LogError, io_failed};
 
 use super::layout::{HEADER_BYTES, Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
@@ -13,6 +13,7 @@ use super::layout::{HEADER_BYTES, Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
 pub(super) struct IndexFile {
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
+    pub(super) reads: Arc<RandomReads>,
     pub(super) layout: Layout,
     pub(super) header: Header,
 }
@@ -36,11 +37,15 @@ pub(super) struct Search<'a> {
 }
 
 impl IndexFile {
+    pub(super) fn new(path: PathBuf, file: Arc<dyn File>, layout: Layout, header: Header) -> Self {
+        Self { path, reads: Arc::new(RandomReads::new(Arc::clone(&file))), file, layout, header }
+    }
+
     /// Reads the header of an open file.
     pub(super) fn load(path: PathBuf, file: Arc<dyn File>, layout: Layout) -> Result<Self, LogError> {
         let mut bytes = [0; HEADER_BYTES];
         file.read_exact_at(&mut bytes, 0).map_err(io_failed("read", &path, 0))?;
-        Ok(Self { path, file, layout, header: Header::decode(&bytes) })
+        Ok(Self::new(path, file, layout, Header::decode(&bytes)))
     }
 
     /// Whether no item fits any more.
@@ -65,15 +70,18 @@ impl IndexFile {
     }
 
     pub(super) fn slot(&self, slot: u32) -> Result<u32, LogError> {
-        let mut bytes = [0; SLOT_BYTES];
-        self.read(&mut bytes, self.layout.slot_position(slot))?;
+        let bytes: [u8; SLOT_BYTES] = self.read_few(self.layout.slot_position(slot))?;
         Ok(u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0))
     }
 
     pub(super) fn item(&self, number: u32) -> Result<Item, LogError> {
-        let mut bytes = [0; ITEM_BYTES];
-        self.read(&mut bytes, self.layout.item_position(number))?;
-        Ok(Item::decode(&bytes))
+        Ok(Item::decode(&self.read_few::<ITEM_BYTES>(self.layout.item_position(number))?))
+    }
+
+    fn read_few<const N: usize>(&self, offset: u64) -> Result<[u8; N], LogError> {
+        let mut bytes = [0; N];
+        self.reads.read_exact_at(&mut bytes, offset).map_err(io_failed("read", &self.path, offset))?;
+        Ok(bytes)
     }
 
     pub(super) fn read(&self, bytes: &mut [u8], offset: u64) -> Result<(), LogError> {

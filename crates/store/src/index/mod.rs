@@ -188,6 +188,13 @@ impl Index {
         state.active = None;
     }
 
+    /// See [`RandomReads::release_pages`](rocketmq_env::RandomReads::release_pages). It does not wait for the indexer.
+    pub(crate) fn release_pages(&self) {
+        let Some(state) = self.state.try_lock() else { return };
+        let files = state.files.good.iter().map(|file| &**file).chain(state.active.as_ref().map(ActiveFile::file));
+        files.for_each(|file| file.reads.release_pages());
+    }
+
     /// Places of the newest messages of a topic that may have a key, may be stored between `begin` and `end`, and are `is_match`.
     /// (`IndexService#queryOffset`)
     pub(crate) fn query(
@@ -277,7 +284,13 @@ impl Index {
         if self.worker.get().is_none() || self.is_held() {
             return Ok(());
         }
-        let start = self.state.lock().scanner.at;
+        let start = {
+            let state = self.state.lock();
+            if state.scanner.at >= end && state.pending.is_empty() && !state.is_released {
+                return Ok(());
+            }
+            state.scanner.at
+        };
         while self.step()?.is_some_and(|at| at < end && at.saturating_sub(start) < max_bytes) {}
         Ok(())
     }

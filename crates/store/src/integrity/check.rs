@@ -29,10 +29,10 @@ impl<'a> Checker<'a> {
         Self { log, slots, delay_levels }
     }
 
-    /// Prefetches at most `max_bytes` of a unit's record, and its checksum.
-    pub(crate) fn prefetch(&self, unit: Unit, max_bytes: usize) {
-        if let (Ok(at), Ok(len)) = (u64::try_from(unit.physical_offset), usize::try_from(unit.size)) {
-            self.log.prefetch(at, len.min(max_bytes));
+    /// Prefetches the first bytes of the record at a position, and its checksum.
+    pub(crate) fn prefetch(&mut self, position: i64, bytes: usize) {
+        if let Ok(at) = u64::try_from(position) {
+            self.log.prefetch(at, bytes);
             self.slots.prefetch(at);
         }
     }

@@ -400,7 +400,7 @@ impl Slots<'_> {
         self.cursor.with_bytes(at, SLOT_BYTES as usize, |bytes| Checksum(i32_at(bytes, 0).unwrap_or(0).cast_unsigned()))
     }
 
-    pub(super) fn prefetch(&self, position: u64) {
+    pub(super) fn prefetch(&mut self, position: u64) {
         self.cursor.prefetch(slot_of(position), SLOT_BYTES as usize);
     }
 
