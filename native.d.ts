@@ -128,8 +128,8 @@ export declare class NativeMessageStore {
   topic(topic: string, queueId: number): number
   /** The number of a topic that has this queue; 2^32 - 1 if there is no such queue. */
   findTopic(topic: string, queueId: number): number
-  /** Stores the messages in the first `used` bytes, all or none, and writes over them where they went. */
-  put(messages: Buffer, used: number): void
+  /** The function that stores the messages in the first `used` bytes, all or none, and writes over them where they went. */
+  bindPut(): (messages: Buffer, used: number) => void
   /**
    * Writes a head and messages of a queue to `into` from `at` on, if there is room; returns how many bytes they are. What
    * found no room is fetched by `take`.
@@ -145,7 +145,7 @@ export declare class NativeMessageStore {
    * As `get`, for the newest messages with a key or unique key that were stored between two times. The head has the place
    * and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
    */
-  query(topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number): number
+  bindQuery(): (topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number) => number
   /** The offset of a queue that a time stands for. */
   offsetByTime(topic: number, queueId: number, timestampMs: number, upper: boolean): bigint
   /** Offsets of one queue; null if there is no such queue. */
@@ -307,6 +307,8 @@ export interface NativeChannelOptions {
   credentials?: NativeCredentials
   /** Every connection goes through one of the addresses of `setTunnelEntries`. */
   tunnel?: boolean
+  /** Servers are asked to compress the connections. */
+  wireCompression?: boolean
 }
 
 /** What `checkBackupRecords` has read. */

@@ -15,19 +15,22 @@ export interface Features {
   readonly checksOrder: boolean
   /** Whether it is this package's, which stores the sends of a connection in order. Undefined until that is known. */
   readonly isOwn: boolean | undefined
+  /** Set if it compresses the connections that ask for that. */
+  readonly compresses?: true
 }
 
 /** The features in the response to a heartbeat. Brokers up to 5dd27e00 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
   if (isBefore5(version)) return { isBefore5: true, takesSharedFrames: false, checksOrder: false, isOwn: false }
-  const { sharedSends, checksOrder } = extFields
+  const { sharedSends, checksOrder, wireCompression } = extFields
   if (sharedSends === undefined)
     return { isBefore5: false, takesSharedFrames: false, checksOrder: false, isOwn: undefined }
   return {
     isBefore5: false,
     takesSharedFrames: sharedSends === 'true',
     checksOrder: checksOrder === 'true',
-    isOwn: true
+    isOwn: true,
+    ...(wireCompression === 'true' && { compresses: true })
   }
 }
 
@@ -35,11 +38,14 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
 export class BrokerFeatures {
   readonly #remoting: Remoting
   readonly #clientId: string
+  readonly #onFirst: (address: string, features: Features) => void
   readonly #known = new Map<string, Features>()
   readonly #former = new Map<string, Features>()
   readonly #requests = new Map<string, Promise<void>>()
 
-  constructor(remoting: Remoting, clientId: string) {
+  /** @param onFirst is called with the features of each connection, once they are known */
+  constructor(remoting: Remoting, clientId: string, onFirst: (address: string, features: Features) => void) {
+    this.#onFirst = onFirst
     this.#remoting = remoting
     this.#clientId = clientId
   }
@@ -56,8 +62,9 @@ export class BrokerFeatures {
 
   /** A heartbeat has got its response. */
   note(address: string, features: Features): void {
-    const isOwn = features.isOwn ?? this.#known.get(address)?.isOwn
-    this.#known.set(address, { ...features, isOwn })
+    const known = this.#known.get(address)
+    this.#known.set(address, { ...features, isOwn: features.isOwn ?? known?.isOwn })
+    if (known === undefined) this.#onFirst(address, features)
   }
 
   /** The next connection may lead to another release. */

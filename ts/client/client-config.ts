@@ -52,6 +52,12 @@ export const CLIENT_OPTIONS = {
    * @default false
    */
   tunnel: bool(false),
+  /**
+   * Compresses all that goes to and from a broker with LZ4, if that has the setting `wireCompression` too. The lengths
+   * of compressed data can reveal what TLS hides.
+   * @default false
+   */
+  wireCompression: bool(false),
   /** The IP address in the client id. @default this machine's address, ignoring bridges (Docker) and tunnels */
   clientIP: optionalStr(),
   /**

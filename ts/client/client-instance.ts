@@ -1,5 +1,5 @@
 import { checkedSignal } from '../abort-listeners.js'
-import type { ClientEvent, ErrorReporter } from '../diagnostics.js'
+import { type ClientEvent, type ErrorReporter, guarded } from '../diagnostics.js'
 import { ClientErrorCode, RouteError, TimeoutError, doctorHint, toError } from '../errors.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { TopicRouteData } from '../route/topic-route-data.js'
@@ -157,7 +157,11 @@ export class ClientInstance {
     this.config = config
     this.remoting = createRemoting()
     this.brokerApi = new BrokerApi(this.remoting)
-    this.features = new BrokerFeatures(this.remoting, clientId)
+    this.features = new BrokerFeatures(this.remoting, clientId, (address, { compresses }) => {
+      if (!config.wireCompression || compresses) return
+      const cause = 'because that broker does not have the setting wireCompression=true'
+      guarded(() => config.logger?.warn({ address }, `the connection to ${address} is not compressed, ${cause}`))
+    })
     const source = config.tunnel ? new TunneledNameServers(nameServerSource, this.remoting) : nameServerSource
     const nameServers = new NameServers(source, (addresses, before) => {
       this.emit({ type: 'nameServerChange', addresses, before })

@@ -41,9 +41,10 @@ export class ClientRegistry {
       }
       checkSame(clientId, 'tls', existing.config.tls, config.tls)
       checkSame(clientId, 'credentials', existing.config.credentials, config.credentials)
-      if (existing.config.tunnel !== config.tunnel) {
+      for (const option of ['tunnel', 'wireCompression'] as const) {
+        if (existing.config[option] === config[option]) continue
         throw new ConfigError(
-          `client id ${clientId} is in use with tunnel: ${!config.tunnel}; use another instanceName`
+          `client id ${clientId} is in use with ${option}: ${existing.config[option]}; use another instanceName`
         )
       }
       return existing
@@ -81,6 +82,6 @@ function checkSame<T extends { equals(other: T): boolean }>(
 
 /** The registry of this process. */
 export const clientRegistry = new ClientRegistry(
-  ({ serializeType, rpcHook, tunnel, tls, credentials, namespaceV2 }) =>
-    new RemotingClient({ serializeType, rpcHooks: rpcHook, tunnel, tls, credentials, namespaceV2 })
+  ({ serializeType, rpcHook, tunnel, wireCompression, tls, credentials, namespaceV2 }) =>
+    new RemotingClient({ serializeType, rpcHooks: rpcHook, tunnel, wireCompression, tls, credentials, namespaceV2 })
 )

@@ -145,6 +145,7 @@ export class RemotingClient {
           maxQuietMs: options.maxQuietMs ?? 10_000,
           ...(this.#tls === undefined ? {} : { tls: this.#tls.current }),
           tunnel: options.tunnel === true,
+          wireCompression: options.wireCompression === true,
           ...(credentials === undefined ? {} : { credentials: revealCredentials(credentials) })
         },
         () => this.#drain()

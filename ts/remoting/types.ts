@@ -207,6 +207,8 @@ export interface RemotingClientOptions {
   readonly maxQuietMs?: number
   /** Reach every server through one of the addresses of `setTunnelEntries`. @default false */
   readonly tunnel?: boolean
+  /** Ask servers to compress the connections. @default false */
+  readonly wireCompression?: boolean
   /** Connect with TLS. @default plain TCP */
   readonly tls?: TlsSettings | undefined
   /** Sign every request for this user. @default requests are not signed */

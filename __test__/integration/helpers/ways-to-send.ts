@@ -77,6 +77,13 @@ export const BULK_WAYS = {
     send: stream
   },
   'a stream through a tunnel': { keys: 5, server: { allowTunnels: true }, producer: { tunnel: true }, send: stream },
+  'a stream with wireCompression': {
+    keys: 5,
+    bodies: 'compressible',
+    server: { config: { wireCompression: true } },
+    producer: { wireCompression: true, compressMsgBodyOverHowmuch: 1_000_000 },
+    send: stream
+  },
   '20 streams': { keys: STREAMS, send: concurrently(stream) },
   'sendBatch()': { send: sendBatch },
   'sendBatch() with keys': { keys: 5, send: sendBatch },

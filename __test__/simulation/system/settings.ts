@@ -18,6 +18,7 @@ const DELAY_LEVELS = {
 /** The settings that may change at a restart. */
 export interface Settings {
   readonly flushDiskType: 'SYNC_FLUSH' | 'ASYNC_FLUSH'
+  readonly wireCompression: boolean
   readonly timerPrecisionMs: number
   readonly timerRollWindowSlot: number
   readonly delayLevels: keyof typeof DELAY_LEVELS
@@ -25,6 +26,7 @@ export interface Settings {
 
 export const SETTINGS = {
   flushDiskType: fc.constantFrom('SYNC_FLUSH', 'ASYNC_FLUSH'),
+  wireCompression: fc.boolean(),
   timerPrecisionMs: fc.constantFrom(1000, 200),
   timerRollWindowSlot: fc.constantFrom(172_800, 600),
   delayLevels: fc.constantFrom('apache', 'few', 'other')

@@ -146,7 +146,7 @@ impl Broker {
             }
         };
         set_awaited(core, config.replication.controller_mode);
-        let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref());
+        let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref(), config.wire_compression);
         let certificates = Certificates { admission: Arc::clone(&admission), outgoing: outgoing_tls.clone() };
         let front = Front::new(
             Arc::clone(core),

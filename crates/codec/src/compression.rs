@@ -1,6 +1,7 @@
-//! Message body compression: zlib, LZ4 frames, ZSTD (`common/compression/*.java`).
+//! Compression of message bodies with zlib, LZ4 frames or ZSTD (`common/compression/*.java`), and of the [`wire`].
 
 mod lz4;
+pub mod wire;
 mod zlib;
 mod zstd;
 

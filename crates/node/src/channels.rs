@@ -44,6 +44,8 @@ pub struct NativeChannelOptions {
     pub credentials: Option<NativeCredentials>,
     /// Every connection goes through one of the addresses of `setTunnelEntries`.
     pub tunnel: Option<bool>,
+    /// Servers are asked to compress the connections.
+    pub wire_compression: Option<bool>,
 }
 
 /// How a client speaks TLS: certificates in PEM, the key as PKCS #8 in DER.
@@ -115,6 +117,7 @@ impl NativeChannels {
             max_quiet: options.max_quiet_ms.map(|ms| Duration::from_millis(ms.into())),
             tls: tls.clone(),
             tunnel: tunnel.clone(),
+            wants_compression: options.wire_compression == Some(true),
             ..ChannelOptions::default()
         };
         let channels = Mutex::new(Some(Channels::new(Arc::clone(&handler), loops, clock, channel_options)));

@@ -21,6 +21,8 @@ pub struct Burst<'a> {
     is_paused: bool,
     deferral: Option<Deferral>,
     error: Option<FrameError>,
+    /// What has arrived after `bytes`, and is not inflated yet.
+    pub(crate) compressed_bytes: usize,
     /// Reply frames; written to the socket in one go after the burst.
     pub reply: &'a mut Vec<u8>,
 }
@@ -33,8 +35,20 @@ impl<'a> Burst<'a> {
         turn_ends: Instant,
         reply: &'a mut Vec<u8>,
     ) -> Self {
-        let (consumed, last, is_paused, deferral, error) = Default::default();
-        Self { bytes, consumed, last, max_frame_bytes, max_reply_bytes, turn_ends, is_paused, deferral, error, reply }
+        let (consumed, last, is_paused, deferral, error, compressed_bytes) = Default::default();
+        Self {
+            bytes,
+            consumed,
+            last,
+            max_frame_bytes,
+            max_reply_bytes,
+            turn_ends,
+            is_paused,
+            deferral,
+            error,
+            compressed_bytes,
+            reply,
+        }
     }
 
     /// The next complete frame, or `None` when the rest has not arrived yet or is malformed (the connection then ends
@@ -109,7 +123,7 @@ impl<'a> Burst<'a> {
 
     /// The bytes after the last command, which may end within a frame.
     pub(crate) fn unserved_bytes(&self) -> usize {
-        self.bytes.len() - self.consumed
+        self.bytes.len() - self.consumed + self.compressed_bytes
     }
 
     /// Whether a pause left bytes unserved.

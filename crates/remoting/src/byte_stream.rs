@@ -1,22 +1,32 @@
-//! A TCP connection, plain or with TLS, for a protocol with frames of its own.
+//! A TCP connection, with or without TLS and compression, for a protocol with frames of its own.
 
 use std::sync::Arc;
 use std::{io, mem};
 
 use rocketmq_codec::Command;
+use rocketmq_codec::compression::wire::{self, Inflater};
 use rocketmq_env::Descriptor;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use crate::admission::{Admission, Reservation};
 use crate::connection::Connection;
-use crate::identity::NameCheck;
+use crate::identity::{NameCheck, greet, is_verdict};
 use crate::resolver::{Dialed, Resolver};
 use crate::tls::{TlsClient, TlsSession};
 
 const MIN_READ_BYTES: usize = 16 * 1024;
 /// A stream yields to the other tasks of its event loop after transferring this many bytes.
 const YIELD_BYTES: usize = 64 * 1024;
+
+/// Whether what arrives is compressed.
+#[derive(Debug)]
+enum Inbound {
+    Plain,
+    /// This end has asked for that, and the first bytes will tell.
+    Undecided(Inflater),
+    Compressed(Inflater),
+}
 
 /// Both directions of a connection, driven by one task.
 #[derive(Debug)]
@@ -28,6 +38,9 @@ pub struct ByteStream {
     socket: TcpStream,
     tls: Option<TlsSession>,
     encrypted_input: Vec<u8>,
+    inbound: Inbound,
+    /// The blocks that the output becomes, once that is compressed.
+    blocks: Option<Vec<u8>>,
     sending: Vec<u8>,
     sent: usize,
     moved: usize,
@@ -46,6 +59,8 @@ impl ByteStream {
             socket,
             tls,
             encrypted_input,
+            inbound: Inbound::Plain,
+            blocks: None,
             sending,
             sent: 0,
             moved: 0,
@@ -60,23 +75,40 @@ impl ByteStream {
         Self::over(Resolver::system().connect(address).await?.socket, address, tls).await
     }
 
-    /// As [`connect`](Self::connect), for the remoting protocol: it asks the server whether the host name is its own. The first
-    /// response has to pass [`take_verdict`](Self::take_verdict).
-    pub async fn connect_checked(address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
+    /// As [`connect`](Self::connect), for the remoting protocol: it asks the server whether the host name is its own, and
+    /// for compression. The first response has to pass [`take_verdict`](Self::take_verdict).
+    pub async fn connect_checked(address: &str, tls: Option<&TlsClient>, wants_compression: bool) -> io::Result<Self> {
         let resolver = Resolver::system();
         let Dialed { socket, needs_own_name } = resolver.connect(address).await?;
-        let check = NameCheck::new(&resolver, address, socket.peer_addr()?.ip());
+        let check = NameCheck::new(&resolver, address, socket.peer_addr()?.ip(), needs_own_name);
         let mut stream = Self::over(socket, address, tls).await?;
-        if let Some(check) = &check {
-            check.greet(needs_own_name, &mut stream.output).map_err(io::Error::other)?;
+        greet(check.as_ref(), wants_compression, &mut stream.output).map_err(io::Error::other)?;
+        if wants_compression {
+            stream.allow_compression();
         }
         Ok(Self { check, ..stream })
     }
 
-    /// Whether `response` only says that the server accepts the name. It is an error if the name is another server's.
+    /// Whether `response` is only that to the greeting. It is an error if the name is another server's.
     pub fn take_verdict(&self, response: &Command<'_>) -> io::Result<bool> {
         let verdict = self.check.as_ref().and_then(|check| check.verdict(response));
-        Ok(verdict.transpose().map_err(io::Error::other)?.is_some())
+        verdict.transpose().map_err(io::Error::other)?;
+        Ok(is_verdict(response))
+    }
+
+    /// Lets the peer compress all that it sends. Nothing may have been read yet.
+    pub fn allow_compression(&mut self) {
+        self.inbound = Inbound::Undecided(Inflater::default());
+    }
+
+    /// Whether the peer has begun to compress.
+    pub fn is_input_compressed(&self) -> bool {
+        matches!(self.inbound, Inbound::Compressed(_))
+    }
+
+    /// Compresses the output from here on. The peer must have allowed that.
+    pub fn start_compression(&mut self) {
+        self.blocks.get_or_insert_with(|| wire::MARK.to_vec());
     }
 
     async fn over(socket: TcpStream, address: &str, tls: Option<&TlsClient>) -> io::Result<Self> {
@@ -122,37 +154,80 @@ impl ByteStream {
             tokio::task::yield_now().await;
         }
         if self.sent == self.sending.len() {
-            self.sending.clear();
-            self.sent = 0;
-            match &mut self.tls {
-                Some(tls) => tls.encrypt(&self.output, &mut self.sending)?,
-                None => mem::swap(&mut self.output, &mut self.sending),
-            }
-            self.output.clear();
+            self.take_output()?;
         }
         let interest = if self.is_sending() { Interest::READABLE | Interest::WRITABLE } else { Interest::READABLE };
         // A socket that is always ready would otherwise keep the event loop to itself.
         tokio::task::coop::consume_budget().await;
-        self.socket.ready(interest).await?;
-        if self.is_sending() {
-            self.moved = unless_blocked(self.socket.try_write(&self.sending[self.sent..]))?.unwrap_or(0);
-            self.sent += self.moved;
+        let has_block = matches!(&self.inbound, Inbound::Compressed(inflater) if inflater.has_block());
+        if !has_block {
+            self.socket.ready(interest).await?;
         }
-        self.read()
+        if self.is_sending() {
+            let written = unless_blocked(self.socket.try_write(&self.sending[self.sent..]))?.unwrap_or(0);
+            self.sent += written;
+            self.moved += written;
+        }
+        let room = (self.input.capacity() - self.input.len()).max(MIN_READ_BYTES);
+        if !has_block {
+            self.read(room)?;
+        }
+        self.inflate(room)
     }
 
-    fn read(&mut self) -> io::Result<()> {
-        let room = (self.input.capacity() - self.input.len()).max(MIN_READ_BYTES);
+    /// Makes the output the bytes that are being sent.
+    fn take_output(&mut self) -> io::Result<()> {
+        self.sending.clear();
+        self.sent = 0;
+        let mut bytes = &mut self.output;
+        if let Some(blocks) = &mut self.blocks {
+            self.moved += wire::compress(bytes, blocks);
+            bytes.clear();
+            bytes = blocks;
+        }
+        match &mut self.tls {
+            Some(tls) => tls.encrypt(bytes, &mut self.sending)?,
+            None => mem::swap(bytes, &mut self.sending),
+        }
+        bytes.clear();
+        Ok(())
+    }
+
+    /// Moves about `room` bytes to the input, if the peer may compress.
+    fn inflate(&mut self, room: usize) -> io::Result<()> {
+        if let Inbound::Undecided(inflater) = &mut self.inbound {
+            let received = inflater.received();
+            if received.starts_with(&wire::MARK) {
+                received.drain(..wire::MARK.len());
+                self.inbound = Inbound::Compressed(mem::take(inflater));
+            } else if !wire::MARK.starts_with(received) {
+                self.input.append(received);
+                self.inbound = Inbound::Plain;
+            }
+        }
+        let Inbound::Compressed(inflater) = &mut self.inbound else { return Ok(()) };
+        let before = self.input.len();
+        // Without the block by which it may exceed that, each call would enlarge the input, and so the next call.
+        let enough_bytes = room.saturating_sub(wire::MAX_BLOCK_BYTES).max(1);
+        inflater.inflate(enough_bytes, &mut self.input).map_err(io::Error::other)?;
+        self.moved += self.input.len() - before;
+        Ok(())
+    }
+
+    fn read(&mut self, room: usize) -> io::Result<()> {
+        let received = match &mut self.inbound {
+            Inbound::Plain => &mut self.input,
+            Inbound::Undecided(inflater) | Inbound::Compressed(inflater) => inflater.received(),
+        };
         self.encrypted_input.clear();
-        let target = if self.tls.is_some() { &mut self.encrypted_input } else { &mut self.input };
+        let target = if self.tls.is_some() { &mut self.encrypted_input } else { &mut *received };
         target.reserve(room);
         match unless_blocked(self.socket.try_read_buf(target))? {
             Some(0) => return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the other end closed the connection")),
             count => self.moved += count.unwrap_or(0),
         }
         if let Some(tls) = &mut self.tls {
-            tls.decrypt(&self.encrypted_input, &mut self.input)
-                .map_err(|error| io::Error::other(tls.explain(&error)))?;
+            tls.decrypt(&self.encrypted_input, received).map_err(|error| io::Error::other(tls.explain(&error)))?;
         }
         Ok(())
     }

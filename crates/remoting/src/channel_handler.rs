@@ -161,6 +161,8 @@ pub struct ChannelOptions {
     pub tls: Option<TlsClient>,
     /// Looks up host names. Default: [`Resolver::system`].
     pub resolver: Arc<Resolver>,
+    /// Ask servers to compress the connections. Default: no.
+    pub wants_compression: bool,
     /// Reach every server through one of these. Default: connect directly.
     pub tunnel: Option<Arc<TunnelEntries>>,
 }
@@ -175,6 +177,7 @@ impl Default for ChannelOptions {
             max_quiet: None,
             tls: None,
             resolver: Resolver::system(),
+            wants_compression: false,
             tunnel: None,
         }
     }

@@ -3,6 +3,8 @@
 //! The first frame of a connection to a host name has that name, and the server responds with a verdict. Requests follow without
 //! waiting, because a server that refuses the name serves none of them. The frame is flagged as a response: Apache's servers and
 //! earlier releases drop one that matches no request, and ask for no credentials.
+//!
+//! The same frame asks for compression, without a name if it has none to check. A server that agrees begins to compress.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,6 +19,8 @@ use crate::resolver::{REFRESH_INTERVAL, Resolver, name_in};
 const OPAQUE: i32 = -1;
 const DIALED: &str = "dialedHost";
 const NEEDS_OWN_NAME: &str = "needsOwnName";
+const COMPRESSION: &str = "compression";
+const LZ4: &str = "lz4";
 const IS_OWN_NAME: &str = "isOwnName";
 const PEERS: &str = "peerHosts";
 const MAX_PEERS: usize = 64;
@@ -66,6 +70,31 @@ pub(crate) fn is_greeting(command: &Command<'_>) -> bool {
     command.is_response() && command.opaque == OPAQUE && command.ext.get(DIALED).is_some()
 }
 
+pub(crate) fn asks_for_compression(greeting: &Command<'_>) -> bool {
+    greeting.ext.get(COMPRESSION) == Some(LZ4)
+}
+
+/// Appends the first frame of a connection, if it has anything to say.
+pub(crate) fn greet(check: Option<&NameCheck>, wants_compression: bool, out: &mut Vec<u8>) -> Result<(), FrameError> {
+    if check.is_none() && !wants_compression {
+        return Ok(());
+    }
+    let mut frame = FrameWriter::begin(out, SerializeType::Json, Head::response(response_code::SUCCESS, OPAQUE));
+    frame.ext_str(DIALED, check.map_or("", |check| &check.name));
+    if check.is_some_and(|check| check.needs_own_name) {
+        frame.ext_bool(NEEDS_OWN_NAME, true);
+    }
+    if wants_compression {
+        frame.ext_str(COMPRESSION, LZ4);
+    }
+    frame.finish()
+}
+
+/// Whether a frame is the response to a greeting.
+pub(crate) fn is_verdict(response: &Command<'_>) -> bool {
+    response.opaque == OPAQUE && response.ext.get(IS_OWN_NAME).is_some()
+}
+
 /// The check of one outgoing connection to a host name.
 #[derive(Debug, Clone)]
 pub(crate) struct NameCheck {
@@ -73,6 +102,7 @@ pub(crate) struct NameCheck {
     name: String,
     port: u16,
     reached: IpAddr,
+    needs_own_name: bool,
 }
 
 /// The verdict of a server that serves the connection.
@@ -85,24 +115,23 @@ pub(crate) struct Accepted {
 
 impl NameCheck {
     /// `None` if `address` has no host name.
-    pub(crate) fn new(resolver: &Arc<Resolver>, address: &str, reached: IpAddr) -> Option<Self> {
-        name_in(address).map(|(name, port)| Self { resolver: Arc::clone(resolver), name, port, reached })
-    }
-
-    /// Appends the first frame of the connection.
-    pub(crate) fn greet(&self, needs_own_name: bool, out: &mut Vec<u8>) -> Result<(), FrameError> {
-        let mut frame = FrameWriter::begin(out, SerializeType::Json, Head::response(response_code::SUCCESS, OPAQUE));
-        frame.ext_str(DIALED, &self.name);
-        if needs_own_name {
-            frame.ext_bool(NEEDS_OWN_NAME, true);
-        }
-        frame.finish()
+    pub(crate) fn new(resolver: &Arc<Resolver>, address: &str, reached: IpAddr, needs_own_name: bool) -> Option<Self> {
+        name_in(address).map(|(name, port)| Self {
+            resolver: Arc::clone(resolver),
+            name,
+            port,
+            reached,
+            needs_own_name,
+        })
     }
 
     /// The server's verdict, if `response` is one. After an error the server has executed no request of this connection.
     pub(crate) fn verdict(&self, response: &Command<'_>) -> Option<Result<Accepted, String>> {
-        let is_own_name = response.ext.get(IS_OWN_NAME).filter(|_| response.opaque == OPAQUE)? == "true";
-        let Self { resolver, name, port, reached } = self;
+        if !is_verdict(response) {
+            return None;
+        }
+        let is_own_name = response.ext.get(IS_OWN_NAME) == Some("true");
+        let Self { resolver, name, port, reached, .. } = self;
         if response.code != response_code::SUCCESS {
             resolver.reject(name, *reached);
             let other = response.remark.as_deref().unwrap_or_default();

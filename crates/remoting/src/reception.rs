@@ -7,7 +7,7 @@ use rocketmq_env::panics::injection_point;
 
 use crate::burst::Burst;
 use crate::connection::{Connection, Service};
-use crate::identity::{Identity, is_greeting};
+use crate::identity::{Identity, asks_for_compression, is_greeting};
 use crate::pool::Slot;
 use crate::tunnel::Destination;
 
@@ -30,11 +30,14 @@ pub(crate) enum Stage {
 
 impl<S: Service> Reception<S> {
     /// Responds to the first frame of a connection if it is a [greeting](crate::identity).
-    fn greet(&self, burst: &mut Burst<'_>) -> Stage {
+    fn greet(&self, connection: &Connection, burst: &mut Burst<'_>) -> Stage {
         let Some(first) = burst.next_command() else { return Stage::New };
         if !is_greeting(&first) {
             burst.put_back();
             return Stage::Greeted;
+        }
+        if asks_for_compression(&first) && self.0.allows_compression() {
+            connection.start_compression();
         }
         match self.0.identity().map(|identity| identity.judge(&first, burst.reply)) {
             Some(Ok(false)) => Stage::Misdirected,
@@ -68,7 +71,7 @@ impl<S: Service> Service for Reception<S> {
     fn serve(&self, connection: &Arc<Connection>, (stage, session): &mut Self::Session, burst: &mut Burst<'_>) {
         injection_point("request");
         if matches!(stage, Stage::New) {
-            *stage = self.greet(burst);
+            *stage = self.greet(connection, burst);
         }
         if matches!(stage, Stage::Greeted) {
             *stage = self.admit(connection, burst);

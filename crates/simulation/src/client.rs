@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
+use rocketmq_codec::compression::wire::{self, Inflater};
 use rocketmq_codec::message::{MessageRecord, decode_record};
 use rocketmq_codec::{
     Command, FLAG_ONEWAY, FrameWriter, Head, MAX_FRAME_BYTES, SerializeType, Signer, frame_length, json, request_code,
@@ -82,6 +83,8 @@ pub(crate) struct Connection {
     timeout: Duration,
     socket: Fd,
     input: Vec<u8>,
+    /// Set once the connection is compressed.
+    inflater: Option<Inflater>,
     opaque: i32,
 }
 
@@ -132,6 +135,34 @@ impl Connection {
         }
     }
 
+    /// Waits until the broker has agreed to compress, and then does the same.
+    fn compress(&mut self) -> Attempt {
+        let mut bytes = Vec::new();
+        let mut greeting = FrameWriter::begin(&mut bytes, SerializeType::Json, Head::response(0, -1));
+        greeting.ext_str("dialedHost", "");
+        greeting.ext_str("compression", "lz4");
+        greeting.finish().unwrap();
+        self.send(&bytes)?;
+        let deadline = kernel::now() + self.timeout;
+        while self.input.len() < wire::MARK.len() {
+            self.receive(deadline)?;
+        }
+        let received = std::mem::take(&mut self.input);
+        let blocks = received.strip_prefix(&wire::MARK).expect("the broker compresses from its first byte");
+        self.send(&wire::MARK)?;
+        self.inflater = Some(Inflater::default());
+        self.add_input(blocks);
+        // The response to the greeting comes first.
+        self.opaque = -1;
+        self.read(deadline).map(drop)
+    }
+
+    fn add_input(&mut self, bytes: &[u8]) {
+        let Some(inflater) = &mut self.inflater else { return self.input.extend(bytes) };
+        inflater.received().extend(bytes);
+        inflater.inflate(usize::MAX, &mut self.input).unwrap();
+    }
+
     /// The server takes it for a connection of that host.
     pub(crate) fn open_from(host: Host, to: SocketAddrV4) -> Self {
         Self::over(kernel::with(|kernel| kernel.open_as(host)), to)
@@ -140,7 +171,7 @@ impl Connection {
     fn over(socket: Fd, to: SocketAddrV4) -> Self {
         kernel::with(|kernel| kernel.connect(socket, to));
         let timeout = Duration::from_secs(2);
-        Self { to, requests: Vec::new(), signer: None, timeout, socket, input: Vec::new(), opaque: 0 }
+        Self { to, requests: Vec::new(), signer: None, timeout, socket, input: Vec::new(), inflater: None, opaque: 0 }
     }
 
     pub(crate) fn oneway(&mut self, code: i32, fields: &Fields<'_>, body: &[u8]) -> Attempt {
@@ -176,7 +207,12 @@ impl Connection {
         self.send(&bytes)
     }
 
-    fn send(&self, bytes: &[u8]) -> Attempt {
+    fn send(&self, plain: &[u8]) -> Attempt {
+        let (mut bytes, mut blocks) = (plain, Vec::new());
+        if self.inflater.is_some() {
+            wire::compress(plain, &mut blocks);
+            bytes = &blocks;
+        }
         kernel::with(|kernel| kernel.send(self.socket, bytes)).map_err(|_errno| "the connection is broken".to_owned())
     }
 
@@ -214,7 +250,7 @@ impl Connection {
     /// Adds what has arrived to the input, or waits for more.
     fn receive(&mut self, deadline: Duration) -> Attempt {
         match kernel::with(|kernel| kernel.receive(self.socket, usize::MAX, false)) {
-            Ok(bytes) if !bytes.is_empty() => self.input.extend(bytes),
+            Ok(bytes) if !bytes.is_empty() => self.add_input(&bytes),
             Err(libc::EAGAIN) if kernel::wait_for(self.socket, deadline) => {}
             Err(libc::EAGAIN) => return Err("timed out".to_owned()),
             _ => return Err("the connection is closed".to_owned()),
@@ -258,12 +294,15 @@ impl Client {
             if self.only.is_none() {
                 trace!("connects to {broker}");
             }
-            let connection = if self.plan.has_tunnels && self.only.is_none() {
+            let mut connection = if self.plan.has_tunnels && self.only.is_none() {
                 let entry = random::pick(&self.plan.hosts_of(self.group.set.first()));
                 Connection::open_through(address(entry, NAME_SERVER_PORT), broker, self.signer.clone())?
             } else {
                 Connection::open_signed(broker, self.signer.clone())
             };
+            if self.plan.compresses && random::one_in(2) {
+                connection.compress()?;
+            }
             let connection = self.connection.insert(connection);
             // An impatient client gets more requests to a master that is cut off.
             if self.only.is_none() && !random::one_in(3) {

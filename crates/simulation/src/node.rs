@@ -203,7 +203,7 @@ impl Node {
     }
 
     pub(crate) fn broker_config(&self, group: Group) -> BrokerConfig {
-        let Plan { log_file_bytes, save_ms, timer_precision_ms, .. } = self.plan;
+        let Plan { log_file_bytes, save_ms, timer_precision_ms, compresses, .. } = self.plan;
         let name = group.name();
         let listen = group.address_on(self.host);
         let (ip, port) = (listen.ip(), listen.port());
@@ -223,6 +223,7 @@ impl Node {
             namesrvAddr={peers}
             storePathRootDir={root}
             flushDiskType={flush}
+            wireCompression={compresses}
             messageDelayLevel={levels}
             mappedFileSizeCommitLog={log_file_bytes}
             flushIntervalCommitLog={save_ms}

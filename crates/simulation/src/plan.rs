@@ -30,6 +30,8 @@ pub(crate) struct Plan {
     pub(crate) has_small_disk: bool,
     /// Clients that follow routes reach the brokers through a tunnel, whose entry is any node of the first set.
     pub(crate) has_tunnels: bool,
+    /// Replicas compress their links, and so do half of the clients' connections.
+    pub(crate) compresses: bool,
     pub(crate) log_file_bytes: u64,
     /// How often log, queues and offsets are saved.
     pub(crate) save_ms: u64,
@@ -50,6 +52,7 @@ impl Plan {
             is_flooded,
             has_small_disk: is_flooded && one_in(2),
             has_tunnels: false,
+            compresses: false,
             log_file_bytes: pick(&[8, 16, 64]) << 10,
             save_ms: pick(&[300, 1_000, 5_000]),
             timer_precision_ms: pick(&[200, 1_000]),
@@ -79,6 +82,7 @@ impl Plan {
             is_flooded: false,
             has_small_disk: false,
             has_tunnels: false,
+            compresses: false,
             log_file_bytes: 64 << 10,
             save_ms: 5_000,
             timer_precision_ms: 1_000,

@@ -32,6 +32,7 @@ pub(crate) fn run(seed: u64, fault: Option<&str>) {
     }
     plan.has_outside = seed.is_multiple_of(3);
     plan.has_tunnels = seed % 3 == 1;
+    plan.compresses = seed % 5 < 2;
     trace!("{plan:?}");
     if plan.is_plain() { run_workloads(plan, fault) } else { operations::run(plan, fault) }
 }

@@ -57,6 +57,19 @@ fn damaged_shared_sends_are_refused_or_written_back_the_same() {
 }
 
 #[test]
+fn damaged_blocks_of_a_compressed_connection_are_refused_or_stay_within_their_limit() {
+    run_seeds("wire", |seed| {
+        run_random(5_000, 6, |edits| {
+            let mut bytes = seed.to_vec();
+            for [at, byte] in edits.as_chunks().0 {
+                bytes[usize::from(*at) % seed.len()] = *byte;
+            }
+            fuzz::wire(&bytes);
+        });
+    });
+}
+
+#[test]
 fn damaged_receipt_handles_are_refused_or_written_back_the_same() {
     const CHARACTERS: &[u8] = b"0129 -+.e\"{=\xff";
     run_seeds("receipt_handle", |seed| {

@@ -21,6 +21,7 @@ const MAX_PENDING_REQUESTS = 1_000_000
 const NAME_SERVERS_INTERVAL_MS = 120_000
 const SHARED_OPTIONS = [
   'tunnel',
+  'wireCompression',
   'serializeType',
   'namespaceV2',
   'mqClientApiTimeout',
@@ -46,12 +47,13 @@ export class Connections {
   readonly #notified = new Map<string, Set<ClientStatus>>()
 
   private constructor(config: ClientConfig, source: NameServerSource) {
-    const { serializeType, rpcHook: rpcHooks, tunnel, tls, credentials, namespaceV2 } = config
+    const { serializeType, rpcHook: rpcHooks, tunnel, wireCompression, tls, credentials, namespaceV2 } = config
     const maxPendingRequests = MAX_PENDING_REQUESTS
     const remoting = new RemotingClient({
       serializeType,
       rpcHooks,
       tunnel,
+      wireCompression,
       tls,
       credentials,
       namespaceV2,

@@ -81,6 +81,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     setting!("defaultQueryMaxNum", default_query_max_num, while running),
     setting!("traceTopicEnable", trace_topic_enable, while running),
     setting!("msgTraceTopicName", msg_trace_topic_name),
+    setting!("wireCompression", wire_compression),
     setting!("traceOn", trace_on, while running),
     setting!("regionId", region_id, while running),
     setting!("reviveQueueNum", revive_queue_num),

@@ -8,6 +8,8 @@ use super::calls::Attempt;
 
 /// Not Apache's: before its first frame a slave may send this and one remoting request, with its id and signature.
 pub(super) const GREETING: &[u8] = b"RMQN";
+/// With `true` in that request, the slave asks the master to compress all that it sends.
+pub(super) const COMPRESSION_FIELD: &str = "wireCompression";
 /// The buffer of Apache's slave.
 pub(super) const MAX_BODY_BYTES: usize = 4 * 1024 * 1024;
 const HANDSHAKE: i32 = 1;

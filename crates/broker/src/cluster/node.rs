@@ -44,7 +44,8 @@ pub(crate) struct Node {
 
 impl Node {
     pub(super) fn client(&self, credentials: Option<&Credentials>) -> Client {
-        let options = ChannelOptions { tls: self.outgoing_tls.clone(), ..ChannelOptions::default() };
+        let wants_compression = self.core.meta.config().wire_compression;
+        let options = ChannelOptions { tls: self.outgoing_tls.clone(), wants_compression, ..ChannelOptions::default() };
         Client::new(Arc::clone(&self.loops), Arc::clone(&self.core.connection_clock), options)
             .with_credentials(credentials)
     }

@@ -38,6 +38,9 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     let binding = user.and(call.connection.channel_binding()).copied();
     acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| {
         frame.header(&response);
+        if core.config().wire_compression {
+            frame.ext_bool("wireCompression", true);
+        }
         if let Some(binding) = binding {
             binding.offer(frame);
         }

@@ -158,7 +158,8 @@ impl Shared {
     }
 
     async fn connect(&self, outgoing: &Outgoing) -> Attempt<ByteStream> {
-        let mut stream = ByteStream::connect_checked(&self.address, outgoing.tls.as_ref()).await?;
+        let mut stream =
+            ByteStream::connect_checked(&self.address, outgoing.tls.as_ref(), outgoing.wants_compression).await?;
         stream.charge_to(&self.client)?;
         let head = Head::request(request_code::FORWARD_FOR_CLIENT, 0);
         let mut greeting = FrameWriter::begin(&mut stream.output, SerializeType::Json, head);
@@ -181,6 +182,9 @@ impl Shared {
                 return Err(format!("it refused this node: {}", response.remark.unwrap_or_default()).into());
             }
             stream.input.drain(..length);
+            if stream.is_input_compressed() {
+                stream.start_compression();
+            }
             // The size of a read.
             stream.input.reserve(64 * 1024);
             return Ok(stream);

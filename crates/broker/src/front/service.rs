@@ -127,6 +127,10 @@ impl Service for Front {
         Some(Identity { host: Some(host), peers })
     }
 
+    fn allows_compression(&self) -> bool {
+        self.core.config().wire_compression
+    }
+
     fn acceptance(&self, change: Acceptance) {
         self.core.config().events.emit(match change {
             Acceptance::Refused { cause } => BrokerEvent::ConnectionsRefused { cause },

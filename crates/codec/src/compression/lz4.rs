@@ -8,7 +8,8 @@ use std::cell::RefCell;
 use std::io::{self, Write};
 
 use lz4_flex::block::{
-    CompressTable, DecompressError, compress_into_with_table, decompress_into_with_dict, get_maximum_output_size,
+    CompressError, CompressTable, DecompressError, compress_into_with_table, decompress_into_with_dict,
+    get_maximum_output_size,
 };
 use twox_hash::XxHash32;
 
@@ -67,11 +68,15 @@ pub(super) fn compress(data: &[u8], scratch: &mut Vec<u8>) -> io::Result<usize> 
     Ok(capacity - out.len())
 }
 
+/// Returns how many bytes it has written.
+pub(super) fn compress_block(block: &[u8], out: &mut [u8]) -> Result<usize, CompressError> {
+    TABLE.with_borrow_mut(|table| compress_into_with_table(block, out, table))
+}
+
 /// Returns the rest of `out`.
 fn write_block<'o>(block: &[u8], out: &'o mut [u8]) -> io::Result<&'o mut [u8]> {
     let (mark, mut rest) = out.split_at_mut(MARK_BYTES);
-    let bytes =
-        TABLE.with_borrow_mut(|table| compress_into_with_table(block, rest, table)).map_err(io::Error::other)?;
+    let bytes = compress_block(block, rest).map_err(io::Error::other)?;
     if bytes < block.len() {
         mark.copy_from_slice(&(bytes as u32).to_le_bytes());
         return Ok(rest.split_at_mut(bytes).1);

@@ -15,7 +15,7 @@ use super::wire::Wire;
 use super::{Channel, Phase};
 use crate::channel_handler::{ChannelHandler, Failure, FailureKind};
 use crate::connection::{Connection, Limits};
-use crate::identity::NameCheck;
+use crate::identity::{NameCheck, greet};
 use crate::resolver::Dialed;
 use crate::tls::TlsSession;
 
@@ -99,6 +99,18 @@ impl<H: ChannelHandler> Channel<H> {
     /// Connects, including the TLS handshake if enabled. The error text follows "cannot connect to address: ".
     pub(super) async fn dial(&self) -> Result<(Arc<Connection>, Option<NameCheck>), String> {
         injection_point("connect");
+        let (connection, check) = self.reach().await?;
+        let wants_compression = self.shared.options.wants_compression;
+        if wants_compression {
+            connection.allow_compression();
+        }
+        let mut greeting = Vec::new();
+        greet(check.as_ref(), wants_compression, &mut greeting).map_err(|error| error.to_string())?;
+        connection.send(&greeting);
+        Ok((connection, check))
+    }
+
+    async fn reach(&self) -> Result<(Arc<Connection>, Option<NameCheck>), String> {
         let resolver = &self.shared.options.resolver;
         if let Some(entries) = &self.shared.options.tunnel {
             let tunnel = entries.open(&self.address, resolver, &self.shared.clock).await?;
@@ -109,13 +121,10 @@ impl<H: ChannelHandler> Channel<H> {
             resolver.connect(&self.address).await.map_err(|error| error.to_string())?;
         let connection = self.secure(socket, &self.address).await?;
         // That name leads to no other machine, and the mock servers of users' tests expect only requests.
-        let is_local = self.address.starts_with("localhost:");
-        let check = if is_local { None } else { NameCheck::new(resolver, &self.address, connection.peer().ip()) };
-        if let Some(check) = &check {
-            let mut greeting = Vec::new();
-            check.greet(needs_own_name, &mut greeting).map_err(|error| error.to_string())?;
-            connection.send(&greeting);
+        if self.address.starts_with("localhost:") {
+            return Ok((connection, None));
         }
+        let check = NameCheck::new(resolver, &self.address, connection.peer().ip(), needs_own_name);
         Ok((connection, check))
     }
 

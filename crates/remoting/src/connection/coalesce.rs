@@ -3,7 +3,9 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use super::Connection;
+use parking_lot::MutexGuard;
+
+use super::{Connection, Outbound};
 
 /// With more bytes than this, a system call is cheap beside the copy.
 const FLUSH_BYTES: usize = 64 * 1024;
@@ -44,7 +46,8 @@ impl Connection {
                 return self.send_parts(parts);
             }
             let Some(unwritten) = unwritten else { return self.send_parts(parts) };
-            if let Err(error) = self.buffer(parts) {
+            let Some(outbound) = self.queue_if_compressed(self.outbound.lock(), parts) else { return };
+            if let Err(error) = self.buffer(outbound, parts) {
                 return self.write_failed(&error);
             }
             if !unwritten.iter().any(|known| Arc::ptr_eq(known, self)) {
@@ -56,8 +59,8 @@ impl Connection {
         });
     }
 
-    fn buffer(&self, parts: [&[u8]; 2]) -> std::io::Result<()> {
-        let outbound = &mut *self.outbound.lock();
+    fn buffer(&self, mut outbound: MutexGuard<'_, Outbound>, parts: [&[u8]; 2]) -> std::io::Result<()> {
+        let outbound = &mut *outbound;
         let before = outbound.bytes.len();
         match &mut outbound.tls {
             Some(tls) => tls.encrypt_parts(parts, &mut outbound.bytes)?,

@@ -12,7 +12,7 @@ use super::accepted::PreAuth;
 use super::{Connection, Limits, PEER_CLOSED_UNHEARD, Service, WRITE_FAILED, Writing, uptime_ms};
 use crate::burst::Burst;
 use crate::close::{CloseKind, CloseReason};
-use crate::input::{Input, KEEP_BYTES, PEER_CLOSED};
+use crate::input::{Input, KEEP_BYTES, PEER_CLOSED, malformed};
 use crate::pool::{Slot, UNREAD_UNIT_BYTES};
 use crate::tls::TlsSession;
 
@@ -58,8 +58,9 @@ impl Connection {
             return alert.unwrap_or(reason.text);
         }
         // Best effort: the connection ends either way.
+        self.send_compressed(&mut writing.compressor);
         let _ = self.flush(stream, writing);
-        let _ = self.encrypt_and_write(TlsSession::end);
+        let _ = self.encrypt_and_write(self.outbound.lock(), TlsSession::end);
         reason.text
     }
 
@@ -79,6 +80,7 @@ impl Connection {
         let mut has_backlog = false;
         let mut turn_left = TURN;
         while self.is_open() {
+            self.send_compressed(&mut writing.compressor);
             let waiting = self.outbound_bytes();
             if let Some(limited) = pre_auth {
                 pre_auth = limited
@@ -97,6 +99,8 @@ impl Connection {
             if has_backlog && interest.is_readable() {
                 tokio::task::yield_now().await;
                 turn_left = TURN;
+            } else if input.has_block() && interest.is_readable() {
+                input.inflate(limits.max_frame_bytes)?;
             } else if !self.wait_for_socket(stream, service, interest, writing).await? {
                 continue;
             } else if !self.read(stream, &mut input, limits, heard)? {
@@ -112,12 +116,19 @@ impl Connection {
             let max_reply_bytes = if is_short { UNREAD_UNIT_BYTES } else { limits.max_outbound_bytes };
             let turn_ends = Instant::now() + turn_left;
             let mut burst = Burst::new(input.unread(), limits.max_frame_bytes, max_reply_bytes, turn_ends, &mut reply);
+            burst.compressed_bytes = input.compressed_bytes();
             service.serve(self, &mut session, &mut burst);
             has_backlog = burst.has_backlog();
-            let (consumed, deferral, error) = burst.finish();
+            let (consumed, deferral, mut error) = burst.finish();
             input.consume(consumed);
+            // The mark has ended the burst as a malformed frame.
+            if error.is_some() && self.allows_compression() && input.start_inflating() {
+                error = None;
+                self.start_compression();
+            }
             little_came = consumed < LITTLE_BYTES;
             self.send(&reply);
+            self.send_compressed(&mut writing.compressor);
             reply.clear();
             if reply.capacity() > KEEP_BYTES {
                 reply = Vec::new();
@@ -125,13 +136,13 @@ impl Connection {
             service.after_burst(self, &mut session);
             turn_left = turn_ends.saturating_duration_since(Instant::now());
             if let Some(wait) = deferral {
-                self.wait_unless_closed(wait).await;
+                self.wait_unless_closed(wait, writing).await;
                 self.flush(stream, writing).map_err(write_failed)?;
             }
             if let Some(error) = error {
-                return Err(CloseKind::MalformedFrame.because(format!("malformed frame: {error}")));
+                return Err(malformed(error));
             }
-            if input.ended && !has_backlog {
+            if input.ended && !has_backlog && !input.has_block() {
                 return Err(CloseKind::Normal.because(PEER_CLOSED));
             }
             if turn_left.is_zero() && !has_backlog {
@@ -143,8 +154,9 @@ impl Connection {
     }
 
     /// A full pool waits for the connections that it closes, so a deferral must not delay that.
-    async fn wait_unless_closed(&self, mut wait: impl Future<Output = ()> + Unpin) {
+    async fn wait_unless_closed(&self, mut wait: impl Future<Output = ()> + Unpin, writing: &mut Writing) {
         while self.is_open() {
+            self.send_compressed(&mut writing.compressor);
             self.slot().inspect(|slot| slot.set_unread(self.outbound_bytes()));
             tokio::select! {
                 biased;
@@ -228,8 +240,7 @@ impl Connection {
         let Some(tls) = &mut outbound.tls else { return Ok(true) };
         let ended = tls.decrypt(cipher, plain).map_err(|error| CloseKind::Refused.because(tls.explain(&error)))?;
         if tls.has_output() {
-            drop(outbound);
-            self.send_encrypted([&[], &[]]);
+            self.transmit(outbound, [&[], &[]]);
         }
         Ok(ended)
     }

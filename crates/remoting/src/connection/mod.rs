@@ -3,6 +3,7 @@
 mod accepted;
 mod binding;
 mod coalesce;
+mod compress;
 mod drive;
 mod linger;
 mod share;
@@ -15,7 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rocketmq_auth::Party;
 use rocketmq_codec::{Command, MAX_FRAME_BYTES};
 use rocketmq_env::Clock;
@@ -95,6 +96,11 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Whether a new connection is compressed if its peer asks for that.
+    fn allows_compression(&self) -> bool {
+        false
+    }
+
     /// Where a tunnel to `target` (`host:port`, or `None` for this server) leads. The error tells the client why there
     /// is none.
     fn destination(&self, target: Option<&str>) -> Result<Destination, String> {
@@ -125,6 +131,8 @@ struct Outbound {
     taken: bool,
     /// The TLS session, if any, for both directions: their keys belong together.
     tls: Option<Box<TlsSession>>,
+    /// Frames that come after all these bytes, once they are compressed. `None` while the connection is plain.
+    to_compress: Option<Vec<u8>>,
 }
 
 /// The outbound bytes that the event loop took, and how many of them are written.
@@ -132,6 +140,7 @@ struct Outbound {
 struct Writing {
     bytes: Vec<u8>,
     sent: usize,
+    compressor: compress::Compressor,
 }
 
 impl Writing {
@@ -155,12 +164,14 @@ pub struct Connection {
     binding: OnceLock<Option<ChannelBinding>>,
     /// The server has named the same binding.
     is_binding_shared: AtomicBool,
+    /// One end has asked for compression, and this end agrees.
+    allows_compression: AtomicBool,
     /// A [`Trust`], or 0.
     trust: AtomicU8,
     outbound: Mutex<Outbound>,
     /// How many bytes wait, those that the event loop took included.
     outbound_bytes: AtomicUsize,
-    /// How many bytes the socket has ever taken.
+    /// How many bytes the socket has ever taken, and those that compression has saved.
     written_bytes: AtomicU64,
     /// The socket has refused a part of the last write.
     is_full: AtomicBool,
@@ -194,6 +205,7 @@ impl Connection {
             encrypted: AtomicBool::new(tls.is_some()),
             binding: OnceLock::new(),
             is_binding_shared: AtomicBool::new(false),
+            allows_compression: AtomicBool::new(false),
             trust: AtomicU8::new(0),
             outbound: Mutex::new(Outbound {
                 stream: Some(Arc::new(stream)),
@@ -307,10 +319,17 @@ impl Connection {
         if parts[0].is_empty() || !self.is_open() {
             return;
         }
-        if self.is_encrypted() {
-            return self.send_encrypted(parts);
+        if let Some(outbound) = self.queue_if_compressed(self.outbound.lock(), parts) {
+            self.transmit(outbound, parts);
         }
-        let mut outbound = self.outbound.lock();
+    }
+
+    /// Writes bytes, or queues them in order. With TLS they are encrypted in that order, hence under the lock.
+    fn transmit(&self, mut outbound: MutexGuard<'_, Outbound>, parts: [&[u8]; 2]) {
+        if outbound.tls.is_some() {
+            let is_complete = self.encrypt_and_write(outbound, |tls, out| tls.encrypt_parts(parts, out));
+            return self.after_write(is_complete);
+        }
         let Some(stream) = &outbound.stream else { return };
         let mut written = 0;
         if outbound.bytes.is_empty() && !outbound.taken {
@@ -339,7 +358,7 @@ impl Connection {
         if frames.is_empty() || self.is_encrypted() || !self.is_open() {
             return self.send(frames);
         }
-        let mut outbound = self.outbound.lock();
+        let Some(mut outbound) = self.queue_if_compressed(self.outbound.lock(), [frames, &[]]) else { return };
         self.count_queued(frames.len());
         if outbound.bytes.is_empty() {
             std::mem::swap(&mut outbound.bytes, frames);
@@ -348,11 +367,6 @@ impl Connection {
         }
         drop(outbound);
         self.changed.notify_one();
-    }
-
-    /// The same through TLS. Records are encrypted in the order in which they go to the socket, hence under the lock.
-    fn send_encrypted(&self, parts: [&[u8]; 2]) {
-        self.after_write(self.encrypt_and_write(|tls, out| tls.encrypt_parts(parts, out)));
     }
 
     /// Hands the rest of a partial write to the event loop.
@@ -371,9 +385,9 @@ impl Connection {
     /// Queues what `encrypt` appends, and writes as much as the socket accepts. Returns whether everything was written.
     fn encrypt_and_write(
         &self,
+        mut outbound: MutexGuard<'_, Outbound>,
         encrypt: impl FnOnce(&mut TlsSession, &mut Vec<u8>) -> io::Result<()>,
     ) -> io::Result<bool> {
-        let mut outbound = self.outbound.lock();
         let Outbound { bytes, tls: Some(tls), .. } = &mut *outbound else { return Ok(true) };
         let before = bytes.len();
         encrypt(tls, bytes)?;

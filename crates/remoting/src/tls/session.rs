@@ -1,6 +1,6 @@
 //! One connection's TLS encryption and decryption. The caller owns the socket.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
 
 use rustls::{ClientConnection, Connection, Error, ProtocolVersion, ServerConfig, ServerConnection};
@@ -118,10 +118,13 @@ impl TlsSession {
             self.connection.read_tls(&mut cipher).map_err(|error| Error::General(error.to_string()))?;
             let state = self.connection.process_new_packets()?;
             ended = state.peer_has_closed();
-            let start = plain.len();
-            plain.resize(start + state.plaintext_bytes_to_read(), 0);
-            let target = plain.get_mut(start..).unwrap_or_default();
-            self.connection.reader().read_exact(target).map_err(|error| Error::General(error.to_string()))?;
+            let (end, mut reader) = (plain.len() + state.plaintext_bytes_to_read(), self.connection.reader());
+            while plain.len() < end {
+                let chunk = reader.fill_buf().map_err(|error| Error::General(error.to_string()))?;
+                plain.extend_from_slice(chunk);
+                let bytes = chunk.len();
+                reader.consume(bytes);
+            }
         }
         Ok(ended)
     }

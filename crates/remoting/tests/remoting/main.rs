@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap is how these tests fail")]
 
 mod client;
+mod compression;
 // Other systems have only one loopback address.
 #[cfg(target_os = "linux")]
 mod names;

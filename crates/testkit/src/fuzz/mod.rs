@@ -10,6 +10,7 @@ mod record;
 mod recovery;
 mod security;
 mod sends;
+mod wire;
 
 use std::path::Path;
 
@@ -23,6 +24,7 @@ pub use record::record;
 pub use recovery::recovery;
 pub use security::{plain_acl, security_settings, users};
 pub use sends::sends;
+pub use wire::wire;
 
 /// Makes a file, and the directories above it.
 fn write_file(fs: &dyn Fs, path: &Path, bytes: &[u8]) {

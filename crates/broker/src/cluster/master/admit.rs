@@ -7,7 +7,7 @@ use rocketmq_remoting::ByteStream;
 use tokio::net::TcpStream;
 
 use crate::cluster::calls::Attempt;
-use crate::cluster::frames::{GREETING, take};
+use crate::cluster::frames::{COMPRESSION_FIELD, GREETING, take};
 use crate::cluster::node::Node;
 
 const MAX_GREETING_BYTES: usize = 4096;
@@ -43,6 +43,9 @@ pub(super) async fn admit(node: &Node, socket: TcpStream, address: IpAddr) -> At
             return Err("it is no super user; all replicas need the same innerClientAuthenticationCredentials".into());
         }
         broker_id = Some(greeting.ext.get("brokerId").ok_or("its greeting has no brokerId")?.parse()?);
+        if greeting.ext.get(COMPRESSION_FIELD) == Some("true") && node.core.meta.config().wire_compression {
+            stream.start_compression();
+        }
     } else if needs_signature {
         return Err("it did not authenticate; add Apache's slaves to haAllowedAddresses".into());
     }

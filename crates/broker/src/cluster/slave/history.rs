@@ -46,7 +46,7 @@ pub(super) async fn open_link<'n>(
         let tls = if is_native { node.outgoing_tls.as_ref() } else { None };
         let mut stream = node.in_time(async { Ok(ByteStream::connect(address, tls).await?) }).await?;
         if let Some(api) = api {
-            api.greet(&mut stream.output, node.config.controller_mode)?;
+            api.greet(node, &mut stream)?;
         }
         let (epochs, shares_epoch) = match &node.core.epochs {
             Some(file) => node.in_time(truncate_by_epochs(node, id, file, &mut stream, snapshot)).await?,

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
 use rocketmq_codec::{Head, json};
-use rocketmq_remoting::{Client, OwnedCommand};
+use rocketmq_remoting::{ByteStream, Client, OwnedCommand};
 use serde::de::DeserializeOwned;
 
 use crate::cluster::calls::{Attempt, parsed, successful};
-use crate::cluster::frames::GREETING;
+use crate::cluster::frames::{COMPRESSION_FIELD, GREETING};
 use crate::cluster::node::Node;
 use crate::fields::Fields;
 
@@ -62,17 +62,21 @@ impl MasterApi {
     }
 
     /// Writes the greeting of a link, unless the master does not know greetings or learns nothing from it.
-    pub(super) fn greet(&self, out: &mut Vec<u8>, has_handshake: bool) -> Attempt {
-        if self.is_native && (self.authenticates || !has_handshake) {
-            out.extend_from_slice(GREETING);
-            self.client.encode(
-                out,
-                Head::request(EXCHANGE_BROKER_HA_INFO, 0),
-                &Fields(&[("brokerId", &self.own_id)]),
-                &[],
-            )?;
+    pub(super) fn greet(&self, node: &Node, stream: &mut ByteStream) -> Attempt {
+        let (has_handshake, wants_compression) =
+            (node.config.controller_mode, node.core.meta.config().wire_compression);
+        let has_news = self.authenticates || !has_handshake || wants_compression;
+        if !self.is_native || !has_news {
+            return Ok(());
         }
-        Ok(())
+        let mut fields = vec![("brokerId", &*self.own_id)];
+        if wants_compression {
+            fields.push((COMPRESSION_FIELD, "true"));
+            stream.allow_compression();
+        }
+        stream.output.extend_from_slice(GREETING);
+        let head = Head::request(EXCHANGE_BROKER_HA_INFO, 0);
+        Ok(self.client.encode(&mut stream.output, head, &Fields(&fields), &[])?)
     }
 
     /// Request 906. `part` selects the body of a native master's response.
