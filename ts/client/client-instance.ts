@@ -159,7 +159,7 @@ export class ClientInstance {
     this.brokerApi = new BrokerApi(this.remoting)
     this.features = new BrokerFeatures(this.remoting, clientId, (address, { compresses }) => {
       if (!config.wireCompression || compresses) return
-      const cause = 'because that broker does not have the setting wireCompression=true'
+      const cause = "which only this package's broker does, with the setting wireCompression=true"
       guarded(() => config.logger?.warn({ address }, `the connection to ${address} is not compressed, ${cause}`))
     })
     const source = config.tunnel ? new TunneledNameServers(nameServerSource, this.remoting) : nameServerSource

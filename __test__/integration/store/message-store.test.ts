@@ -205,19 +205,26 @@ describe('MessageStore', () => {
     assert.deepEqual(found, texts)
   })
 
-  it('fails a lookup, and goes on, if its index file was truncated under it', async () => {
-    using directory = new TemporaryDirectory()
-    {
+  // The listener comes last, because the index is not mapped again in a process that has had one.
+  for (const when of ['', ', although the application listens for SIGBUS'])
+    it(`fails a lookup, and goes on, if its index file was truncated under it${when}`, onLinux, async t => {
+      using directory = new TemporaryDirectory()
+      {
+        await using store = await MessageStore.open({ directory: directory.path })
+        store.append({ topic: 'T', body: 'x', keys: 'k' })
+      }
       await using store = await MessageStore.open({ directory: directory.path })
-      store.append({ topic: 'T', body: 'x', keys: 'k' })
-    }
-    await using store = await MessageStore.open({ directory: directory.path })
-    assert.equal(store.query({ topic: 'T', key: 'k' }).messages.length, 1)
-    const index = join(directory.path, 'index')
-    truncateSync(join(index, readdirSync(index)[0]!), 0)
-    assert.throws(() => store.query({ topic: 'T', key: 'k' }), { name: 'StoreError', message: /cannot read .*index/ })
-    assert.equal(store.get({ topic: 'T', offset: 0 }).messages.length, 1)
-  })
+      assert.equal(store.query({ topic: 'T', key: 'k' }).messages.length, 1)
+      const index = join(directory.path, 'index')
+      if (when !== '') {
+        const listener = () => undefined
+        process.on('SIGBUS', listener)
+        t.after(() => process.off('SIGBUS', listener))
+      }
+      truncateSync(join(index, readdirSync(index)[0]!), 0)
+      assert.throws(() => store.query({ topic: 'T', key: 'k' }), { name: 'StoreError', message: /cannot read .*index/ })
+      assert.equal(store.get({ topic: 'T', offset: 0 }).messages.length, 1)
+    })
 
   it('finds and gives back topics that are not ASCII', async () => {
     using directory = new TemporaryDirectory()

@@ -1,7 +1,8 @@
 //! A mapping whose reads fail, instead of killing the process, if its file has shrunk or the disk cannot be read.
 //!
 //! Such a read raises `SIGBUS`. The handler here replaces the mapping with zeros and marks it, so the read completes
-//! and its result is discarded. Any other `SIGBUS` goes where it went before.
+//! and its result is discarded. Any other `SIGBUS` goes where it went before. Once the application has set a handler of
+//! its own, the mapping is not read any more.
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_void};
@@ -10,6 +11,9 @@ use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::{fs, io, mem, ptr};
 
 use crate::random_reads::FallibleMap;
+
+/// No page is larger.
+const PAGE_BYTES: usize = 64 * 1024;
 
 thread_local! {
     /// The mapping from which this thread is copying.
@@ -52,14 +56,28 @@ impl GuardedMap {
 }
 
 impl FallibleMap for GuardedMap {
+    fn is_guarded(&self) -> bool {
+        // SAFETY: all zeros are a valid `sigaction`, and the call only fills it.
+        unsafe {
+            let mut current: libc::sigaction = mem::zeroed();
+            libc::sigaction(libc::SIGBUS, ptr::null(), &raw mut current) == 0 && current.sa_sigaction == own_handler()
+        }
+    }
+
     fn read(&self, buffer: &mut [u8], offset: u64) -> bool {
-        let is_within = |offset: &usize| offset.checked_add(buffer.len()).is_some_and(|end| end <= self.map.len());
+        // A file that was cut within a page has zeros in the rest of that, and only later pages fail. So each read
+        // touches the last page too, and nothing is taken from that one.
+        let last_page = self.map.len().saturating_sub(1) / PAGE_BYTES * PAGE_BYTES;
+        let is_within = |offset: &usize| *offset < last_page && buffer.len() <= last_page - offset;
         let Some(offset) = usize::try_from(offset).ok().filter(is_within) else { return false };
         READING.set(self);
         // The fences keep the copy between the two marks, and before the check.
         fence(Ordering::SeqCst);
-        // SAFETY: the range lies within the mapping, which stays readable whatever happens to its file.
-        unsafe { ptr::copy_nonoverlapping(self.map.as_ptr().add(offset), buffer.as_mut_ptr(), buffer.len()) };
+        // SAFETY: both places lie within the mapping, which stays readable whatever happens to its file.
+        unsafe {
+            ptr::copy_nonoverlapping(self.map.as_ptr().add(offset), buffer.as_mut_ptr(), buffer.len());
+            self.map.as_ptr().add(last_page).read_volatile();
+        }
         fence(Ordering::SeqCst);
         READING.set(ptr::null());
         !self.has_failed.load(Ordering::SeqCst)
@@ -71,11 +89,17 @@ impl FallibleMap for GuardedMap {
     }
 }
 
+fn own_handler() -> usize {
+    // A function may have several addresses.
+    static HANDLER: Handler = on_bus_error;
+    HANDLER as usize
+}
+
 fn install_handler() -> Option<libc::sigaction> {
     // SAFETY: all zeros are a valid `sigaction` with an empty mask, and the handler has the signature of `SA_SIGINFO`.
     unsafe {
         let (mut action, mut previous): (libc::sigaction, libc::sigaction) = (mem::zeroed(), mem::zeroed());
-        action.sa_sigaction = on_bus_error as *const () as usize;
+        action.sa_sigaction = own_handler();
         action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
         (libc::sigaction(libc::SIGBUS, &raw const action, &raw mut previous) == 0).then_some(previous)
     }
@@ -118,7 +142,7 @@ mod tests {
         assert!(map.read(&mut byte, 500_000) && byte == [7]);
         assert!(!map.read(&mut byte, 1 << 20));
         file.set_len(100).unwrap();
+        assert!(!map.read(&mut byte, 200), "the rest of the last page has zeros");
         assert!(!map.read(&mut byte, 500_000));
-        assert!(!map.read(&mut byte, 0), "it has only zeros now");
     }
 }

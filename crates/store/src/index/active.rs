@@ -4,6 +4,7 @@
 //! it is full or the store closes. Its slots are kept in memory and written once at that point; items are written in
 //! large batches. This replaces a random page read and write per key with sequential writes.
 
+use std::cell::LazyCell;
 use std::path::{Path, PathBuf};
 use std::ptr;
 use std::sync::Arc;
@@ -188,14 +189,15 @@ impl ActiveFile {
 
     pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), LogError> {
         let last = self.slots.get(self.file.layout.slot_of(search.hash) as usize).copied().unwrap_or(0);
-        search.run(&self.file.header, last, |number| self.item(number))
+        let read = LazyCell::new(|| self.file.reads.reader());
+        search.run(&self.file.header, last, |number| {
+            self.item_in_tail(number).map_or_else(|| self.file.item_by(&*read, number), Ok)
+        })
     }
 
-    fn item(&self, number: u32) -> Result<Item, LogError> {
-        let in_tail = number
-            .checked_sub(self.tail_item)
-            .and_then(|index| self.tail.as_chunks::<ITEM_BYTES>().0.get(index as usize));
-        in_tail.map_or_else(|| self.file.item(number), |bytes| Ok(Item::decode(bytes)))
+    fn item_in_tail(&self, number: u32) -> Option<Item> {
+        let index = number.checked_sub(self.tail_item)?;
+        self.tail.as_chunks::<ITEM_BYTES>().0.get(index as usize).map(Item::decode)
     }
 }
 

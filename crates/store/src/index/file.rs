@@ -1,5 +1,6 @@
 //! Reading index files.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use super::layout::{HEADER_BYTES, Header, ITEM_BYTES, Item, Layout, SLOT_BYTES};
 pub(super) struct IndexFile {
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
+    /// For searches.
     pub(super) reads: Arc<RandomReads>,
     pub(super) layout: Layout,
     pub(super) header: Header,
@@ -66,22 +68,33 @@ impl IndexFile {
     }
 
     pub(super) fn search(&self, search: &mut Search<'_>) -> Result<(), LogError> {
-        search.run(&self.header, self.slot(self.layout.slot_of(search.hash))?, |number| self.item(number))
+        let read = self.reads.reader();
+        let last = self.slot_by(&read, self.layout.slot_of(search.hash))?;
+        search.run(&self.header, last, |number| self.item_by(&read, number))
     }
 
     pub(super) fn slot(&self, slot: u32) -> Result<u32, LogError> {
-        let bytes: [u8; SLOT_BYTES] = self.read_few(self.layout.slot_position(slot))?;
-        Ok(u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0))
+        self.slot_by(|bytes, offset| self.file.read_exact_at(bytes, offset), slot)
     }
 
     pub(super) fn item(&self, number: u32) -> Result<Item, LogError> {
-        Ok(Item::decode(&self.read_few::<ITEM_BYTES>(self.layout.item_position(number))?))
+        self.item_by(|bytes, offset| self.file.read_exact_at(bytes, offset), number)
     }
 
-    fn read_few<const N: usize>(&self, offset: u64) -> Result<[u8; N], LogError> {
-        let mut bytes = [0; N];
-        self.reads.read_exact_at(&mut bytes, offset).map_err(io_failed("read", &self.path, offset))?;
-        Ok(bytes)
+    fn slot_by(&self, read: impl Fn(&mut [u8], u64) -> io::Result<()>, slot: u32) -> Result<u32, LogError> {
+        let (mut bytes, offset) = ([0; SLOT_BYTES], self.layout.slot_position(slot));
+        read(&mut bytes, offset).map_err(io_failed("read", &self.path, offset))?;
+        Ok(u32::try_from(i32::from_be_bytes(bytes)).unwrap_or(0))
+    }
+
+    pub(super) fn item_by(
+        &self,
+        read: impl Fn(&mut [u8], u64) -> io::Result<()>,
+        number: u32,
+    ) -> Result<Item, LogError> {
+        let (mut bytes, offset) = ([0; ITEM_BYTES], self.layout.item_position(number));
+        read(&mut bytes, offset).map_err(io_failed("read", &self.path, offset))?;
+        Ok(Item::decode(&bytes))
     }
 
     pub(super) fn read(&self, bytes: &mut [u8], offset: u64) -> Result<(), LogError> {
