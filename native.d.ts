@@ -142,8 +142,8 @@ export declare class NativeMessageStore {
   /** The record that begins at a position of the commit log, its body inflated. */
   recordAt(low: number, high: number): Buffer | null
   /**
-   * As `get`, for the newest messages with a key or unique key that were stored between two times. The head has the place
-   * and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
+   * The function that does as `get`, for the newest messages with a key or unique key that were stored between two times.
+   * The head has the place and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
    */
   bindQuery(): (topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number) => number
   /** The offset of a queue that a time stands for. */
