@@ -128,7 +128,7 @@ export declare class NativeMessageStore {
   topic(topic: string, queueId: number): number
   /** The number of a topic that has this queue; 2^32 - 1 if there is no such queue. */
   findTopic(topic: string, queueId: number): number
-  /** The function that stores the messages in the first `used` bytes, all or none, and writes over them where they went. */
+  /** A function that stores the messages in the first `used` bytes, all or none, and overwrites them with offsets. */
   bindPut(): (messages: Buffer, used: number) => void
   /**
    * Writes a head and messages of a queue to `into` from `at` on, if there is room; returns how many bytes they are. What
@@ -142,8 +142,8 @@ export declare class NativeMessageStore {
   /** The record that begins at a position of the commit log, its body inflated. */
   recordAt(low: number, high: number): Buffer | null
   /**
-   * The function that does as `get`, for the newest messages with a key or unique key that were stored between two times.
-   * The head has the place and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
+   * A function like `get`, for the newest messages with a key or unique key that were stored between two times. The
+   * head has the place and, as its minimum, the store time of the last indexed message; both are 0 without one.
    */
   bindQuery(): (topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number) => number
   /** The offset of a queue that a time stands for. */

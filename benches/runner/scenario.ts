@@ -60,8 +60,8 @@ export interface Scenario<Value = Figures> {
   /** The options that may also be given as plain arguments, in this order. */
   readonly positionals?: readonly string[]
   /**
-   * For a scenario that must run in surroundings of its own. Resolves with the command that enters them and runs its further
-   * arguments, or with undefined if this process is in them.
+   * For a scenario that must run in surroundings of its own. Resolves with the command that enters them and runs its
+   * further arguments, or with undefined if this process is in them.
    */
   wrapper?(): Promise<readonly [string, ...string[]] | undefined>
   run(run: Run<Value>): Promise<void>

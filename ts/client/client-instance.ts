@@ -159,8 +159,8 @@ export class ClientInstance {
     this.brokerApi = new BrokerApi(this.remoting)
     this.features = new BrokerFeatures(this.remoting, clientId, (address, { compresses }) => {
       if (!config.wireCompression || compresses) return
-      const cause = "which only this package's broker does, with the setting wireCompression=true"
-      guarded(() => config.logger?.warn({ address }, `the connection to ${address} is not compressed, ${cause}`))
+      const remedy = "that needs this package's broker, with the setting wireCompression=true"
+      guarded(() => config.logger?.warn({ address }, `the connection to ${address} is not compressed; ${remedy}`))
     })
     const source = config.tunnel ? new TunneledNameServers(nameServerSource, this.remoting) : nameServerSource
     const nameServers = new NameServers(source, (addresses, before) => {

@@ -1,5 +1,6 @@
 /**
- * `@nats-io/jetstream` as a load, with the requests "prepare" and "saturate" of load-client.ts. Arguments: PACKAGE_DIRECTORY SERVER.
+ * `@nats-io/jetstream` as a load, with the requests "prepare" and "saturate" of load-client.ts. Arguments:
+ * PACKAGE_DIRECTORY SERVER.
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
-/** The clients that a program in Node.js can choose from, each on its server and with the settings that make it fastest. */
+/**
+ * The clients that a program in Node.js can choose from, each on its server and with the settings that make it fastest.
+ */
 import { scenarioOf } from '../real/contest.js'
 import type { Row } from '../real/rows.js'
 import { INSTALL } from '../real/systems.js'

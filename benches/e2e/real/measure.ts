@@ -25,7 +25,9 @@ export interface Started {
 /** Reads totals that only grow, each by the label of its figure for one message. */
 export type Counters = () => Readonly<Record<string, number>>
 
-/** Sends a row for `--seconds`, after a lead-in that is not measured. `perMessage` has the CPU times and the counters. */
+/**
+ * Sends a row for `--seconds`, after a lead-in that is not measured. `perMessage` has the CPU times and the counters.
+ */
 export function measureRow(
   run: Run,
   { title, installed, server }: Started,

@@ -2,7 +2,9 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { IN_FLIGHT, REAL_TOPIC, type Row } from './rows.js'
 
-/** Bodies repeat only after this many bytes, which is further back than any compression of batches or connections looks. */
+/**
+ * Bodies repeat only after this many bytes, which is further back than any compression of batches or connections looks.
+ */
 const POOL_BYTES = 8 * 1024 * 1024
 /** The lines of an order whose JSON has about 1 KiB, and about 8 KiB. */
 const LINES = { small: 9, large: 75 }

@@ -23,7 +23,10 @@ const SET_UP = [
 
 export const isBehindLink = (): boolean => INSIDE in process.env
 
-/** Runs its further arguments behind the link. Only the shell inside the namespace changes a device, so the machine's are safe. */
+/**
+ * Runs its further arguments behind the link. Only the shell inside the namespace changes a device, so the machine's
+ * are safe.
+ */
 export const BEHIND_LINK = [
   'unshare',
   '--map-root-user',

@@ -107,7 +107,7 @@ impl NativeMessageStore {
         Ok(found.map_or(NONE, |_there| self.topics.lock().add(&topic)))
     }
 
-    /// The function that stores the messages in the first `used` bytes, all or none, and writes over them where they went.
+    /// A function that stores the messages in the first `used` bytes, all or none, and overwrites them with offsets.
     #[napi(catch_unwind, ts_return_type = "(messages: Buffer, used: number) => void")]
     pub fn bind_put<'env>(&self, env: &'env Env) -> Result<Function<'env, (), ()>> {
         let state = (Arc::clone(&self.store), self.host, Arc::clone(&self.topics), RefCell::new(PutBatch::new()));
@@ -199,8 +199,8 @@ impl NativeMessageStore {
         Ok(Some(record.into()))
     }
 
-    /// The function that does as `get`, for the newest messages with a key or unique key that were stored between two times.
-    /// The head has the place and, as its minimum, the store time of the last message that is indexed; both are 0 if there is none.
+    /// A function like `get`, for the newest messages with a key or unique key that were stored between two times. The
+    /// head has the place and, as its minimum, the store time of the last indexed message; both are 0 without one.
     #[napi(
         catch_unwind,
         ts_return_type = "(topic: string, key: string, maxCount: number, begin: number, end: number, into: Buffer, at: number) => number"

@@ -75,8 +75,8 @@ impl ByteStream {
         Self::over(Resolver::system().connect(address).await?.socket, address, tls).await
     }
 
-    /// As [`connect`](Self::connect), for the remoting protocol: it asks the server whether the host name is its own, and
-    /// for compression. The first response has to pass [`take_verdict`](Self::take_verdict).
+    /// As [`connect`](Self::connect), for the remoting protocol: it asks the server whether the host name is its own,
+    /// and for compression. The first response has to pass [`take_verdict`](Self::take_verdict).
     pub async fn connect_checked(address: &str, tls: Option<&TlsClient>, wants_compression: bool) -> io::Result<Self> {
         let resolver = Resolver::system();
         let Dialed { socket, needs_own_name } = resolver.connect(address).await?;

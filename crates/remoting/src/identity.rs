@@ -4,7 +4,8 @@
 //! waiting, because a server that refuses the name serves none of them. The frame is flagged as a response: Apache's servers and
 //! earlier releases drop one that matches no request, and ask for no credentials.
 //!
-//! The same frame asks for compression, without a name if it has none to check. A server that agrees begins to compress.
+//! The same frame asks for compression, without a name if it has none to check. A server that agrees begins to
+//! compress.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -72,8 +72,9 @@ pub struct BrokerConfig {
     pub trace_topic_enable: bool,
     /// `msgTraceTopicName`: the name of the message trace topic. Default: `RMQ_SYS_TRACE_TOPIC`.
     pub msg_trace_topic_name: String,
-    /// `wireCompression`: compresses the connections of clients and replicas that ask for it with LZ4, and asks the master
-    /// for it. The lengths of compressed data can reveal what TLS hides. Not an Apache setting. Default: `false`.
+    /// `wireCompression`: compresses the connections of clients and replicas that ask for it with LZ4, and asks the
+    /// master for it. The lengths of compressed data can reveal what TLS hides. Not an Apache setting. Default:
+    /// `false`.
     pub wire_compression: bool,
     /// `traceOn`: clients with `enableTrace` trace the messages of this broker. Default: `true`.
     pub trace_on: bool,

@@ -86,8 +86,8 @@ pub(crate) struct Marker<'a> {
 }
 
 impl Marker<'_> {
-    /// Adds the marks to `stored`, the properties that are made from `sent`. Returns the stamp, if the message has to be
-    /// looked up by it.
+    /// Adds the marks to `stored`, the properties that are made from `sent`. Returns the stamp, if the message has to
+    /// be looked up by it.
     pub(crate) fn mark(
         &self,
         sent: &str,
