@@ -18,7 +18,6 @@ const DELAY_LEVELS = {
 /** The settings that may change at a restart. */
 export interface Settings {
   readonly flushDiskType: 'SYNC_FLUSH' | 'ASYNC_FLUSH'
-  readonly wireCompression: boolean
   readonly timerPrecisionMs: number
   readonly timerRollWindowSlot: number
   readonly delayLevels: keyof typeof DELAY_LEVELS
@@ -26,7 +25,6 @@ export interface Settings {
 
 export const SETTINGS = {
   flushDiskType: fc.constantFrom('SYNC_FLUSH', 'ASYNC_FLUSH'),
-  wireCompression: fc.boolean(),
   timerPrecisionMs: fc.constantFrom(1000, 200),
   timerRollWindowSlot: fc.constantFrom(172_800, 600),
   delayLevels: fc.constantFrom('apache', 'few', 'other')
@@ -42,6 +40,8 @@ export function brokerConf({ delayLevels, ...settings }: Settings, ofMachine: ob
     brokerName: 'broker',
     ...ofMachine,
     messageDelayLevel: DELAY_LEVELS[delayLevels].map(seconds => `${seconds}s`).join(' '),
+    // It follows another setting, because a choice of its own would give every fixed seed other steps.
+    wireCompression: settings.timerPrecisionMs === 200,
     grpcPort: 0,
     autoCreateTopicEnable: false,
     recallMessageEnable: true,
