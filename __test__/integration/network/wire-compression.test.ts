@@ -93,39 +93,39 @@ describe('a backlog is compressed for', () => {
   }
 })
 
+/** A master whose log and forwarded requests reach a slave over one link. */
+async function replicate(ofMaster: object, ofSlave: object, work: (slave: Server) => Promise<void>): Promise<number> {
+  using toLog = await new TcpProxy().listen()
+  using toBroker = await new TcpProxy().listen()
+  toBroker.link = toLog.link
+  toLog.target = await freePort()
+  const ports = { haListenPort: toLog.target, haAdvertisedPort: toLog.port, advertisedPort: toBroker.port }
+  await using master = await startServer({
+    config: {
+      brokerName: 'a',
+      brokerRole: 'SYNC_MASTER',
+      listenPort: (toBroker.target = await freePort()),
+      ...ports,
+      ...ofMaster
+    }
+  })
+  await using slave = await startServer({
+    nameServers: [master.nameServerAddress],
+    config: { brokerName: 'a', brokerRole: 'SLAVE', brokerId: 1, ...ofSlave }
+  })
+  await work(slave)
+  return Math.max(toLog.link.up.carriedBytes, toLog.link.down.carriedBytes) / BODY_BYTES
+}
+
+/** A success means that the slave has confirmed its copy. */
+async function sendThroughSlave(slave: Server): Promise<void> {
+  using client = new StaleClient(slave.brokerAddress)
+  await until('the slave forwards and copies', async () => (await client.send(TOPIC, 'first')).code === 0)
+  const responses = await Promise.all(BODIES.map(body => client.send(TOPIC, body)))
+  assert.deepEqual(new Set(responses.map(({ code }) => code)), new Set([0]))
+}
+
 describe('replicas', () => {
-  /** A master whose log and forwarded requests reach a slave over one link. */
-  async function replicate(ofMaster: object, ofSlave: object, work: (slave: Server) => Promise<void>): Promise<number> {
-    using toLog = await new TcpProxy().listen()
-    using toBroker = await new TcpProxy().listen()
-    toBroker.link = toLog.link
-    toLog.target = await freePort()
-    const ports = { haListenPort: toLog.target, haAdvertisedPort: toLog.port, advertisedPort: toBroker.port }
-    await using master = await startServer({
-      config: {
-        brokerName: 'a',
-        brokerRole: 'SYNC_MASTER',
-        listenPort: (toBroker.target = await freePort()),
-        ...ports,
-        ...ofMaster
-      }
-    })
-    await using slave = await startServer({
-      nameServers: [master.nameServerAddress],
-      config: { brokerName: 'a', brokerRole: 'SLAVE', brokerId: 1, ...ofSlave }
-    })
-    await work(slave)
-    return Math.max(toLog.link.up.carriedBytes, toLog.link.down.carriedBytes) / BODY_BYTES
-  }
-
-  /** A success means that the slave has confirmed its copy. */
-  async function sendThroughSlave(slave: Server): Promise<void> {
-    using client = new StaleClient(slave.brokerAddress)
-    await until('the slave forwards and copies', async () => (await client.send(TOPIC, 'first')).code === 0)
-    const responses = await Promise.all(BODIES.map(body => client.send(TOPIC, body)))
-    assert.deepEqual(new Set(responses.map(({ code }) => code)), new Set([0]))
-  }
-
   it('compress the log and the requests that they forward', async () => {
     const share = await replicate(ON, ON, sendThroughSlave)
     assert.ok(share < 0.3, `${share}`)
@@ -136,6 +136,8 @@ describe('replicas', () => {
     assert.ok((await replicate({}, ON, sendThroughSlave)) > 1)
   })
 })
+
+const head = (stored: number, plain: number): Buffer => Buffer.from(new Uint32Array([stored, plain]).buffer).swap32()
 
 describe('the broker closes a connection, and serves the others', () => {
   const asking = encodeFrame({
@@ -148,7 +150,6 @@ describe('the broker closes a connection, and serves the others', () => {
     opaque: -1,
     extFields: { dialedHost: '', compression: 'lz4' }
   })
-  const head = (stored: number, plain: number): Buffer => Buffer.from(new Uint32Array([stored, plain]).buffer).swap32()
   const inputs = {
     'that compresses without having asked': [MARK, head(1, 1), Buffer.from('a')],
     'whose block is above the limit': [asking, MARK, head(16, 2 ** 30)],

@@ -217,7 +217,7 @@ describe('MessageStore', () => {
       assert.equal(store.query({ topic: 'T', key: 'k' }).messages.length, 1)
       const index = join(directory.path, 'index')
       if (when !== '') {
-        const listener = () => undefined
+        const listener = t.mock.fn()
         process.on('SIGBUS', listener)
         t.after(() => process.off('SIGBUS', listener))
       }
