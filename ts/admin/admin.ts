@@ -102,10 +102,11 @@ export class Admin {
       prepare: async () => undefined,
       close: async () => this.#instance?.unregisterAdmin(this.#life.status)
     })
-    const requests = new AdminRequests(() => {
+    const running = (): ClientInstance => {
       if (this.#life.state !== ServiceState.RUNNING) throw this.#life.notRunning()
       return this.#instance!
-    }, config.mqClientApiTimeout)
+    }
+    const requests = new AdminRequests(running, config.mqClientApiTimeout, this.#life.status.report)
     this.nameServers = new NameServerAdmin(requests)
     this.topics = new TopicAdmin(requests, this.nameServers)
     this.liteTopics = new LiteTopicAdmin(requests)

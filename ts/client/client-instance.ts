@@ -19,6 +19,7 @@ import type { WaitOptions } from './name-server-api.js'
 import type { NameServerSource } from './name-server-source.js'
 import { NameServers } from './name-servers.js'
 
+import { Reads } from './reads.js'
 import type { ReplyWaiter } from './reply-receiver.js'
 import { RebalanceService } from './rebalance-service.js'
 import type { Remoting } from './remoting.js'
@@ -110,6 +111,8 @@ export class ClientInstance {
   readonly remoting: Remoting
   /** Requests to brokers. */
   readonly brokerApi: BrokerApi
+  /** Reads without a group. */
+  readonly reads: Reads
   /** Requests to name servers. */
   readonly nameServerApi: NameServerApi
   /** Routes and broker addresses. */
@@ -157,6 +160,7 @@ export class ClientInstance {
     this.config = config
     this.remoting = createRemoting()
     this.brokerApi = new BrokerApi(this.remoting)
+    this.reads = new Reads(this.remoting, config.mqClientApiTimeout)
     this.features = new BrokerFeatures(this.remoting, clientId, (address, { compresses }) => {
       if (!config.wireCompression || compresses) return
       const remedy = "that needs this package's broker, with the setting wireCompression=true"
@@ -518,6 +522,7 @@ export class ClientInstance {
   #closed(address: string, reason: string): void {
     this.features.forget(address)
     this.windows.closed(address)
+    this.reads.closed(address)
     if (this.#state !== ServiceState.RUNNING) return
     if (this.#nameServersConnected.delete(address)) {
       this.emit({ type: 'disconnect', peer: 'nameServer', address, reason })

@@ -4,6 +4,7 @@ import { CM_RESULTS } from '../../client/consumer-info.js'
 import { checkQueue, toTimestamp } from '../../client/queue-queries.js'
 import { findMessage, findMessagesByKey } from '../../client/stored-messages.js'
 import { checkSendTopic, checkTopic } from '../../client/validators.js'
+import { FIRST_CONTACT_MS, READ_PATIENCE_MS, waitOut } from '../../client/wait-out.js'
 import { InvalidArgumentError, excerpt, quoted, toError } from '../../errors.js'
 import { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -21,7 +22,7 @@ import type { FailureReason } from '../dead-letters/failure-reasons.js'
 import { countReasons } from '../dead-letters/failure-reasons.js'
 import { checkedGroup } from '../groups/group-settings.js'
 import type { OffsetAdmin } from '../groups/offsets.js'
-import { queueOf, readQueue, repeatIfLost } from '../requests/read-queue.js'
+import { queueOf, readQueue } from '../requests/read-queue.js'
 import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.js'
 import type { ReplayOptions, ReplaySelection } from '../dead-letters/replay.js'
 import { replayDeadLetters } from '../dead-letters/replay.js'
@@ -84,7 +85,9 @@ export class MessageAdmin {
   }
 
   /**
-   * Reads a topic queue by queue, or one queue. It changes no group's offsets.
+   * Reads a topic queue by queue, or one queue. It changes no group's offsets. After a lost connection or a retryable
+   * refusal it tries again for 10 seconds, and then throws the last error. Damaged messages are skipped, and `onError`
+   * gets a `MessagesDamagedError`.
    *
    * ```ts
    * for await (const message of admin.messages.read('Orders', { begin: Date.now() - 60_000 })) console.log(message.msgId)
@@ -94,7 +97,7 @@ export class MessageAdmin {
     const queues = typeof from === 'string' ? await this.#queues(from, options) : [checkQueue(from)]
     const end = options.end === undefined ? undefined : toTimestamp(options.end)
     for (const queue of queues) {
-      const [first, last] = await repeatIfLost(() =>
+      const [first, last] = await waitOut(READ_PATIENCE_MS, () =>
         Promise.all([
           options.begin === undefined
             ? this.#offsets.min(queue, options)
@@ -109,7 +112,7 @@ export class MessageAdmin {
     }
   }
 
-  /** Reads one queue from offset `from` up to, but not including, `to`. It changes no group's offsets. */
+  /** Reads one queue from offset `from` up to, but not including, `to`. Otherwise it is like {@link read}. */
   readRange(
     queue: MessageQueue,
     from: LongLike,
@@ -313,7 +316,7 @@ export class MessageAdmin {
   }
 
   async #queues(topic: string, options: AdminCallOptions): Promise<MessageQueue[]> {
-    return subscribeQueues(topic, await this.#topics.route(topic, options))
+    return subscribeQueues(topic, await waitOut(FIRST_CONTACT_MS, () => this.#topics.route(topic, options)))
   }
 }
 

@@ -2,6 +2,7 @@ import { checkedSignal } from '../../abort-listeners.js'
 import type { ClientInstance } from '../../client/client-instance.js'
 import type { WaitOptions } from '../../client/name-server-api.js'
 import { patient } from '../../client/patient.js'
+import type { ErrorReporter } from '../../diagnostics.js'
 import {
   BrokerError,
   ClientErrorCode,
@@ -62,13 +63,16 @@ const ADDRESS = /^[^\s;,/@]+:\d{1,5}$/
 
 /** Finds brokers and sends requests for the parts of `Admin`. */
 export class AdminRequests {
+  /** Passes a failure that ends no call to the client's `onError`. */
+  readonly report: ErrorReporter
   readonly #running: () => ClientInstance
   readonly #timeoutMs: number
   /** The version in the last response of each server, by address. */
   readonly #versions = new Map<string, number>()
 
   /** @param running throws if the client is not running */
-  constructor(running: () => ClientInstance, timeoutMs: number) {
+  constructor(running: () => ClientInstance, timeoutMs: number, report: ErrorReporter) {
+    this.report = report
     this.#running = running
     this.#timeoutMs = timeoutMs
   }

@@ -1,7 +1,7 @@
 /** Lets one restore at a time write to a topic. */
-import { TOOLS_GROUP } from '../../admin/requests/read-queue.js'
 import type { AdminRequests, BrokerAt } from '../../admin/requests/requests.js'
 import type { QueueLockSet } from '../../client/broker-api.js'
+import { TOOLS_GROUP } from '../../client/reads.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { pause, timers } from '../../timers.js'
 

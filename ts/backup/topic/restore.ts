@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { Admin } from '../../admin/admin.js'
+import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
 import { BrokerError, ConnectionError, RouteError, TimeoutError, hasCause, toError } from '../../errors.js'
 import { counted } from '../../format.js'
 import { ResponseCode } from '../../remoting/request-code.js'
@@ -87,7 +88,7 @@ class TopicRestore {
 
   async #attempt(): Promise<RestoredTopic> {
     const { admin, source, topic, progress, written } = this
-    const target = await TargetTopic.open(admin, topic)
+    const target = await waitOut(FIRST_CONTACT_MS, () => TargetTopic.open(admin, topic))
     this.#hasBegun = true
     await using lock = new RestoreLock(admin.requests, topic, this.#lockOwner)
     await lock.take(target.masters, () =>

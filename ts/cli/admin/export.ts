@@ -4,6 +4,7 @@ import { pipeline } from 'node:stream/promises'
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { queueOf } from '../../admin/requests/read-queue.js'
+import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
 import { toError } from '../../errors.js'
 import { counted, grouped } from '../../format.js'
 import { Heap } from '../../heap.js'
@@ -72,7 +73,7 @@ async function writeFile(terminal: Terminal, path: string, chunks: AsyncIterable
 
 async function* chunksOf(terminal: Terminal, admin: Admin, options: Options): AsyncGenerator<string, void, void> {
   const { topic, output } = options
-  const ranges = await offsetRanges(admin, topic, options)
+  const ranges = await waitOut(FIRST_CONTACT_MS, () => offsetRanges(admin, topic, options))
   const total = ranges.reduce((sum, { from, to }) => sum + to - from, 0)
   using bar = new ProgressBar(terminal.stderr, grouped)
   // The bar would mix with the messages.

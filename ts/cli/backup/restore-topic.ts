@@ -5,6 +5,7 @@ import { type RestoredTopic, type TopicProgress, restoreTopic } from '../../back
 import { SourceTopic } from '../../backup/topic/source.js'
 import { createIfMissing } from '../../backup/topic/target.js'
 import { checkNotSystemTopic, checkTopic } from '../../client/validators.js'
+import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
 import { counted, grouped, size } from '../../format.js'
 import { RETRY_PREFIX } from '../../message/topics.js'
 import { PermName } from '../../route/topic-route-data.js'
@@ -68,7 +69,7 @@ export async function restoreOneTopic(
     flags,
     async admin => {
       const models = [...source.configs.values()]
-      if (await createIfMissing(admin, target, models, cluster)) {
+      if (await waitOut(FIRST_CONTACT_MS, () => createIfMissing(admin, target, models, cluster))) {
         terminal.printError(`created topic ${target} with the settings of the snapshot`)
         if (source.isStatic)
           printWarning(

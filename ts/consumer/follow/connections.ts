@@ -12,7 +12,7 @@ import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
-import { Reads } from './reads.js'
+import { Reads } from '../../client/reads.js'
 import type { RouteListener } from './route-watch.js'
 import { RouteWatch } from './route-watch.js'
 

@@ -1,4 +1,6 @@
+import { MessagesDamagedError } from '../../client/damaged-error.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
+import type { ReadResult, Reads, Source } from '../../client/reads.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { NotSupportedError } from '../../errors.js'
@@ -10,11 +12,9 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import { timers } from '../../timers.js'
 import { decompressionError } from '../member/deserializing.js'
-import { MessagesDamagedError } from '../queues/damaged-error.js'
 import { MessagesExpiredError } from '../queues/expired-error.js'
 import type { Cursor, Position } from './cursor.js'
 import { placeOf } from './cursor.js'
-import type { ReadResult, Reads, Source } from './reads.js'
 
 const BATCH_SIZE = 32
 /** After this long without a request, the offsets may have begun again unnoticed. */

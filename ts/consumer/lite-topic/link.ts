@@ -8,7 +8,6 @@ import { inflateRecords } from '../../message/view-record.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand, RemotingRequest } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
-import { Reads } from '../follow/reads.js'
 import type { GroupMember } from '../member/group-member.js'
 import { reportGaps } from '../pop/gaps.js'
 import { LONG_POLL_MARGIN_MS, timesOf } from '../pop/requests.js'
@@ -49,7 +48,6 @@ export class Link {
   /** Why the last request failed. */
   error: Error | undefined
   readonly #owner: LinkOwner
-  readonly #reads: Reads
   readonly #pause = new Backoff(20, 1_000)
   /** Changes that the broker has not confirmed, in order. */
   readonly #unsent: { readonly change: Change; refused(error: Error): void }[] = []
@@ -63,7 +61,6 @@ export class Link {
   constructor(owner: LinkOwner, brokerName: string) {
     this.#owner = owner
     this.brokerName = brokerName
-    this.#reads = new Reads(owner.member.instance.remoting, owner.member.config.mqClientApiTimeout)
   }
 
   /** Sends a change, and rejects if the broker refuses it. If the broker is unavailable, it resolves and sends the change later. */
@@ -218,7 +215,7 @@ export class Link {
     const starting = async (liteTopic: string): Promise<object> => ({
       ...common,
       liteTopicSet: [liteTopic],
-      offsetOption: await offsetOptionOf(from!, this.#reads, { ...place, liteTopic })
+      offsetOption: await offsetOptionOf(from!, instance.reads, { ...place, liteTopic })
     })
     const subscriptionSet =
       from === undefined ? [{ ...common, liteTopicSet: names }] : await Promise.all(names.map(starting))

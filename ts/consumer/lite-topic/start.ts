@@ -1,6 +1,6 @@
 import { isDate } from 'node:util/types'
+import type { Reads, Source } from '../../client/reads.js'
 import { InvalidArgumentError, quoted } from '../../errors.js'
-import type { Reads, Source } from '../follow/reads.js'
 
 /** Where a group continues in a lite topic: at its first message, its end, a `liteOffset`, its last messages, or a store time. */
 export type LiteTopicStart = 'first' | 'end' | { readonly offset: number } | { readonly last: number } | Date

@@ -1,7 +1,7 @@
 import { withoutNamespace } from '../../client/namespace.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import type { GroupMember } from '../member/group-member.js'
-import { MessagesDamagedError } from '../queues/damaged-error.js'
+import { MessagesDamagedError } from '../../client/damaged-error.js'
 import { MessagesExpiredError } from '../queues/expired-error.js'
 
 /** Reports the `gaps` of a response: what the broker has skipped for the group (`crates/broker-core/src/group/gaps.rs`). */

@@ -1,13 +1,18 @@
-import type { SubscriptionData } from '../../client/heartbeat.js'
-import { patient } from '../../client/patient.js'
-import type { Remoting } from '../../client/remoting.js'
-import { BrokerError, ProtocolError, isOverRate } from '../../errors.js'
-import type { MessageQueue } from '../../message/message-queue.js'
-import { inflateRecords } from '../../message/view-record.js'
-import { PULL_RESULTS, RequestCode, ResponseCode } from '../../remoting/request-code.js'
-import type { ExtField, RemotingCommand } from '../../remoting/types.js'
-import { MESSAGE_DAMAGED } from '../queues/damaged-error.js'
+import { BrokerError, ProtocolError, isOverRate } from '../errors.js'
+import type { MessageQueue } from '../message/message-queue.js'
+import { inflateRecords } from '../message/view-record.js'
+import { PULL_RESULTS, RequestCode, ResponseCode } from '../remoting/request-code.js'
+import type { ExtField, RemotingCommand } from '../remoting/types.js'
+import { MESSAGE_DAMAGED } from './damaged-error.js'
+import type { SubscriptionData } from './heartbeat.js'
+import type { WaitOptions } from './name-server-api.js'
+import { patient } from './patient.js'
+import type { Remoting } from './remoting.js'
 
+/** The group that Apache's tools read as; every broker has it (`common/MixAll.java#TOOLS_CONSUMER_GROUP`). */
+export const TOOLS_GROUP = 'TOOLS_CONSUMER'
+/** The most messages that a broker usually returns for one read. */
+export const USUAL_COUNT = 32
 const HOLD_MS = 15_000
 /** Apache's broker looks at its held pulls only every 5 s. */
 const HOLD_MARGIN_MS = 10_000
@@ -15,7 +20,10 @@ const MAX_BYTES = 256 * 1024
 /** A reader holds a response for each queue, so its bodies are inflated only up to this size. */
 const MAX_INFLATED_BYTES = 1024 * 1024
 const SUSPEND = 0x2
+/** The read carries its subscription, because no heartbeat registered one (`common/sysflag/PullSysFlag.java`). */
 const SUBSCRIPTION = 0x4
+/** Lets our broker exceed its usual count of messages. Apache's ignores it. */
+const CATCH_UP = 0x100
 
 /** A queue, or a lite topic on one broker. */
 export interface Source {
@@ -30,9 +38,11 @@ export interface ReadRequest {
   readonly count: number
   /** Whether the broker may wait for a message. */
   readonly holds?: boolean
-  readonly filter?: SubscriptionData | undefined
+  readonly filter?: Pick<SubscriptionData, 'expressionType' | 'subString'> | undefined
   /** The commit log offset of the last message read. This package's broker notices by it that the offsets have begun again. */
   readonly after?: number | undefined
+  /** The caller's own timeout and signal, for a read that is not held. */
+  readonly limits?: WaitOptions
 }
 
 export interface ReadResult {
@@ -108,12 +118,12 @@ export class Reads {
     const holds = request.holds === true && !(isPull && liteTopic !== undefined)
     const extFields = {
       ...fieldsOf(source),
-      // Every broker has this group. READ_MESSAGES ignores it, but needs the field, and a binary header has no empty ones.
-      consumerGroup: 'TOOLS_CONSUMER',
+      // READ_MESSAGES ignores the group, but needs the field, and a binary header has no empty ones.
+      consumerGroup: TOOLS_GROUP,
       queueOffset: request.offset,
       maxMsgNums: request.count,
       maxMsgBytes: MAX_BYTES,
-      sysFlag: SUBSCRIPTION | (holds ? SUSPEND : 0),
+      sysFlag: SUBSCRIPTION | (holds ? SUSPEND : 0) | (request.count > USUAL_COUNT ? CATCH_UP : 0),
       commitOffset: 0,
       suspendTimeoutMillis: holds ? HOLD_MS : 0,
       subscription: request.filter?.subString ?? '*',
@@ -121,14 +131,14 @@ export class Reads {
       subVersion: 0,
       after: request.after
     }
-    const timeoutMs = holds ? HOLD_MS + HOLD_MARGIN_MS : this.#timeoutMs
-    const response = await this.#remoting.invoke(address, { code, extFields }, patient(timeoutMs))
+    const limits = request.limits ?? patient(holds ? HOLD_MS + HOLD_MARGIN_MS : this.#timeoutMs)
+    const response = await this.#remoting.invoke(address, { code, extFields }, limits)
     if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && !isPull) {
       this.#pullOnly.add(address)
       return this.#read(source, request)
     }
     if (!PULL_RESULTS.has(response.code)) {
-      const error = new BrokerError(response.code, response.remark, address, code)
+      const error = new BrokerError(response.code, response.remark, address, code, response.extFields)
       if (isOverRate(error)) return this.#read(source, request)
       throw error
     }

@@ -1,5 +1,5 @@
-import { StoreError } from '../../errors.js'
-import type { MessageQueue } from '../../message/message-queue.js'
+import { StoreError } from '../errors.js'
+import type { MessageQueue } from '../message/message-queue.js'
 
 /** The remark of a response to a pull that has passed damaged messages. */
 export const MESSAGE_DAMAGED = 'MESSAGE_DAMAGED'
