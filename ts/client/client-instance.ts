@@ -75,6 +75,14 @@ export interface ConsumerInner {
   readonly status?: ClientStatus | undefined
 }
 
+/** The interface through which a client instance calls its loops over `follow()`. */
+export interface FollowersInner extends Pick<ConsumerInner, 'subscribedTopics' | 'updateTopicRoute'> {
+  /** They receive the events of the instance. */
+  statuses(): ClientStatus[]
+  /** A connection has closed. */
+  disconnected(address: string, reason: string): void
+}
+
 /** The template whose route is used for a topic that does not exist yet, and how many of its queues to use. */
 export interface TopicTemplate {
   readonly createTopicKey: string
@@ -131,6 +139,8 @@ export class ClientInstance {
   readonly awaitedReplies = new Map<string, ReplyWaiter>()
   /** Reports a background failure to all members. */
   readonly report: ErrorReporter = (error, doing) => this.emit({ type: 'fault', error, doing })
+  /** Set before the start, on an instance that has no other members. It then has no group, and sends no heartbeats. */
+  followers: FollowersInner | undefined
   readonly #producers = new Map<string, ProducerInner>()
   readonly #consumers = new Map<string, ConsumerInner>()
   /** The status objects of admin clients. They belong to no group, and send no heartbeats. */
@@ -382,7 +392,7 @@ export class ClientInstance {
 
   /** Emits an event to every member. */
   emit(event: ClientEvent): void {
-    const recipients = new Set(this.#admins)
+    const recipients = new Set([...this.#admins, ...(this.followers?.statuses() ?? [])])
     for (const member of [...this.#producers.values(), ...this.#consumers.values()]) {
       if (member !== this.innerProducer) recipients.add(member.status ?? this.#ownStatus)
     }
@@ -392,7 +402,7 @@ export class ClientInstance {
 
   get #unused(): boolean {
     const own = this.#producers.has(CLIENT_INNER_PRODUCER_GROUP) ? 1 : 0
-    return this.#producers.size - own + this.#consumers.size + this.#admins.size === 0
+    return this.#producers.size - own + this.#consumers.size + this.#admins.size === 0 && this.followers === undefined
   }
 
   get #ended(): boolean {
@@ -407,7 +417,7 @@ export class ClientInstance {
     this.remoting.setCloseHandler((address, reason) => this.#closed(address, reason))
     this.remoting.setFaultHandler(this.report)
     this.#schedule()
-    this.#producers.set(CLIENT_INNER_PRODUCER_GROUP, this.innerProducer)
+    if (this.followers === undefined) this.#producers.set(CLIENT_INNER_PRODUCER_GROUP, this.innerProducer)
     this.#state = ServiceState.RUNNING
   }
 
@@ -474,7 +484,7 @@ export class ClientInstance {
       masters: this.masters,
       waitOptions: () => this.waitOptions(),
       producers: () => this.#producers.values(),
-      consumers: () => this.#consumers.values(),
+      consumers: () => (this.followers === undefined ? this.#consumers.values() : [this.followers]),
       changed: (topic, route) => {
         const brokers = route.brokerDatas.map(data => [data.brokerName, data.brokerAddrs.get(MASTER_ID) ?? ''])
         this.emit({ type: 'routeChange', topic, brokers: Object.fromEntries(brokers) as Record<string, string> })
@@ -530,6 +540,7 @@ export class ClientInstance {
     if (this.routes.addresses(false).includes(address)) {
       for (const consumer of this.#consumers.values()) consumer.disconnected?.(address)
     }
+    this.followers?.disconnected(address, reason)
     this.#heartbeats.closed(address, reason)
     this.masters.suspect(address)
   }

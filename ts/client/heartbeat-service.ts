@@ -98,6 +98,7 @@ export class HeartbeatService {
    * client.
    */
   async promoted(address: string): Promise<void> {
+    if (!this.#wanted().includes(address)) return
     if ((await this.#to(address)) && this.#context.isRunning()) this.#context.reconnected()
   }
 
@@ -137,14 +138,14 @@ export class HeartbeatService {
   }
 
   #wanted(): string[] {
-    return this.#context.routes.addresses(this.#context.consumers().length === 0)
+    const { routes, consumers, producerGroups } = this.#context
+    if (consumers().length > 0) return routes.addresses(false)
+    return producerGroups().length > 0 ? routes.addresses(true) : []
   }
 
   async #toAll(): Promise<boolean> {
     const addresses = this.#wanted()
-    if (addresses.length === 0 || this.#context.consumers().length + this.#context.producerGroups().length === 0) {
-      return false
-    }
+    if (addresses.length === 0) return false
     await Promise.all(addresses.map(address => this.#to(address)))
     return true
   }

@@ -13,7 +13,7 @@ export interface TopicRouteContext {
   readonly masters: MasterWatch
   waitOptions(): WaitOptions
   producers(): Iterable<ProducerInner>
-  consumers(): Iterable<ConsumerInner>
+  consumers(): Iterable<Pick<ConsumerInner, 'subscribedTopics' | 'updateTopicRoute'>>
   /** A route was discovered or changed. */
   changed(topic: string, route: TopicRouteData): void
   /** A regular refresh failed. */

@@ -106,6 +106,11 @@ describe('a flipped bit', () => {
     for await (const { body } of follow({ ...options, topic, from: 'first' })) if (bodies.push(`${body}`) === 2) break
     assert.deepEqual(bodies, [before, after])
     assert.match(errors.find(error => error instanceof MessagesDamagedError)!.message, /offsets 1 to 1/)
+    const reported: Error[] = []
+    await using reader = new Admin({ ...options, onError: error => reported.push(error) })
+    await reader.start()
+    assert.deepEqual(await bodiesOf(reader, topic), [before, after])
+    assert.match(reported.find(error => error instanceof MessagesDamagedError)!.message, /offsets 1 to 1/)
     const metrics = await (await fetch(`http://${server.metricsAddress}/metrics`)).text()
     assert.match(
       metrics

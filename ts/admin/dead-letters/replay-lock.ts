@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
+import { TOOLS_GROUP } from '../../client/reads.js'
 import { InvalidArgumentError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { TOOLS_GROUP } from '../../client/reads.js'
 import type { AdminRequests } from '../requests/requests.js'
 
 /** A broker forgets a lock after a minute (`broker/client/rebalance/RebalanceLockManager.java`). */

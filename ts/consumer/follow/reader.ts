@@ -9,11 +9,13 @@ import { Heap } from '../../heap.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
+import type { TopicRouteData } from '../../route/topic-route-data.js'
+import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
-import { Connections } from './connections.js'
+import type { Follower } from './followers.js'
+import { Followers } from './followers.js'
 import type { Stream } from './lane.js'
 import { FollowLane } from './lane.js'
-import type { RouteListener, RouteWatch } from './route-watch.js'
 
 /** A message from `follow()`. */
 export type FollowedMessage = MessageExt & {
@@ -45,12 +47,11 @@ interface Turn {
 }
 
 /** One loop over `follow()`. It merges its lanes by store time, and fetches only while the application waits for a message. */
-export class FollowReader implements RouteListener, AbortListener {
+export class FollowReader implements Follower, AbortListener {
   readonly #following: Following
-  readonly #connections: Connections
+  readonly #followers: Followers
   readonly status: ClientStatus
   readonly #stream: Stream
-  readonly #watch: RouteWatch
   readonly #turns = new Map<string, Turn>()
   /** A turn is in one of these two, unless it has a request in flight or pauses. */
   readonly #buffered = new Heap<Turn>((a, b) => a.lane.head!.storeTimestamp < b.lane.head!.storeTimestamp)
@@ -70,12 +71,14 @@ export class FollowReader implements RouteListener, AbortListener {
     const { config, wireTopic, signal, startsAtEnd } = following
     this.#following = following
     this.#startsAtEnd = startsAtEnd
-    this.#connections = Connections.of(config)
-    this.status = this.#connections.statusOf(config)
-    this.#stream = { ...following, reads: this.#connections.reads, report: this.status.report }
+    this.#followers = Followers.of(config)
+    this.status = this.#followers.statusOf(config)
+    this.#stream = { ...following, reads: this.#followers.instance.reads, report: this.status.report }
     if (startsAtEnd) [following.cursor.sinceMs, this.#beganMs] = [Date.now(), timers.now()]
-    this.#watch = this.#connections.watch(wireTopic, this)
-    if (this.#watch.isKnown) this.routeChanged()
+    this.#followers.join(wireTopic, this).catch((error: unknown) => {
+      this.#error = asRocketMQError(error)
+      this.#wake?.()
+    })
     if (signal !== undefined) listenToAbort(signal, this)
   }
 
@@ -98,7 +101,7 @@ export class FollowReader implements RouteListener, AbortListener {
     if (signal !== undefined) stopListening(signal, this)
     for (const { timer } of this.#turns.values()) timers.clearTimeout(timer)
     this.#wake?.()
-    return (this.#closing ??= this.#connections.leave(wireTopic, this))
+    return (this.#closing ??= this.#followers.leave(wireTopic, this))
   }
 
   handleAbort(): void {
@@ -106,8 +109,8 @@ export class FollowReader implements RouteListener, AbortListener {
   }
 
   /** A lite topic is read on every broker of its parent, because a change of the queues moves it. */
-  routeChanged(): void {
-    const { queues, route } = this.#watch
+  routeChanged(route: TopicRouteData | undefined): void {
+    const queues = route === undefined ? [] : subscribeQueues(this.#following.wireTopic, route)
     // All messages of a topic that does not exist yet come after the end.
     if (this.#startsAtEnd && route === undefined) this.#stream.cursor.sinceMs = 0
     for (const turn of this.#turns.values()) turn.isRouted = false
@@ -116,12 +119,6 @@ export class FollowReader implements RouteListener, AbortListener {
         (this.#turns.get(mq.key) ?? this.#add(mq)).isRouted = true
     }
     this.#startsAtEnd = false
-    this.#wake?.()
-  }
-
-  routeFailed(error: Error): void {
-    if (this.#watch.isKnown) return this.status.report(error, 'refreshing topic routes')
-    this.#error = error
     this.#wake?.()
   }
 
@@ -164,7 +161,10 @@ export class FollowReader implements RouteListener, AbortListener {
   async #fetch(turn: Turn, holds: boolean): Promise<void> {
     const { lane, pause } = turn
     const { topic, liteTopic, reads } = this.#stream
-    const { brokerName, address } = this.#watch.locate(lane.mq)
+    const { routes } = this.#followers.instance
+    const brokerName = routes.brokerNameOf(lane.mq)
+    const broker = routes.get(lane.mq.topic)?.brokerDatas.find(data => data.brokerName === brokerName)
+    const address = broker?.brokerAddrs.get(MASTER_ID)
     // Only a lite topic has one order across its lanes, and a cursor needs all positions. A broker that is down must not hold up the others.
     if (!holds && !turn.hasFailed && (liteTopic !== undefined || lane.position === undefined)) this.#awaited.add(turn)
     turn.requestedAt = this.#responses
@@ -178,7 +178,7 @@ export class FollowReader implements RouteListener, AbortListener {
       turn.respondedAt = ++this.#responses
       turn.hasFailed = false
       if (this.#unheard.delete(turn) && this.#unheard.size === 0) this.#stream.cursor.markComplete()
-      this.#connections.responded(address)
+      this.#followers.responded(address)
       const isPolled = liteTopic !== undefined && reads.isPullOnly(address)
       pauses = holds && lane.head === undefined && lane.isAtEnd && (isPolled || timers.now() - startMs < MIN_PAUSE_MS)
     } catch (error) {
@@ -214,8 +214,7 @@ export class FollowReader implements RouteListener, AbortListener {
       this.#error = error
       return
     }
-    this.#watch.markStale()
-    if (address !== undefined) this.#connections.failed(address, this.status)
+    this.#followers.failed(this.#following.wireTopic, address)
     if (!isMissing) this.status.report(error, `following topic ${this.#stream.topic}`)
   }
 }
