@@ -56,6 +56,12 @@ export interface QueueLockSet {
   readonly endsOnClose?: true
 }
 
+/** The offset that a queue's next message will get, and the broker's time in milliseconds since 1970. */
+export interface QueueEnd {
+  readonly offset: Long
+  readonly nowMs: number | undefined
+}
+
 /** How a transaction ended (`remoting/protocol/header/EndTransactionRequestHeader.java`). */
 export interface EndTransactionHeader {
   readonly topic: string | undefined
@@ -152,13 +158,21 @@ export class BrokerApi {
   }
 
   /** GET_MAX_OFFSET (30): the offset the next message will get. */
-  maxOffset(address: string, mq: MessageQueue, options: WaitOptions): Promise<Long> {
-    return this.#offset(address, RequestCode.GET_MAX_OFFSET, { ...queueFields(mq), committed: true }, options)
+  async maxOffset(address: string, mq: MessageQueue, options: WaitOptions): Promise<Long> {
+    return (await this.queueEnd(address, mq, options)).offset
+  }
+
+  /** The same, with the time of the broker's clock if it tells that, as this package's does. */
+  async queueEnd(address: string, mq: MessageQueue, options: WaitOptions): Promise<QueueEnd> {
+    const code = RequestCode.GET_MAX_OFFSET
+    const response = await this.invoke(address, code, { ...queueFields(mq), committed: true }, options)
+    return { offset: offsetOf(response, address, code), nowMs: Number(response.extFields['nowMs']) || undefined }
   }
 
   /** GET_MIN_OFFSET (31): the oldest offset still stored. */
-  minOffset(address: string, mq: MessageQueue, options: WaitOptions): Promise<Long> {
-    return this.#offset(address, RequestCode.GET_MIN_OFFSET, queueFields(mq), options)
+  async minOffset(address: string, mq: MessageQueue, options: WaitOptions): Promise<Long> {
+    const code = RequestCode.GET_MIN_OFFSET
+    return offsetOf(await this.invoke(address, code, queueFields(mq), options), address, code)
   }
 
   /**
@@ -363,10 +377,6 @@ export class BrokerApi {
       throw new ProtocolError(`${address} responded to request ${RequestCode.RECALL_MESSAGE} without a msgId`)
     }
     return msgId
-  }
-
-  async #offset(address: string, code: number, fields: ExtFields, options: WaitOptions): Promise<Long> {
-    return offsetOf(await this.invoke(address, code, fields, options), address, code)
   }
 
   /** As {@link invoke}, but retries briefly while the broker is unavailable: a new master refuses changes until a slave has joined. */

@@ -2,6 +2,7 @@ import type Long from 'long'
 import { ClientErrorCode, InvalidArgumentError, RouteError, quoted } from '../errors.js'
 import { MessageQueue, compareMessageQueues } from '../message/message-queue.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
+import { timers } from '../timers.js'
 import type { ClientInstance } from './client-instance.js'
 
 /**
@@ -30,6 +31,28 @@ export async function maxOffset(
   signal: AbortSignal | undefined
 ): Promise<Long> {
   return instance.brokerApi.maxOffset(await instance.masterAddress(queue), queue, instance.waitOptions(signal))
+}
+
+/**
+ * The offset of the first message stored since a moment, or a slightly earlier one. Apache's broker does not tell its time,
+ * so there this is only as exact as the two clocks agree.
+ *
+ * @param momentMs a time of `timers.now()`
+ */
+export async function offsetSince(
+  instance: ClientInstance,
+  queue: MessageQueue,
+  momentMs: number,
+  signal: AbortSignal | undefined
+): Promise<Long> {
+  const { brokerApi } = instance
+  const address = await instance.masterAddress(queue)
+  const { offset: end, nowMs = Date.now() } = await brokerApi.queueEnd(address, queue, instance.waitOptions(signal))
+  if (end.isZero()) return end
+  // The response's time on the way makes this too early, and never too late.
+  const timestampMs = Math.floor(nowMs - (timers.now() - momentMs))
+  const found = await brokerApi.searchOffset(address, queue, timestampMs, instance.waitOptions(signal))
+  return found.lt(end) ? found : end
 }
 
 /** The offset of the oldest message that is stored. */
