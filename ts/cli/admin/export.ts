@@ -3,12 +3,12 @@ import { rm, stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import { queueOf } from '../../admin/requests/read-queue.js'
 import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
 import { toError } from '../../errors.js'
 import { counted, grouped } from '../../format.js'
 import { Heap } from '../../heap.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { MessageQueue } from '../../message/message-queue.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { renameFile } from '../../rename.js'
 import { jsonOf } from '../message-json.js'
@@ -83,7 +83,7 @@ async function* chunksOf(terminal: Terminal, admin: Admin, options: Options): As
   const readers = ranges.map(({ queue, from, to }) => admin.messages.readRange(queue, from, to)[Symbol.asyncIterator]())
   for await (const message of inExportOrder(readers)) {
     if (!isReadable(message)) {
-      const queue = queueOf(message)
+      const queue = new MessageQueue(topic, message.brokerName, message.queueId)
       throw new Error(
         `message ${message.msgId} in ${queue.toString()} cannot be decompressed; skip it with --begin or --end`
       )
