@@ -127,14 +127,31 @@ export class Continuity {
     if (this.topicWasMissing) return min
     // The rule of 4.x brokers: a queue that has expired messages is an old one, not a recreated one.
     if (last === undefined) return min === 0 ? 0 : batch.maxOffset.toNumber()
-    // The broker's clock was set back, so a search by time would skip messages.
-    if (found !== undefined && found.storeTimestamp < last.storeTimestamp) return min
-    try {
-      return (await searchOffset(instance, mq, last.storeTimestamp, undefined)).toNumber()
-    } catch (error) {
-      // An ACL may allow pulls and refuse searches.
-      if (error instanceof BrokerError && !error.retryable) return min
-      throw error
-    }
+    const search = async (): Promise<number> =>
+      (await searchOffset(instance, mq, last.storeTimestamp, undefined)).toNumber()
+    return firstUnreadAfter(last.storeTimestamp, { min, found }, search)
+  }
+}
+
+/**
+ * Where a reader continues in a changed queue, given the store time of the last message that it has read. It goes by time,
+ * because a broker that has lost only the end of its log still has messages that were read.
+ *
+ * @param probed the queue's first offset, and the message that is now at the place of the last one
+ * @param search finds the first offset that was stored at or after `lastMs`
+ */
+export async function firstUnreadAfter(
+  lastMs: number,
+  { min, found }: { readonly min: number; readonly found: MessageExt | undefined },
+  search: () => Promise<number>
+): Promise<number> {
+  // The broker's clock was set back, so a search by time would skip messages.
+  if (found !== undefined && found.storeTimestamp < lastMs) return min
+  try {
+    return await search()
+  } catch (error) {
+    // An ACL may allow pulls and refuse searches.
+    if (error instanceof BrokerError && !error.retryable) return min
+    throw error
   }
 }
