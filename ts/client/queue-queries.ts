@@ -45,14 +45,21 @@ export async function offsetSince(
   momentMs: number,
   signal: AbortSignal | undefined
 ): Promise<Long> {
-  const { brokerApi } = instance
   const address = await instance.masterAddress(queue)
-  const { offset: end, nowMs = Date.now() } = await brokerApi.queueEnd(address, queue, instance.waitOptions(signal))
+  const { offset: end, nowMs } = await instance.brokerApi.queueEnd(address, queue, instance.waitOptions(signal))
   if (end.isZero()) return end
-  // The response's time on the way makes this too early, and never too late.
-  const timestampMs = Math.floor(nowMs - (timers.now() - momentMs))
-  const found = await brokerApi.searchOffset(address, queue, timestampMs, instance.waitOptions(signal))
+  const timestampMs = brokerTimeAt(momentMs, nowMs)
+  const found = await instance.brokerApi.searchOffset(address, queue, timestampMs, instance.waitOptions(signal))
   return found.lt(end) ? found : end
+}
+
+/**
+ * A time of `timers.now()` by the clock of a broker that has just told `nowMs`. The response's time on the way makes it
+ * too early, and never too late.
+ */
+export function brokerTimeAt(momentMs: number, nowMs = Date.now()): number {
+  // Both clocks count whole milliseconds, so the time since the moment may be up to one more.
+  return Math.floor(nowMs - (timers.now() - momentMs)) - 1
 }
 
 /** The offset of the oldest message that is stored. */
