@@ -72,6 +72,16 @@ export function nextUniqueCount(): number {
   return count
 }
 
+/** Returns a test whether this process had sent a message before now. It tells apart what one millisecond cannot. */
+export function sentSoFar(): (message: { readonly msgId: string; readonly bornTimestamp: number }) => boolean {
+  const [nowMs, nextCount] = [Date.now(), counter]
+  return ({ msgId, bornTimestamp }) => {
+    if (prefix === undefined || !msgId.startsWith(prefix) || bornTimestamp > nowMs) return false
+    const idsSince = (Number.parseInt(msgId.slice(-UNIQUE_ID_TAIL_LENGTH), 16) - nextCount) & 0xffff
+    return idsSince >= 0x8000
+  }
+}
+
 /** All of the last id but its last byte. An id is then one small object that refers to two strings that exist. */
 const lastStart = { head: '', highByte: -1, text: '' }
 

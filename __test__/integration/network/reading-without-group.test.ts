@@ -127,6 +127,21 @@ describe('follow()', () => {
     assert.deepEqual(errors, [])
   })
 
+  it('from the end gets what is sent right after its call, on a topic whose first messages are gone', async () => {
+    await using server = await startServer()
+    await fill(server)
+    const namesrvAddr = server.nameServerAddress
+    await using admin = await startAdmin({ namesrvAddr })
+    await until(
+      'they are dropped',
+      async () => (await admin.topics.purge(topic, { before: new Date() })).messages === 0
+    )
+    await admin.messages.publish({ topic, body: 'before', orderingKey: 'a' })
+    const reading = take(1, { namesrvAddr, topic, from: 'end' })
+    await admin.messages.publish({ topic, body: 'after', orderingKey: 'a' })
+    assert.deepEqual(bodies(await reading), ['after'])
+  })
+
   it('sends no heartbeat through a failover, even with the instanceName of a producer', async () => {
     await using cluster = await startCluster()
     const options = { instanceName: 'shared', onError() {} }

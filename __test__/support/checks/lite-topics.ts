@@ -120,6 +120,21 @@ export function sendingAndFollowing(server: () => LiteServer, isOwn: boolean): v
     assert.deepEqual(bodies(latest!), ['new'])
   })
 
+  for (const liteTopic of ['a', undefined]) {
+    it(`follow() from the end of a ${liteTopic ? 'lite topic' : 'topic'} begins at its call`, async () => {
+      await using t = await setUp(server(), liteTopic ? 'LITE' : 'NORMAL')
+      const send = (body: string) =>
+        t.producer.send({ topic: t.at.topic, body, ...(liteTopic ? { liteTopic } : { orderingKey: 'a' }) })
+      for (const round of numbers(10)) {
+        await send(`before ${round}`)
+        const messages = follow({ ...t.at, liteTopic, from: 'end', signal: AbortSignal.timeout(10_000) })
+        await send(`after ${round}`)
+        assert.equal(String((await messages.next()).value?.body), `after ${round}`)
+        await messages.return!()
+      }
+    })
+  }
+
   it('follow() resumes a filtered topic after every message without a gap or a repeat', async () => {
     await using t = await setUp(server(), 'NORMAL')
     // These two tags have the same hash.

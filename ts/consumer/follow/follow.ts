@@ -3,7 +3,9 @@ import { CLIENT_OPTIONS, impliedNamespace } from '../../client/client-config.js'
 import { withoutNamespace } from '../../client/namespace.js'
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import { checkLiteTopic } from '../../message/lite-topic.js'
+import { sentSoFar } from '../../message/message-id.js'
 import { custom, readOptions } from '../../options.js'
+import { timers } from '../../timers.js'
 import { isDate } from 'node:util/types'
 import { subscriptionTo } from '../subscription/subscription.js'
 import { Cursor } from './cursor.js'
@@ -77,6 +79,7 @@ function readFollowing(options: FollowOptions): Following {
   const isCursor = !isDate(from) && from !== '' && from !== 'first' && from !== 'end'
   const cursor = isCursor ? Cursor.parse(stream, from) : new Cursor(stream)
   if (isDate(from)) cursor.sinceMs = Math.max(0, from.getTime())
+  if (from === 'end') cursor.sinceMs = Date.now()
   if (Number.isNaN(cursor.sinceMs)) throw new InvalidArgumentError('from is an invalid Date')
   return {
     config,
@@ -86,7 +89,7 @@ function readFollowing(options: FollowOptions): Following {
     filter: filter === undefined ? undefined : subscription,
     cursor,
     notBeforeMs: isDate(from) ? cursor.sinceMs : 0,
-    startsAtEnd: from === 'end',
+    beginning: from === 'end' ? { atMs: timers.now(), wasSent: sentSoFar() } : undefined,
     signal: checkedSignal(signal)
   }
 }

@@ -1,6 +1,9 @@
+import type { ClientInstance } from '../../client/client-instance.js'
 import { MessagesDamagedError } from '../../client/damaged-error.js'
 import type { SubscriptionData } from '../../client/heartbeat.js'
+import { brokerTimeAt } from '../../client/queue-queries.js'
 import type { ReadResult, Reads, Source } from '../../client/reads.js'
+import { USUAL_COUNT } from '../../client/reads.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { NotSupportedError } from '../../errors.js'
@@ -12,13 +15,15 @@ import { ResponseCode } from '../../remoting/request-code.js'
 import { isLogical } from '../../route/logical-queues.js'
 import { timers } from '../../timers.js'
 import { decompressionError } from '../member/deserializing.js'
+import { firstUnreadAfter } from '../queues/continuity.js'
 import { MessagesExpiredError } from '../queues/expired-error.js'
 import type { Cursor, Position } from './cursor.js'
 import { placeOf } from './cursor.js'
 
-const BATCH_SIZE = 32
 /** After this long without a request, the offsets may have begun again unnoticed. */
 const GAP_MS = 2_000
+/** How much too early `brokerTimeAt` can be because clocks count whole milliseconds. */
+const ROUNDING_MS = 3
 
 /** What the lanes of a reader share. */
 export interface Stream {
@@ -29,8 +34,16 @@ export interface Stream {
   /** Earlier messages are skipped. */
   readonly notBeforeMs: number
   readonly cursor: Cursor
-  readonly reads: Reads
+  readonly instance: ClientInstance
   readonly report: ErrorReporter
+}
+
+/** The moment at which `follow()` was called. */
+export interface Beginning {
+  /** A time of `timers.now()`. */
+  readonly atMs: number
+  /** Whether this process had sent a message by then. */
+  wasSent(message: MessageExt): boolean
 }
 
 /** A position, with the commit log offset of the message before it if that is known. */
@@ -44,22 +57,25 @@ export class FollowLane {
   /** Whether the last response reached the end. */
   isAtEnd = false
   readonly #stream: Stream
+  readonly #reads: Reads
   readonly #place: number
   #messages: MessageExt[] = []
   /** Where the batch ends, which is after its last message if the filter has skipped some. */
   #next: Mark = { offset: 0, timeMs: 0 }
-  #startsAtEnd: boolean
+  readonly #beginning: Beginning | undefined
   /** When the position was last known to be valid. */
   #checkedMs = -Infinity
   #after: number | undefined
   /** Smaller while messages are large, because those that do not fit into a batch are fetched again. */
-  #batchSize = BATCH_SIZE
+  #batchSize = USUAL_COUNT
 
-  constructor(stream: Stream, mq: MessageQueue, startsAtEnd: boolean) {
+  /** @param beginning it starts where the queue ended at that moment, and else where the cursor says */
+  constructor(stream: Stream, mq: MessageQueue, beginning: Beginning | undefined) {
     this.mq = mq
     this.#stream = stream
     this.#place = placeOf(mq.brokerName, mq.queueId)
-    this.#startsAtEnd = startsAtEnd
+    this.#reads = stream.instance.reads
+    this.#beginning = beginning
     stream.cursor.fillIn(mq.brokerName, mq.queueId)
   }
 
@@ -74,24 +90,23 @@ export class FollowLane {
     return message
   }
 
-  /** A request has failed. What is sent during the outage must not be skipped as being before the end. */
+  /** A request has failed. */
   interrupted(): void {
     this.#checkedMs = -Infinity
-    this.#startsAtEnd = false
     this.isAtEnd = false
   }
 
   /** Reads the next batch, which may be empty. Call it only while nothing is buffered. */
   async fetch(source: Source, holds: boolean): Promise<void> {
-    const { reads, filter, liteTopic } = this.#stream
+    const { filter, liteTopic } = this.#stream
     const isStale = timers.now() - this.#checkedMs > GAP_MS
-    const brokerChecks = liteTopic !== undefined && this.#after !== undefined && !reads.isPullOnly(source.address)
+    const brokerChecks = liteTopic !== undefined && this.#after !== undefined && !this.#reads.isPullOnly(source.address)
     if (isStale && !brokerChecks) await this.#check(source)
     const known = this.position
     const offset = known?.offset ?? (await this.#start(source))
     // The last message of a logical queue may be from another broker's log.
     const after = isLogical(this.mq.brokerName) ? undefined : this.#after
-    const result = await reads.read(source, { offset, count: this.#batchSize, holds, filter, after })
+    const result = await this.#reads.read(source, { offset, count: this.#batchSize, holds, filter, after })
     const hadAll = this.isAtEnd && !isStale
     this.#checkedMs = timers.now()
     this.isAtEnd = false
@@ -136,22 +151,45 @@ export class FollowLane {
     const precedes = (message: MessageExt): boolean => this.#offsetOf(message) === offset - 1
     if (last !== undefined && precedes(last)) return this.#markAfter(last)
     if (offset <= min) return { offset, timeMs: 0 }
-    const result = await this.#stream.reads.read(source, { offset: offset - 1, count: 1 })
+    const result = await this.#reads.read(source, { offset: offset - 1, count: 1 })
     const found = this.#view(source, result).find(precedes)
     return found === undefined ? { offset, timeMs: 0 } : this.#markAfter(found)
   }
 
   async #start(source: Source): Promise<number> {
-    const { reads, cursor } = this.#stream
-    if (!this.#startsAtEnd) return cursor.sinceMs === 0 ? 0 : reads.search(source, cursor.sinceMs)
-    return (await reads.read(source, { offset: 0, count: 1 })).max
+    if (this.#beginning !== undefined) return this.#endAt(source, this.#beginning)
+    const { sinceMs } = this.#stream.cursor
+    return sinceMs === 0 ? 0 : this.#reads.search(source, sinceMs)
+  }
+
+  /** The present end would skip what was sent while the reader connected. */
+  async #endAt(source: Source, { atMs, wasSent }: Beginning): Promise<number> {
+    const { instance } = this.#stream
+    const { min, max } = await this.#reads.read(source, { offset: 0, count: 1 })
+    if (min === max) return max
+    const requestedMs = timers.now()
+    const { nowMs } = await instance.brokerApi.queueEnd(source.address, this.mq, instance.waitOptions())
+    const sinceMs = brokerTimeAt(atMs, nowMs)
+    const latestMs = sinceMs + (timers.now() - requestedMs) + ROUNDING_MS
+    // The moment lies between those two times. A broker before 5.0 finds the nearest message, which may be much older.
+    const isNew = (message: MessageExt): boolean =>
+      message.storeTimestamp > latestMs || (message.storeTimestamp >= sinceMs && !wasSent(message))
+    let offset = await this.#reads.search(source, sinceMs)
+    while (offset < max) {
+      const messages = this.#view(source, await this.#reads.read(source, { offset, count: USUAL_COUNT }))
+      if (messages.length === 0) return offset
+      const first = messages.find(isNew)
+      if (first !== undefined) return Math.min(this.#offsetOf(first), max)
+      offset = this.#offsetOf(messages.at(-1)!) + 1
+    }
+    return max
   }
 
   /** Reads the last message again. If another one has its offset, the lite topic has expired or the topic was recreated. */
   async #check(source: Source): Promise<void> {
     const { offset = 0, timeMs = 0 } = this.position ?? {}
     if (timeMs === 0 || offset === 0) return
-    const result = await this.#stream.reads.read(source, { offset: offset - 1, count: 1 })
+    const result = await this.#reads.read(source, { offset: offset - 1, count: 1 })
     const [found] = this.#view(source, result)
     // The read that follows deals with an offset outside the stored range.
     if (found === undefined || this.#offsetOf(found) !== offset - 1) return
@@ -160,16 +198,14 @@ export class FollowLane {
       return
     }
     this.#reportExpired(offset, NaN)
-    // With a clock that was set back, a search by time would skip messages.
-    if (found.storeTimestamp < timeMs) this.#skipTo(result.min)
-    else await this.#beginAgain(source, result)
+    await this.#beginAgain(source, result, found)
   }
 
-  /** Continues by time, because a broker that has lost only the end of its log still has messages that were read. */
-  async #beginAgain(source: Source, { min, max }: ReadResult): Promise<void> {
+  async #beginAgain(source: Source, { min, max }: ReadResult, found?: MessageExt): Promise<void> {
     const { timeMs } = this.position!
-    const found = timeMs === 0 || min === max ? min : await this.#stream.reads.search(source, timeMs)
-    this.#moveTo({ offset: Math.min(Math.max(found, min), max), timeMs: 0 })
+    const search = (): Promise<number> => this.#reads.search(source, timeMs)
+    const unread = timeMs === 0 || min === max ? min : await firstUnreadAfter(timeMs, { min, found }, search)
+    this.#moveTo({ offset: Math.min(Math.max(unread, min), max), timeMs: 0 })
   }
 
   async #accept(source: Source, result: ReadResult, offset: number): Promise<void> {
@@ -177,7 +213,7 @@ export class FollowLane {
     const tags = filter?.tagsSet ?? []
     const messages = this.#view(source, result)
     const next = result.isCut ? this.#offsetOf(messages.at(-1)!) + 1 : Math.max(offset, result.next)
-    this.#batchSize = result.isCut ? messages.length : Math.min(2 * this.#batchSize, BATCH_SIZE)
+    this.#batchSize = result.isCut ? messages.length : Math.min(2 * this.#batchSize, USUAL_COUNT)
     if (this.position!.timeMs === 0) this.#moveTo(await this.#markAt(source, offset, result.min))
     if (next > offset) this.#next = await this.#markAt(source, next, result.min, messages.at(-1))
     else this.#next = { ...this.position!, after: this.#after }

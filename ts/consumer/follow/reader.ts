@@ -14,7 +14,7 @@ import { MASTER_ID, subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import type { Follower } from './followers.js'
 import { Followers } from './followers.js'
-import type { Stream } from './lane.js'
+import type { Beginning, Stream } from './lane.js'
 import { FollowLane } from './lane.js'
 
 /** A message from `follow()`. */
@@ -24,10 +24,11 @@ export type FollowedMessage = MessageExt & {
 }
 
 /** The checked arguments of `follow()`. */
-export interface Following extends Omit<Stream, 'reads' | 'report'> {
+export interface Following extends Omit<Stream, 'instance' | 'report'> {
   readonly config: ClientConfig
   readonly wireTopic: string
-  readonly startsAtEnd: boolean
+  /** Only for a reader from the end. */
+  readonly beginning: Beginning | undefined
   readonly signal: AbortSignal | undefined
 }
 
@@ -59,7 +60,8 @@ export class FollowReader implements Follower, AbortListener {
   /** Those whose request the next message waits for, and those that have never had a response. */
   readonly #awaited = new Set<Turn>()
   readonly #unheard = new Set<Turn>()
-  #startsAtEnd: boolean
+  /** For the queues of the first route. */
+  #beginning: Beginning | undefined
   /** When a reader from the end began, by the monotonic clock, until its first message. */
   #beganMs: number | undefined
   #responses = 0
@@ -68,13 +70,13 @@ export class FollowReader implements Follower, AbortListener {
   #closing: Promise<void> | undefined
 
   constructor(following: Following) {
-    const { config, wireTopic, signal, startsAtEnd } = following
+    const { config, wireTopic, signal, beginning } = following
     this.#following = following
-    this.#startsAtEnd = startsAtEnd
+    this.#beginning = beginning
+    this.#beganMs = beginning?.atMs
     this.#followers = Followers.of(config)
     this.status = this.#followers.statusOf(config)
-    this.#stream = { ...following, reads: this.#followers.instance.reads, report: this.status.report }
-    if (startsAtEnd) [following.cursor.sinceMs, this.#beganMs] = [Date.now(), timers.now()]
+    this.#stream = { ...following, instance: this.#followers.instance, report: this.status.report }
     this.#followers.join(wireTopic, this).catch((error: unknown) => {
       this.#error = asRocketMQError(error)
       this.#wake?.()
@@ -112,13 +114,13 @@ export class FollowReader implements Follower, AbortListener {
   routeChanged(route: TopicRouteData | undefined): void {
     const queues = route === undefined ? [] : subscribeQueues(this.#following.wireTopic, route)
     // All messages of a topic that does not exist yet come after the end.
-    if (this.#startsAtEnd && route === undefined) this.#stream.cursor.sinceMs = 0
+    if (this.#beginning !== undefined && route === undefined) this.#stream.cursor.sinceMs = 0
     for (const turn of this.#turns.values()) turn.isRouted = false
     for (const mq of queues) {
       if (this.#stream.liteTopic === undefined || mq.queueId === 0)
         (this.#turns.get(mq.key) ?? this.#add(mq)).isRouted = true
     }
-    this.#startsAtEnd = false
+    this.#beginning = undefined
     this.#wake?.()
   }
 
@@ -135,7 +137,7 @@ export class FollowReader implements Follower, AbortListener {
 
   #add(mq: MessageQueue): Turn {
     const turn = {
-      lane: new FollowLane(this.#stream, mq, this.#startsAtEnd),
+      lane: new FollowLane(this.#stream, mq, this.#beginning),
       pause: new Backoff(MIN_PAUSE_MS, MAX_PAUSE_MS),
       hasFailed: false,
       isRouted: true,
@@ -160,8 +162,8 @@ export class FollowReader implements Follower, AbortListener {
 
   async #fetch(turn: Turn, holds: boolean): Promise<void> {
     const { lane, pause } = turn
-    const { topic, liteTopic, reads } = this.#stream
-    const { routes } = this.#followers.instance
+    const { topic, liteTopic, instance } = this.#stream
+    const { routes, reads } = instance
     const brokerName = routes.brokerNameOf(lane.mq)
     const broker = routes.get(lane.mq.topic)?.brokerDatas.find(data => data.brokerName === brokerName)
     const address = broker?.brokerAddrs.get(MASTER_ID)
