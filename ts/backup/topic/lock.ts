@@ -5,7 +5,7 @@ import type { QueueLockSet } from '../../client/broker-api.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { pause, timers } from '../../timers.js'
 
-/** A broker frees the lock of a closed connection 3 seconds after its last renewal (`clients/renewer.rs`). */
+/** A broker frees a lock a few seconds after its connection has closed (`meta/locks.rs`). */
 const RENEW_MS = 1_000
 /** A broker that has restarted keeps a lock for 30 seconds. */
 const TRUSTED_MS = 25_000

@@ -20,6 +20,11 @@ struct ConsumerGroupInfo {
     consume_from_where: Option<ConsumeFromWhere>,
     subscriptions: HashMap<String, Arc<Subscription>>,
     channels: HashMap<u64, ClientChannelInfo>,
+    /// By client id, the connection of its latest heartbeat.
+    latest: HashMap<String, u64>,
+    /// Connections whose client id has joined again on another one. They stay open, because only a further heartbeat can
+    /// tell a second process with that id from a connection that was dropped silently.
+    replaced: HashSet<u64>,
     filters: Filters,
     /// The connections of the members whose heartbeats say that they pop.
     popping: HashSet<u64>,
@@ -29,10 +34,34 @@ struct ConsumerGroupInfo {
 }
 
 impl ConsumerGroupInfo {
+    fn members(&self) -> impl Iterator<Item = &ClientChannelInfo> {
+        self.channels.iter().filter(|(id, _)| !self.replaced.contains(id)).map(|(_, client)| client)
+    }
+
+    /// Notes a heartbeat. Returns whether its connection was no member, and the connection that it replaces.
+    fn admit(&mut self, client: &ClientChannelInfo) -> (bool, Option<Arc<dyn ClientChannel>>) {
+        let id = client.connection.id();
+        let former = self.latest.insert(client.client_id.clone(), id);
+        let Some(known) = self.channels.insert(id, client.clone()) else {
+            self.replaced.extend(former);
+            return (true, former.and_then(|id| self.channels.get(&id)).map(|former| Arc::clone(&former.connection)));
+        };
+        if known.client_id != client.client_id {
+            self.forget_id(&known);
+        }
+        (self.replaced.remove(&id), None)
+    }
+
+    fn forget_id(&mut self, client: &ClientChannelInfo) {
+        if self.latest.get(&client.client_id) == Some(&client.connection.id()) {
+            self.latest.remove(&client.client_id);
+        }
+    }
+
     fn view(&self) -> GroupView {
         let subscriptions = self.subscriptions.iter();
         GroupView {
-            channels: self.channels.values().cloned().collect(),
+            channels: self.members().cloned().collect(),
             consume_type: self.consume_type,
             message_model: self.message_model,
             consume_from_where: self.consume_from_where,
@@ -53,11 +82,13 @@ impl ConsumerGroupInfo {
     }
 
     fn remove(&mut self, group: &str, connection: u64) -> Option<Change> {
-        self.channels.remove(&connection)?;
+        let client = self.channels.remove(&connection)?;
+        self.forget_id(&client);
+        self.replaced.remove(&connection);
         self.popping.remove(&connection);
         self.rebalancing.remove(&connection);
         let outdated = self.filters.set(connection, &[], 0);
-        Some(Change { group: group.to_owned(), rebalancing: self.rebalancing(), outdated })
+        Some(Change { group: group.to_owned(), rebalancing: self.rebalancing(), outdated, replaced: None })
     }
 
     fn reading(&self, group: &str) -> Option<Reading> {
@@ -104,6 +135,8 @@ pub(crate) struct Change {
     pub(crate) rebalancing: Vec<Arc<dyn ClientChannel>>,
     /// The topics on which the member's filter has changed or ended.
     pub(crate) outdated: Vec<String>,
+    /// The member's former connection.
+    pub(crate) replaced: Option<Arc<dyn ClientChannel>>,
 }
 
 /// How the connected members of a group read.
@@ -160,6 +193,8 @@ impl ConsumerManager {
             consume_from_where: data.consume_from_where,
             subscriptions: HashMap::new(),
             channels: HashMap::new(),
+            latest: HashMap::new(),
+            replaced: HashSet::new(),
             filters: Filters::default(),
             popping: HashSet::new(),
             rebalancing: HashSet::new(),
@@ -169,7 +204,7 @@ impl ConsumerManager {
         info.message_model = data.message_model;
         info.consume_from_where = data.consume_from_where;
         let (id, mut outdated) = (client.connection.id(), Vec::new());
-        let mut changed = info.channels.insert(id, client.clone()).is_none();
+        let (mut changed, replaced) = info.admit(client);
         info.rebalancing.extend(client.connection.rebalances().then_some(id));
         if data.consume_type == Some(ConsumeType::ConsumePop) {
             info.popping.insert(id);
@@ -181,7 +216,7 @@ impl ConsumerManager {
             outdated = info.filters.set(id, &self.with_expected_versions(data), client.last_update_ms);
         }
         let rebalancing = if changed { info.rebalancing() } else { Vec::new() };
-        Change { group: data.group_name.clone(), rebalancing, outdated }
+        Change { group: data.group_name.clone(), rebalancing, outdated, replaced }
     }
 
     /// A member that returns with an expected filter takes its place.
@@ -301,7 +336,7 @@ impl ConsumerManager {
 
     /// The connected members of a group.
     pub fn members(&self, group: &str) -> Vec<ClientChannelInfo> {
-        self.groups.read().get(group).map(|info| info.channels.values().cloned().collect()).unwrap_or_default()
+        self.groups.read().get(group).map(|info| info.members().cloned().collect()).unwrap_or_default()
     }
 
     /// Whether the group is connected and starts new queues at a point in time.
@@ -324,7 +359,7 @@ impl ConsumerManager {
         let groups = self.groups.read();
         groups
             .get(group)
-            .map(|info| info.channels.values().map(|client| client.client_id.clone()).collect())
+            .map(|info| info.members().map(|client| client.client_id.clone()).collect())
             .unwrap_or_default()
     }
 
@@ -344,7 +379,7 @@ impl ConsumerManager {
 
     /// The group as an administrator sees it; `None` when no member is connected.
     pub fn view(&self, group: &str) -> Option<GroupView> {
-        self.groups.read().get(group).map(ConsumerGroupInfo::view)
+        self.groups.read().get(group).map(ConsumerGroupInfo::view).filter(|view| !view.channels.is_empty())
     }
 
     /// All groups with members that are connected.

@@ -19,6 +19,7 @@ impl Groups {
         meta.creators.put(Kind::Group, group, None);
         self.limit_locks.forget(group);
         self.gaps.forget(|deleted, _| deleted == group);
+        self.crashes.forget(|deleted, _| deleted == group);
         self.writer.lite.delete_group(group);
         if self.writer.lite.is_active() {
             // Its service repeats and reports a failure.
@@ -87,6 +88,7 @@ impl Groups {
         self.checkpoints.discard(|source| is_of_topic(&source.group, &source.topic));
         meta.order_infos.lock().forget(is_of_topic);
         self.gaps.forget(is_of_topic);
+        self.crashes.forget(is_of_topic);
         // Waiting consumers learn that their queues are gone, so that they start over in a new topic of the same name.
         self.writer.waiters.wake_if(|interest| interest.subscription.data.topic == topic);
         consuming.iter().for_each(|group| limits::wake_limited(&self.writer, group));

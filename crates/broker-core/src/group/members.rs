@@ -26,6 +26,10 @@ impl Groups {
         }
         let change = self.clients.consumers.register(data, client, without_sub);
         self.forget_deleted_topics(group);
+        // They would take messages that nobody gets.
+        if let Some(former) = &change.replaced {
+            self.end_held_pops(group, &**former, |_| true);
+        }
         self.apply(&change, &*client.connection, |topic| change.outdated.iter().any(|outdated| outdated == topic));
         Ok(())
     }
@@ -43,6 +47,7 @@ impl Groups {
     /// Removes the members on a connection that has closed.
     pub(crate) fn disconnected(&self, connection: &dyn ClientChannel) {
         for change in self.clients.consumers.disconnected(connection) {
+            self.writer.meta.locks.notice_closed(&change.group);
             self.apply(&change, connection, |_| false);
         }
     }

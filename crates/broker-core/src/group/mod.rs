@@ -7,6 +7,7 @@ mod access;
 pub(crate) mod attempts;
 pub(crate) mod checkpoints;
 pub(crate) mod contested;
+pub(crate) mod crashes;
 mod deletion;
 mod filter;
 pub(crate) mod gaps;
@@ -30,6 +31,7 @@ use crate::pipeline::writer::Writer;
 pub(crate) use access::{ReadAccess, forbidden_type, no_permission};
 use checkpoints::Checkpoints;
 use contested::ContestedFilters;
+use crashes::CrashCounts;
 pub(crate) use filter::ReadFilter;
 use gaps::Gaps;
 use limits::LimitLocks;
@@ -44,6 +46,7 @@ pub(crate) struct Groups {
     clients: Arc<Clients>,
     pub(crate) checkpoints: Arc<Checkpoints>,
     contested: ContestedFilters,
+    pub(crate) crashes: CrashCounts,
     pub(crate) gaps: Arc<Gaps>,
     limit_locks: LimitLocks,
     pub(crate) pop_locks: PopLocks,
@@ -63,6 +66,7 @@ impl Groups {
             gaps,
             mover: Mutex::default(),
             contested: ContestedFilters::load(filters, clients, writer.clock.now_ms().saturating_add(expiry_ms)),
+            crashes: CrashCounts::default(),
             limit_locks: LimitLocks::default(),
             pop_locks: PopLocks::default(),
             returns: Returns::default(),

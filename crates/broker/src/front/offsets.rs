@@ -4,14 +4,14 @@ use std::borrow::Cow;
 
 use rocketmq_broker_core::metrics::queues::{Position, earliest_time, offset_at};
 use rocketmq_broker_core::ops;
-use rocketmq_broker_core::ops::clients::offsets::Committed;
+use rocketmq_broker_core::ops::clients::offsets::{Committed, Crashes, Taken};
 use rocketmq_codec::header::{
     BoundaryType, GetEarliestMsgStoretimeRequestHeader, GetEarliestMsgStoretimeResponseHeader,
     GetMaxOffsetRequestHeader, GetMinOffsetRequestHeader, OffsetResponseHeader, SearchOffsetRequestHeader,
 };
 use rocketmq_codec::message::lite;
 use rocketmq_codec::{Command, Head, response_code};
-use rocketmq_remoting::reply::{Handled, answer, header, succeed_with_header};
+use rocketmq_remoting::reply::{Handled, answer, header, succeed, succeed_with_header};
 use rocketmq_store::Boundary;
 
 use super::context::Call;
@@ -19,19 +19,24 @@ use super::deferred::respond_when_written;
 
 pub(super) fn query_consumer_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let fields = header(request)?;
-    let generation = ops::clients::offsets::take_queue(core, &fields);
+    let taken = ops::clients::offsets::take_queue(core, &fields);
     let found = ops::clients::offsets::query(core, &fields);
     let head = match &found {
         Ok(_) => Head::response(response_code::SUCCESS, request.opaque),
         // A new group has a generation before it has an offset.
-        Err(refusal) if generation.is_some() => {
+        Err(refusal) if taken.is_some() => {
             Head { remark: Some(&refusal.remark), ..Head::response(refusal.code, request.opaque) }
         }
         Err(refusal) => return Err(refusal.clone()),
     };
     answer(request, out, head, |frame| {
         found.iter().for_each(|offset| frame.header(&OffsetResponseHeader { offset: *offset }));
-        generation.into_iter().for_each(|generation| frame.ext_i64("generation", generation));
+        let Some(Taken { generation, crashes }) = taken else { return };
+        frame.ext_i64("generation", generation);
+        if let Some(Crashes { count, age }) = crashes {
+            frame.ext_i64("crashes", count.into());
+            frame.ext_i64("crashAgeMs", age.as_millis() as i64);
+        }
     })
 }
 
@@ -69,7 +74,11 @@ pub(super) fn search_offset_by_timestamp(Call { core, request, out, .. }: Call<'
 pub(super) fn get_max_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {
     let fields: GetMaxOffsetRequestHeader<'_> = header(request)?;
     let offset = offset_at(core, &queue_topic(request, &fields.topic), fields.queue_id, Position::End)?;
-    succeed_with_header(request, out, &OffsetResponseHeader { offset })
+    succeed(request, out, |frame| {
+        frame.header(&OffsetResponseHeader { offset });
+        // With it a client finds where the queue ended at an earlier moment, whatever its own clock shows.
+        frame.ext_i64("nowMs", core.clock().now_ms());
+    })
 }
 
 pub(super) fn get_min_offset(Call { core, request, out, .. }: Call<'_>) -> Handled {

@@ -56,6 +56,8 @@ headers! {
         commit_offset: Option<i64> = "commitOffset",
         /// The generation under which the member has read the queue. An extension that Apache's broker ignores.
         generation: Option<i64> = "generation",
+        /// With `generation`: how many members will have died at this offset if this one does. Also an extension.
+        crashes: Option<i32> = "crashes",
     }
 
     /// Request header of SEARCH_OFFSET_BY_TIMESTAMP (29), `SearchOffsetRequestHeader.java`.

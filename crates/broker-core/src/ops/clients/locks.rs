@@ -8,6 +8,7 @@ use rocketmq_codec::body::{LockBatchRequestBody, MessageQueue};
 use crate::clients::channel::ClientChannel;
 use crate::clients::renewer::Renewer;
 use crate::context::Core;
+use crate::meta::locks::Holder;
 
 /// Gets the queues that a client holds, or why it got none.
 pub type OnLocked = Box<dyn FnOnce(Result<Vec<MessageQueue>, Refusal>) + Send>;
@@ -29,9 +30,9 @@ pub fn lock(
             return Err(refusal);
         }
     }
-    let mut renewer = Renewer::new(channel, &**core.connection_clock());
-    renewer.ends_on_close = ends_on_close;
-    let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &client_id, Some(&renewer));
+    let renewer = Renewer::new(channel, &**core.connection_clock());
+    let holder = Holder { client_id: client_id.clone(), renewer: Some(renewer), ends_on_close };
+    let (held, has_new) = core.meta.locks.try_lock_batch(&group, mq_set, &holder);
     let meta = Arc::clone(&core.meta);
     let settle = Box::new(move |outcome: Result<(), Refusal>| {
         let held = meta.locks.settle(&group, held, &client_id, outcome.is_ok());

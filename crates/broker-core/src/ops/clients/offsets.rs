@@ -10,6 +10,7 @@ use rocketmq_store::QueueEntry;
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::QueueOf;
+pub use crate::group::crashes::Crashes;
 use crate::meta::journal::Key;
 use crate::meta::topic::Topic;
 use crate::persist::Written;
@@ -110,14 +111,34 @@ fn store(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<
     // Only a queue that a member can take gets a generation.
     let is_readable = |found: &Arc<Topic>| (0..found.config().read_queue_nums).contains(&queue_id);
     let generation = commit.generation.filter(|_| core.meta.topics.select(topic).as_ref().is_some_and(is_readable));
-    core.groups.commit(QueueOf { group, topic, queue_id, generation }, offset)
+    let queue = QueueOf { group, topic, queue_id, generation };
+    let is_stored = core.groups.commit(queue, offset)?;
+    if let Some(count) = commit.crashes.filter(|_| is_stored && generation.is_some() && core.meta.is_master()) {
+        core.groups.crashes.set(queue, offset, count, core.connection_clock().uptime());
+    }
+    Ok(is_stored)
 }
 
-/// Makes the caller the owner of a queue if it asks for that, and returns its generation. Call it before [`query`], so that no
-/// commit of the former owner follows the offset that this one reads.
-pub fn take_queue(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Option<i64> {
-    (request.take == Some(true))
-        .then(|| core.groups.take_queue(&request.consumer_group, &request.topic, request.queue_id))?
+/// A queue as its new owner finds it.
+#[derive(Debug, Clone, Copy)]
+pub struct Taken {
+    /// The number under which it reads and commits.
+    pub generation: i64,
+    /// Set if former owners have died at the group's offset.
+    pub crashes: Option<Crashes>,
+}
+
+/// Makes the caller the owner of a queue if it asks for that. Call it before [`query`], so that no commit of the former
+/// owner follows the offset that this one reads.
+pub fn take_queue(core: &Core, request: &QueryConsumerOffsetRequestHeader<'_>) -> Option<Taken> {
+    if request.take != Some(true) {
+        return None;
+    }
+    let (group, topic, queue_id) = (&*request.consumer_group, &*request.topic, request.queue_id);
+    let generation = core.groups.take_queue(group, topic, queue_id)?;
+    let queue = QueueOf { group, topic, queue_id, generation: Some(generation) };
+    let offset = core.meta.offsets.query(group, topic, queue_id);
+    Some(Taken { generation, crashes: core.groups.crashes.at(queue, offset, core.connection_clock().uptime()) })
 }
 
 /// Whether a commit is a change that no failover may undo: it moves its group back, as a seek does, or the group has no member that

@@ -259,6 +259,7 @@ fn offset_headers_decode_and_encode_like_apaches() {
             queue_id: Some(3),
             commit_offset: Some(77),
             generation: None,
+            crashes: None,
         },
         Some("broker-a"),
         false
