@@ -208,15 +208,27 @@ export class BrokerApi {
       ...(!zeroIfNotFound && { setZeroIfNotFound: false }),
       ...(takes && { take: true })
     }
-    const response = await this.#remoting.invoke(address, { code, extFields }, options)
+    const response = await this.#queryOffset(address, extFields, options)
     const generation = Number(response.extFields['generation']) || undefined
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return { offset: undefined, generation }
-    if (response.code !== ResponseCode.SUCCESS)
-      throw new BrokerError(response.code, response.remark, address, code, response.extFields)
     const offset = offsetOf(response, address, code)
     const isAmbiguous = !zeroIfNotFound && offset.isZero() && response.version < VERSION_5
     const isMissing = isAmbiguous && (await this.#hasNoOffset(address, consumerGroup, mq, options))
     return { offset: isMissing ? undefined : offset, generation }
+  }
+
+  /** Whether the group has stored an offset. A broker before 5.0 also says so of a young queue, in which it starts at 0. */
+  async hasOffset(address: string, consumerGroup: string, mq: MessageQueue, options: WaitOptions): Promise<boolean> {
+    const fields = { consumerGroup, ...queueFields(mq), setZeroIfNotFound: false }
+    return (await this.#queryOffset(address, fields, options)).code === ResponseCode.SUCCESS
+  }
+
+  /** The response is a success, or says that there is no offset. */
+  async #queryOffset(address: string, extFields: ExtFields, options: WaitOptions): Promise<RemotingCommand> {
+    const code = RequestCode.QUERY_CONSUMER_OFFSET
+    const response = await this.#remoting.invoke(address, { code, extFields }, options)
+    if (response.code === ResponseCode.SUCCESS || response.code === ResponseCode.QUERY_NOT_FOUND) return response
+    throw new BrokerError(response.code, response.remark, address, code, response.extFields)
   }
 
   /** GET_ALL_CONSUMER_OFFSET (43). False if the broker refuses the request: starting at 0 skips nothing. */

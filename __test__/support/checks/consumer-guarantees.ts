@@ -45,6 +45,30 @@ export function consumerGuarantees(server: () => Pick<Server, 'nameServerAddress
     assert.equal(await lagOf('PausedReset'), 3)
   })
 
+  for (const isLate of [false, true]) {
+    it(`a new broadcaster gets what is sent right after ${isLate ? 'a later subscribe()' : 'start()'}`, async () => {
+      const topic = isLate ? 'SubscribedLate' : 'JustStarted'
+      await topicWith(producer, topic, 4, numbered('old', 4))
+      using directory = new TemporaryDirectory()
+      await using consumer = new PushConsumer({
+        namesrvAddr: server().nameServerAddress,
+        consumerGroup: topic,
+        instanceName: topic,
+        messageModel: 'BROADCASTING',
+        localOffsetStoreDir: directory.path
+      })
+      const got = new Set<string>()
+      consumer.eachMessage(message => void got.add(message.body.toString()))
+      if (!isLate) consumer.subscribe(topic)
+      await consumer.start()
+      if (isLate) consumer.subscribe(topic)
+      const sent = numbered('new', 8)
+      await Promise.all(sent.map(body => producer.send({ topic, body })))
+      await until('all of them arrive', () => sent.every(body => got.has(body)))
+      if (!isLate) assert.equal(got.size, sent.length)
+    })
+  }
+
   it('a topic that is recreated during a pause is read from its first message', async () => {
     const [queue] = await topicWith(producer, 'Recreated', 1, ['old'])
     await using consumer = await startPullConsumer(server(), 'Recreated')

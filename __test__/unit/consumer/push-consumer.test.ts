@@ -58,9 +58,10 @@ async function tick(t: TestContext, ms: number): Promise<void> {
   await settle()
 }
 
-/** Starts the consumer and lets time pass until its queues are pulled. */
-async function pulling({ consumer }: Fixture, t: TestContext): Promise<void> {
+/** Starts the consumer and lets time pass until its queues are pulled. Forgets the commits of a new group's start. */
+async function pulling({ consumer, remoting }: Fixture, t: TestContext): Promise<void> {
   await consumer.start()
+  for (const commit of remoting.offsetUpdates) remoting.requests.splice(remoting.requests.indexOf(commit), 1)
   await tick(t, 1)
   await tick(t, 500)
 }
@@ -220,7 +221,8 @@ describe('where to begin', () => {
     remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => ({ code: 1, remark: 'broken' }))
     await pulling(fixture, t)
     assert.deepEqual(consumer.assignedMessageQueues, [])
-    assert.match(reports[0]!, /finding the start offset of .*broken/)
+    assert.match(reports[0]!, /storing where the group starts: .*broken/)
+    assert.match(reports[1]!, /finding the start offset of .*broken/)
     remoting.answers.set(RequestCode.QUERY_CONSUMER_OFFSET, () => ({ extFields: { offset: '7' } }))
     await tick(t, 1000)
     assert.equal(consumer.assignedMessageQueues.length, 2)

@@ -12,6 +12,7 @@ import { MAX_TIMER_MS } from '../../options.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import type { PulledBatch } from '../../remoting/types.js'
 import type { TopicRouteData } from '../../route/topic-route-data.js'
+import { subscribeQueues } from '../../route/topic-route-data.js'
 import type { Arrivals } from '../queues/arrivals.js'
 import { Assignment } from '../queues/assignment.js'
 import { brokerRequests } from './broker-requests.js'
@@ -19,6 +20,7 @@ import { ConsumeStats } from '../queues/consume-stats.js'
 import type { ReadingOptions } from './deserializing.js'
 import { Deserializing } from './deserializing.js'
 import { FetchLimit } from '../queues/fetch-limit.js'
+import { endsWithin } from '../queues/in-flight.js'
 import { healthOf } from './health.js'
 import type { ConsumerHooks } from './hooks.js'
 import type { HandOver } from '../queues/hand-over.js'
@@ -96,8 +98,8 @@ export class GroupMember {
   /** Set if the member receives with POP. Its assignment then stays empty. */
   readonly popping: Popping | undefined
   readonly retryLimit: RetryLimit
+  readonly startOffset: StartOffset
   readonly #locks: QueueLocks | undefined
-  readonly #startOffset: StartOffset
   readonly #rebalance: Rebalance
   readonly #pullContext: PullContext
   readonly #stats = new Map<string, ConsumeStats>()
@@ -134,7 +136,7 @@ export class GroupMember {
     this.offsets = offsets
     this.retryLimit = retryLimitOf(instance, config, report)
     this.subscriptions = new Subscriptions(instance)
-    this.#startOffset = new StartOffset(instance, config, offsets, this.retryTopic)
+    this.startOffset = new StartOffset(instance, config, offsets, this.retryTopic)
     if (kind.orderly && this.clustering) {
       const lost = (lock: QueueLock): void => this.assignment.lost(lock.mq)
       this.#locks = new QueueLocks(instance, config.consumerGroup, lost, report)
@@ -170,6 +172,16 @@ export class GroupMember {
   /** How many messages expired before this member could pull them. */
   get expiredMessages(): number {
     return [...this.#stats.values()].reduce((sum, { expired }) => sum + expired, 0)
+  }
+
+  /** Why this member does not know which queues are its own. */
+  get rebalanceError(): Error | undefined {
+    return this.#rebalance.error
+  }
+
+  /** What a queue that is assigned to this member, and not read yet, waits for. */
+  awaited(mq: MessageQueue): 'lock' | 'offset' {
+    return this.#locks === undefined || this.#locks.of(mq)?.holds === true ? 'offset' : 'lock'
   }
 
   /** The statistics of a topic. */
@@ -217,11 +229,12 @@ export class GroupMember {
   }
 
   /**
-   * Fetches the routes, sends heartbeats, and triggers a rebalance.
+   * Fetches the routes, sends heartbeats, pins the start of a new group, and triggers a rebalance.
    *
+   * @param assigned the queues that the application has chosen; otherwise the group reads all of its topics' queues
    * @throws RouteError when no name server responds, BrokerError when a broker rejects a filter
    */
-  async join(subscriptions: Iterable<SubscriptionData>): Promise<void> {
+  async join(subscriptions: Iterable<SubscriptionData>, assigned?: readonly MessageQueue[]): Promise<void> {
     this.#running = true
     this.#unregister = registerRunning({
       clientId: this.instance.clientId,
@@ -230,11 +243,13 @@ export class GroupMember {
     })
     const retries = this.clustering ? [buildSubscriptionData(this.retryTopic, SUB_ALL, Date.now())] : []
     const wanted = [...subscriptions, ...retries]
-    for (const data of wanted) this.subscriptions.current.set(data.topic, data)
+    for (const data of wanted) this.#setSubscription(data)
     await Promise.all(wanted.map(({ topic }) => this.#findTopic(topic)))
     await Promise.all(wanted.map(data => this.#checkFilter(data)))
     await this.#sendHeartbeat()
-    await this.popping?.start()
+    // The first pop gives the group its offsets.
+    await (this.popping?.start() ?? this.#pinAtStart(assigned ?? wanted.flatMap(({ topic }) => this.queuesOf(topic))))
+    this.startOffset.isStarting = false
     this.#joined = true
     // Looks for topics that do not exist yet, when there was no broker for a heartbeat.
     this.instance.rebalanceImmediately()
@@ -246,7 +261,10 @@ export class GroupMember {
    */
   async rebalance(): Promise<boolean> {
     this.popping?.update()
-    return this.#joined && this.popping === undefined ? this.#rebalance.doRebalance() : true
+    if (!this.#joined || this.popping !== undefined) return true
+    const isComplete = await this.#rebalance.doRebalance()
+    if (isComplete) this.startOffset.keepOnly(this.assignment.pending.map(({ mq }) => mq))
+    return isComplete
   }
 
   /** Adds or changes a subscription. */
@@ -254,7 +272,8 @@ export class GroupMember {
     const { topic } = subscription
     const isChanged = this.subscriptions.current.get(topic)?.subString !== subscription.subString
     const outdated = isChanged ? this.assignment.readers.filter(reader => reader.messageQueue.topic === topic) : []
-    this.subscriptions.current.set(topic, subscription)
+    const isNew = !this.subscriptions.current.has(topic)
+    this.#setSubscription(subscription)
     // A held pop with the old filter would skip what is sent from now on.
     if (isChanged) this.popping?.update()
     this.#findTopic(topic)
@@ -263,7 +282,17 @@ export class GroupMember {
       // Held pulls use the old expression, and would skip messages that match the new one.
       .then(() => outdated.forEach(reader => reader.read()))
       .then(() => this.popping?.update())
+      .then(() => {
+        const isShared = this.popping === undefined && this.assignment.isExclusive
+        return isNew && isShared ? this.startOffset.pin(this.queuesOf(topic)) : undefined
+      })
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
+  }
+
+  /** The readable queues of a topic, by its known route. */
+  queuesOf(topic: string): MessageQueue[] {
+    const route = this.instance.routes.get(topic)
+    return route === undefined ? [] : subscribeQueues(topic, route)
   }
 
   /** Removes a subscription. */
@@ -319,16 +348,27 @@ export class GroupMember {
     return places.length === 0 ? '' : `; these will be redelivered: ${firstOf(places)}`
   }
 
+  #setSubscription(subscription: SubscriptionData): void {
+    const { current } = this.subscriptions
+    if (!current.has(subscription.topic)) this.startOffset.subscribed(subscription.topic)
+    current.set(subscription.topic, subscription)
+  }
+
   async #findTopic(topic: string): Promise<void> {
-    const nowMs = Date.now()
-    const route = await this.instance.updateTopicRoute(topic)
-    this.#startOffset.subscribed(topic, route, nowMs)
-    if (route === undefined) this.popping?.topicMissing?.(topic)
+    if ((await this.instance.updateTopicRoute(topic)) === undefined) this.popping?.topicMissing?.(topic)
+  }
+
+  /** One broker that is down must not stop the start. Its queues are searched by time when it is back. */
+  async #pinAtStart(queues: readonly MessageQueue[]): Promise<void> {
+    const pinned = this.startOffset.pin(queues).catch((error: unknown) => {
+      if (this.#running) this.report(toError(error), 'storing where the group starts')
+    })
+    await endsWithin(this.config.mqClientApiTimeout, pinned)
   }
 
   #handOver(): HandOver {
-    if (this.#locks === undefined) return new TimedHandOver(this.#startOffset, this.offsets)
-    return new LockedHandOver(this.#startOffset, this.#locks, this.config.consumeTimeout * 60_000)
+    if (this.#locks === undefined) return new TimedHandOver(this.startOffset, this.offsets)
+    return new LockedHandOver(this.startOffset, this.#locks, this.config.consumeTimeout * 60_000)
   }
 
   #newPullContext(): PullContext {

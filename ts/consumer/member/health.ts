@@ -2,7 +2,7 @@ import Long from 'long'
 import { queueWithoutNamespace, withoutNamespace } from '../../client/namespace.js'
 import { maxOffset } from '../../client/queue-queries.js'
 import { ServiceState } from '../../client/service-state.js'
-import { AbortedError, BrokerError, toError } from '../../errors.js'
+import { AbortedError, BrokerError, ClientStateError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
 import type { PendingQueue } from '../queues/assignment.js'
@@ -24,6 +24,8 @@ export interface ConsumerHealth {
   readonly brokers: readonly BrokerHealth[]
   /** Subscribed topics that no known broker has. */
   readonly missingTopics: readonly string[]
+  /** Why the consumer could not work out which queues are its own. It may then leave some unread, and is not `healthy`. */
+  readonly rebalanceError?: Error
   /** Subscribed topics of which every delivery in the last minute has failed. It does not affect `healthy`. Absent if there is none. */
   readonly failingTopics?: readonly string[]
   /** The queues assigned to this member, including retry queues, sorted. With POP, all queues of its topics. */
@@ -48,7 +50,7 @@ export interface BrokerHealth {
   readonly address: string
   /** Whether the broker responded. */
   readonly reached: boolean
-  /** Why it did not respond, or why it rejected the request. */
+  /** Why it did not respond, why it rejected the request, or that it does not list this member. */
   readonly error: Error | undefined
 }
 
@@ -75,6 +77,11 @@ export interface QueueHealth {
    * of its group. Absent if none does.
    */
   readonly limitedBy?: 'rateLimit' | 'groupRateLimit' | 'groupMaxInFlight'
+  /**
+   * Set while the queue is this member's and is not read: it waits for the broker's `lock`, or for the `offset` at which to
+   * start. That is normal for a moment. If another client keeps the lock for 10 s, the queue also has an `error`.
+   */
+  readonly waitsFor?: 'lock' | 'offset'
   /** Why the queue cannot be read; set if `heldUpBy` is `'broker'`. */
   readonly error?: Error
 }
@@ -96,7 +103,7 @@ export async function healthOf(
   if (member === undefined || state !== ServiceState.RUNNING) {
     return { healthy: false, state, brokers: [], missingTopics: [], queues: [], lag: NaN }
   }
-  const { instance, config, subscriptions, assignment, retryTopic } = member
+  const { instance, config, subscriptions, assignment, retryTopic, rebalanceError } = member
   const topics = [...subscriptions.current.keys()].filter(topic => topic !== retryTopic)
   const missing = topics.filter(topic => instance.routes.anyBrokerAddress(topic) === undefined)
   const existing = topics.filter(topic => !missing.includes(topic))
@@ -112,15 +119,20 @@ export async function healthOf(
     Promise.all(instance.routes.addresses(true).map(address => healthOfBroker(member, address, signal))),
     Promise.all([
       ...assignment.readers.map(reader => healthOfReader(member, reader, signal)),
-      ...assignment.pending.map(pending => healthOfPending(member, pending, signal)),
+      ...assignment.pending.map(async pending => ({
+        waitsFor: member.awaited(pending.mq),
+        ...(await healthOfPending(member, pending, signal))
+      })),
       ...(member.popping?.queues ?? []).map(shared => healthOfShared(member, shared, limitAt, signal))
     ])
   ])
   if (signal?.aborted === true) throw new AbortedError('checking the health of the consumer', signal)
+  const hasError = rebalanceError !== undefined || [...brokers, ...queues].some(({ error }) => error !== undefined)
   return {
-    healthy: brokers.length > 0 && isReadable && [...brokers, ...queues].every(({ error }) => error === undefined),
+    healthy: brokers.length > 0 && isReadable && !hasError,
     state,
     brokers,
+    ...(rebalanceError && { rebalanceError }),
     missingTopics: missing.map(topic => withoutNamespace(config.namespace, topic)),
     ...(failing.length > 0 && { failingTopics: failing }),
     queues: queues.sort((a, b) => compareMessageQueues(a.messageQueue, b.messageQueue)),
@@ -137,8 +149,11 @@ async function healthOfBroker(
   signal: AbortSignal | undefined
 ): Promise<BrokerHealth> {
   try {
-    await instance.brokerApi.getConsumerIdList(address, config.consumerGroup, instance.waitOptions(signal))
-    return { address, reached: true, error: undefined }
+    const { consumerGroup } = config
+    const members = await instance.brokerApi.getConsumerIdList(address, consumerGroup, instance.waitOptions(signal))
+    if (members.includes(instance.clientId)) return { address, reached: true, error: undefined }
+    const text = `${address} does not list this client in group ${consumerGroup}, so it gets no queues there until a heartbeat is accepted`
+    return { address, reached: true, error: new ClientStateError(text) }
   } catch (error) {
     return { address, reached: error instanceof BrokerError, error: toError(error) }
   }

@@ -33,13 +33,24 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
   }
 
   async read(mq: MessageQueue, takes = false): Promise<number> {
-    const { routes, brokerApi } = this.#instance
-    const address =
-      routes.findBroker(routes.brokerNameOf(mq), MASTER_ID)?.address ?? (await this.#instance.masterAddress(mq))
+    const { brokerApi } = this.#instance
+    const address = await this.#addressOf(mq)
     const how = { zeroIfNotFound: this.#zeroIfNotFound, takes }
     const { offset, generation } = await brokerApi.readOffset(address, this.#group, mq, REQUEST, how)
     if (generation !== undefined) this.generations.set(mq.key, generation)
     return offset?.toNumber() ?? -1
+  }
+
+  override async has(mq: MessageQueue): Promise<boolean> {
+    return this.#instance.brokerApi.hasOffset(await this.#addressOf(mq), this.#group, mq, REQUEST)
+  }
+
+  override async begin(mq: MessageQueue, offset: number): Promise<void> {
+    // Brokers answer 0 again without having stored it.
+    if (offset === 0) return
+    await this.#enqueue(mq, async () =>
+      this.#instance.brokerApi.updateConsumerOffset(await this.#addressOf(mq), this.#group, mq, offset, REQUEST)
+    )
   }
 
   override async readFromStore(mq: MessageQueue, takes = false): Promise<number> {
@@ -52,7 +63,9 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
   async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
     const queues = this.entriesOf(queueKeys).filter(entry => this.#needsWrite(entry) || this.#writes.has(entry.mq.key))
     // It waits for all: one broker's failure must not cut off the writes to the others at shutdown.
-    return (await mapPaced(queues, async ({ mq }) => ((await this.#enqueue(mq)) ? [] : [mq]))).flat()
+    return (
+      await mapPaced(queues, async ({ mq }) => ((await this.#enqueue(mq, () => this.#write(mq))) ? [] : [mq]))
+    ).flat()
   }
 
   override persistAll(queueKeys: ReadonlySet<string>): void {
@@ -69,6 +82,11 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     return `storing the offset of ${firstOf(failed.map(({ mq }) => mq)) || `group ${this.#group}`}`
   }
 
+  async #addressOf(mq: MessageQueue): Promise<string> {
+    const { routes } = this.#instance
+    return routes.findBroker(routes.brokerNameOf(mq), MASTER_ID)?.address ?? this.#instance.masterAddress(mq)
+  }
+
   #unwritten({ key }: MessageQueue): OffsetEntry | undefined {
     const entry = this.table.get(key)
     return entry !== undefined && this.#needsWrite(entry) ? entry : undefined
@@ -82,9 +100,9 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
    * The first offset of a topic on a broker is sent alone: Apache's broker loses offsets when the very first ones of a group
    * and topic arrive at once (`broker/offset/ConsumerOffsetManager.java#commitOffset` creates a map for each and keeps the last).
    */
-  async #enqueue(mq: MessageQueue): Promise<boolean> {
+  async #enqueue(mq: MessageQueue, send: () => Promise<boolean>): Promise<boolean> {
     const place = `${mq.topic}@${this.#instance.routes.brokerNameOf(mq)}`
-    const write = this.#writeAfter(this.#writes.get(mq.key) ?? this.#firstWrites.get(place), mq)
+    const write = endOf(this.#writes.get(mq.key) ?? this.#firstWrites.get(place)).then(send)
     this.#writes.set(mq.key, write)
     if (!this.#firstWrites.has(place)) this.#firstWrites.set(place, Promise.allSettled([write]))
     try {
@@ -95,11 +113,7 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
   }
 
   /** @returns false if the offset was not stored; see {@link commit} */
-  async #writeAfter(previous: Promise<unknown> | undefined, mq: MessageQueue): Promise<boolean> {
-    await previous?.catch((error: unknown) => {
-      // Its own caller gets the error. Timeouts are shared, or they would add up while a broker hangs.
-      if (error instanceof TimeoutError) throw error
-    })
+  async #write(mq: MessageQueue): Promise<boolean> {
     if (this.#unwritten(mq) === undefined) return true
     const { routes, brokerApi } = this.#instance
     const broker = routes.findBroker(routes.brokerNameOf(mq), MASTER_ID)
@@ -127,4 +141,11 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     entry.stored = offset
     return true
   }
+}
+
+/** Waits for an earlier write, whose own caller gets its error. Timeouts are shared, or they would add up while a broker hangs. */
+async function endOf(write: Promise<unknown> | undefined): Promise<void> {
+  await write?.catch((error: unknown) => {
+    if (error instanceof TimeoutError) throw error
+  })
 }

@@ -25,6 +25,7 @@ export class LocalFileOffsetStore extends OffsetStore {
   readonly #lastMessages = new Map<string, MessageIdentity | undefined>()
   #written = ''
   #writes: Promise<unknown> = Promise.resolve()
+  #nextWrite: Promise<void> | undefined
 
   private constructor(path: string, report: ErrorReporter) {
     super(report)
@@ -64,13 +65,26 @@ export class LocalFileOffsetStore extends OffsetStore {
     return this.#lastMessages.get(mq.key)
   }
 
+  override begin(mq: MessageQueue, offset: number): Promise<void> {
+    this.#stored.set(mq.key, { mq, offset })
+    return this.#save()
+  }
+
   async commit(queueKeys: ReadonlySet<string>): Promise<MessageQueue[]> {
     for (const { mq, offset } of this.entriesOf(queueKeys)) this.#stored.set(mq.key, { mq, offset })
-    if (this.#stored.size === 0) return []
-    const write = this.#writes.then(() => this.#write())
-    this.#writes = Promise.allSettled([write])
-    await write
+    if (this.#stored.size > 0) await this.#save()
     return []
+  }
+
+  /** Calls during a write share the next one. */
+  #save(): Promise<void> {
+    if (this.#nextWrite !== undefined) return this.#nextWrite
+    const write = this.#writes.then(() => {
+      this.#nextWrite = undefined
+      return this.#write()
+    })
+    this.#writes = Promise.allSettled([write])
+    return (this.#nextWrite = write)
   }
 
   protected describe(): string {

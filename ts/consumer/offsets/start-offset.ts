@@ -1,24 +1,32 @@
 import type { ClientInstance } from '../../client/client-instance.js'
 import { ConsumeFromWhere } from '../../client/heartbeat.js'
+import { mapPaced } from '../../client/paced.js'
+import { maxOffset, offsetSince, searchOffset } from '../../client/queue-queries.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import type { OffsetStore } from './store.js'
+import { timers } from '../../timers.js'
 import type { MemberConfig } from '../config/options.js'
-import { maxOffset, searchOffset } from '../../client/queue-queries.js'
-import type { TopicRouteData } from '../../route/topic-route-data.js'
-import { subscribeQueues } from '../../route/topic-route-data.js'
+import type { OffsetStore } from './store.js'
 
 /** By default, CONSUME_FROM_TIMESTAMP starts this long before the consumer was created. */
 const DEFAULT_CONSUME_BACK_MS = 30 * 60 * 1000
 
-/** Finds the start offset of a newly assigned queue (`RebalancePushImpl.java#computePullFromWhereWithException`). */
+/**
+ * Finds the start offset of a newly assigned queue (`RebalancePushImpl.java#computePullFromWhereWithException`). Java starts a
+ * new group at the end that the queue has by then, and skips what was sent since the subscription. Here the end is that of
+ * the subscription.
+ */
 export class StartOffset {
+  /** Whether the consumer's `start()` is still running. The end of a queue is then early enough, and needs no clock. */
+  isStarting = true
   readonly #instance: ClientInstance
   readonly #config: MemberConfig
   readonly #offsets: OffsetStore
   readonly #retryTopic: string
   readonly #createdMs = Date.now()
-  /** When each topic was subscribed to, and the keys of the queues that it had then. */
-  readonly #subscribed = new Map<string, { readonly atMs: number; readonly keys: ReadonlySet<string> }>()
+  /** When each topic was subscribed to, or each queue assigned by the application. By name or key, in `timers.now()`. */
+  readonly #subscribedMs = new Map<string, number>()
+  /** By queue key, what {@link pin} has found and no reader has used yet. Not every store keeps it. */
+  readonly #pinned = new Map<string, number>()
 
   constructor(instance: ClientInstance, config: MemberConfig, offsets: OffsetStore, retryTopic: string) {
     this.#instance = instance
@@ -27,10 +35,36 @@ export class StartOffset {
     this.#retryTopic = retryTopic
   }
 
-  /** Records which queues a topic has at the time of the subscription. */
-  subscribed(topic: string, route: TopicRouteData | undefined, atMs: number): void {
-    const queues = route === undefined ? [] : subscribeQueues(topic, route)
-    this.#subscribed.set(topic, { atMs, keys: new Set(queues.map(mq => mq.key)) })
+  /** Notes that a topic, or the queue with this key, is wanted from now on. */
+  subscribed(name: string): void {
+    this.#subscribedMs.set(name, timers.now())
+  }
+
+  /**
+   * Stores where the group starts in those of the queues that have no offset yet. That holds for every member, and also if
+   * this process dies before its first commit.
+   *
+   * @throws the first error of a broker, a connection or the store
+   */
+  async pin(queues: readonly MessageQueue[]): Promise<void> {
+    await mapPaced(
+      queues.filter(mq => this.#startsAtEnd(mq)),
+      async mq => {
+        if (await this.#offsets.has(mq)) return
+        const offset = await this.#endOfSubscription(mq)
+        // A reader has started meanwhile, and its offset is the newer one.
+        if (this.#offsets.readFromMemory(mq) >= 0) return this.#offsets.persist(mq)
+        this.#pinned.set(mq.key, offset)
+        return this.#offsets.begin?.(mq, offset)
+      }
+    )
+  }
+
+  /** Forgets the pinned offsets of all other queues. Their topics may be recreated before this member gets them. */
+  keepOnly(queues: readonly MessageQueue[]): void {
+    if (this.#pinned.size === 0) return
+    const keys = new Set(queues.map(mq => mq.key))
+    for (const key of this.#pinned.keys()) if (!keys.has(key)) this.#pinned.delete(key)
   }
 
   /**
@@ -41,22 +75,37 @@ export class StartOffset {
    */
   async find(mq: MessageQueue, takes = false): Promise<number> {
     const stored = await this.#offsets.readFromStore(mq, takes)
+    const pinned = this.#pinned.get(mq.key)
+    this.#pinned.delete(mq.key)
     if (stored >= 0) return stored
-    const { consumeFromWhere, consumeTimestamp } = this.#config
-    // Every message of the retry topic is unfinished work of this group.
-    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET || mq.topic === this.#retryTopic) return 0
-    const search = async (timeMs: number): Promise<number> =>
-      (await searchOffset(this.#instance, mq, Math.ceil(timeMs), undefined)).toNumber()
-    if (consumeFromWhere === ConsumeFromWhere.CONSUME_FROM_TIMESTAMP) {
-      return search(consumeTimestamp ?? this.#createdMs - DEFAULT_CONSUME_BACK_MS)
-    }
-    const end = (await maxOffset(this.#instance, mq, undefined)).toNumber()
-    if (end === 0) return 0
-    // Brokers start a new group at the first message of a young queue, which may have arrived between the two requests.
-    const storedSince = await this.#offsets.readFromStore(mq)
-    if (storedSince >= 0) return storedSince
-    // A queue that appeared after the subscription may have received messages before this member noticed it.
-    const subscribed = this.#subscribed.get(mq.topic)
-    return subscribed?.keys.has(mq.key) === false ? search(subscribed.atMs) : end
+    if (this.#startsAtEnd(mq)) return pinned ?? this.#endOfSubscription(mq)
+    const { consumeFromWhere, consumeTimestamp = this.#createdMs - DEFAULT_CONSUME_BACK_MS } = this.#config
+    if (consumeFromWhere !== ConsumeFromWhere.CONSUME_FROM_TIMESTAMP || mq.topic === this.#retryTopic) return 0
+    return (await searchOffset(this.#instance, mq, Math.ceil(consumeTimestamp), undefined)).toNumber()
+  }
+
+  /** Every message of the retry topic is unfinished work of this group. */
+  #startsAtEnd({ topic }: MessageQueue): boolean {
+    const { consumeFromWhere } = this.#config
+    return (
+      topic !== this.#retryTopic &&
+      consumeFromWhere !== ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET &&
+      consumeFromWhere !== ConsumeFromWhere.CONSUME_FROM_TIMESTAMP
+    )
+  }
+
+  async #endOfSubscription(mq: MessageQueue): Promise<number> {
+    const end = await this.#endWhenSubscribed(mq)
+    // Read after the end: another member may have pinned an earlier one meanwhile, and brokers start a new group at the first
+    // message of a young queue.
+    const stored = end === 0 ? -1 : await this.#offsets.read(mq)
+    return stored >= 0 ? stored : end
+  }
+
+  async #endWhenSubscribed(mq: MessageQueue): Promise<number> {
+    const end = this.isStarting ? await maxOffset(this.#instance, mq, undefined) : undefined
+    if (end !== undefined && this.isStarting) return end.toNumber()
+    const sinceMs = this.#subscribedMs.get(mq.key) ?? this.#subscribedMs.get(mq.topic) ?? timers.now()
+    return (await offsetSince(this.#instance, mq, sinceMs, undefined)).toNumber()
   }
 }

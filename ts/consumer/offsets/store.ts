@@ -45,6 +45,14 @@ export abstract class OffsetStore {
   /** Reads the stored offset of any queue; −1 if there is none. `takes` also begins a generation, where the store has them. */
   abstract read(mq: MessageQueue, takes?: boolean): Promise<number>
 
+  /** Whether an offset of the queue is stored. */
+  async has(mq: MessageQueue): Promise<boolean> {
+    return (await this.read(mq)) >= 0
+  }
+
+  /** Stores the first offset of a queue, which need not be this member's. An application's own store only gets commits. */
+  begin?(mq: MessageQueue, offset: number): Promise<void>
+
   /**
    * Stores the offsets of these queues, and rejects if that fails.
    *

@@ -3,7 +3,7 @@ import { ConfigError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
 import { Continuity } from './continuity.js'
-import type { HandOver } from './hand-over.js'
+import type { Claim, HandOver } from './hand-over.js'
 import { pause } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { QueueReader, ReaderStart } from './reader.js'
@@ -17,7 +17,7 @@ const REGAIN_DRAIN_MS = 1_000
 /** A queue that is assigned to this member and waits for its lock or its start offset. */
 export interface PendingQueue {
   readonly mq: MessageQueue
-  /** Why the last attempt to find the start offset failed. */
+  /** Why the last attempt to find the start offset failed, or that another client has kept the lock for long. */
   error?: Error
   /** A reset that arrived meanwhile. */
   resetTo?: number
@@ -253,8 +253,12 @@ export class Assignment {
 
   async #acquire(mq: MessageQueue, others: boolean, interrupted?: Interrupted): Promise<void> {
     const { handOver, offsets, report } = this.#context
-    const claim = { others, isExclusive: this.isExclusive && (this.#superseded.get(mq.key) ?? 0) < 2 }
     const pending: PendingQueue = { mq }
+    const claim: Claim = {
+      others,
+      isExclusive: this.isExclusive && (this.#superseded.get(mq.key) ?? 0) < 2,
+      onStalled: error => report((pending.error = error), `locking ${mq.toString()}`)
+    }
     this.#pending.set(mq.key, pending)
     const isWanted = (): boolean => this.#pending.get(mq.key) === pending && !this.#closed
     await this.#leaving.get(mq.key)?.left

@@ -1,4 +1,5 @@
 import { Backoff } from '../../client/backoff.js'
+import { TimeoutError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { QueueLock, QueueLocks } from './queue-locks.js'
@@ -10,6 +11,11 @@ const HAND_OVER_MS = 500
 /** The bounds of the exponential back-off for a queue that another member has locked. */
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 500
+/** A longer wait for a lock is reported. Our broker frees that of a member that has died in half this time. */
+const USUAL_LOCK_WAIT_MS = 10_000
+const LOCK_IS_HELD =
+  'another client of the group still has the lock of this queue, and this member keeps waiting: its listener call has to ' +
+  'end, or if that client has died, the broker frees the lock within a minute'
 
 /** How a member comes to a queue. */
 export interface Claim {
@@ -17,6 +23,8 @@ export interface Claim {
   readonly others: boolean
   /** Whether it becomes the only reader, so that the broker refuses the commits of the others. */
   readonly isExclusive: boolean
+  /** Called once if the wait has become unusually long. The wait goes on. */
+  readonly onStalled: (error: Error) => void
 }
 
 /** Transfers a queue from one member of a group to the next. */
@@ -80,9 +88,14 @@ export class LockedHandOver implements HandOver {
     this.drainTimeoutMs = drainTimeoutMs
   }
 
-  async take(mq: MessageQueue, { isExclusive }: Claim, isWanted: () => boolean): Promise<number> {
+  async take(mq: MessageQueue, { isExclusive, onStalled }: Claim, isWanted: () => boolean): Promise<number> {
+    let stallsAtMs = timers.now() + USUAL_LOCK_WAIT_MS
     for (const backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS); isWanted(); backoff.grow()) {
       if (await this.#locks.lock(mq)) return this.#startOffset.find(mq, isExclusive)
+      if (timers.now() >= stallsAtMs && this.#locks.isRefused(mq) && isWanted()) {
+        stallsAtMs = Infinity
+        onStalled(new TimeoutError(LOCK_IS_HELD, USUAL_LOCK_WAIT_MS))
+      }
       await pause(backoff.ms)
     }
     return -1

@@ -67,6 +67,8 @@ export class QueueLocks {
   /** Queues to be locked together at the end of this event loop iteration. */
   #batch: Batch | undefined
   #timer: NodeJS.Timeout | undefined
+  /** When the timer fires. */
+  #dueMs = Infinity
 
   /** @param onLost called when a lock is, or may be, held by another member */
   constructor(instance: ClientInstance, group: string, onLost: (lock: QueueLock) => void, report: ErrorReporter) {
@@ -97,8 +99,13 @@ export class QueueLocks {
     if (typeof address !== 'string') return false
     this.#held.set(mq.key, new QueueLock(mq, address, this.#refused.delete(mq.key), sentMs))
     if (this.#isClosed) return false
-    if (this.#timer === undefined) this.#renewAt(sentMs + RENEW_MS)
+    this.#renewAt(sentMs + RENEW_MS)
     return true
+  }
+
+  /** Whether another member has the queue, as far as this one knows. */
+  isRefused(mq: MessageQueue): boolean {
+    return this.#refused.has(mq.key)
   }
 
   /** The lock on a queue, if this member holds it. */
@@ -114,9 +121,11 @@ export class QueueLocks {
     await request
   }
 
-  /** A broker whose connection closed may have restarted and forgotten its locks. */
+  /** A broker whose connection closed may have restarted and forgotten its locks. Ours frees them unless they are renewed soon. */
   disconnected(address: string): void {
-    for (const lock of this.#held.values()) if (lock.address === address) this.#lose(lock)
+    const locks = [...this.#held.values()].filter(lock => lock.address === address && lock.confirmedMs > 0)
+    for (const lock of locks) this.#lose(lock)
+    if (locks.length > 0) this.#renewAt(timers.now())
   }
 
   /** A new master does not know the locks of the old one. */
@@ -138,9 +147,9 @@ export class QueueLocks {
   /** Unlocks all queues. */
   async close(): Promise<void> {
     this.#isClosed = true
+    timers.clearTimeout(this.#timer)
     // A lock that is granted after the unlock would keep the other members from its queue for a minute.
     await Promise.all(this.#locking)
-    timers.clearTimeout(this.#timer)
     const mqs = [...this.#held.values()].map(lock => lock.mq)
     this.#held.clear()
     await this.#unlock([...mqs, ...this.#unsure.values()])
@@ -157,12 +166,17 @@ export class QueueLocks {
 
   /** A lock is valid from its request on, so a slow response must not postpone the next renewal. */
   #renewAt(timeMs: number): void {
+    if (timeMs >= this.#dueMs || this.#isClosed) return
+    this.#dueMs = timeMs
+    timers.clearTimeout(this.#timer)
     this.#timer = timers.setTimeout(() => void this.#renew(), Math.max(0, timeMs - timers.now())).unref()
   }
 
   async #renew(): Promise<void> {
+    this.#dueMs = Infinity
     const sentMs = timers.now()
-    const locks = [...this.#held.values()].filter(lock => lock.confirmedMs > 0)
+    // Also those that are lost: no call starts under them, but one may still be running.
+    const locks = [...this.#held.values()]
     const grants = await this.#request(locks.map(lock => lock.mq))
     for (const lock of locks) {
       const { key } = lock.mq
@@ -172,7 +186,6 @@ export class QueueLocks {
       if (grants.get(key) === false || !lock.holds) this.#lose(lock)
       else if (grants.get(key) === lock.address) lock.confirmedMs = sentMs
     }
-    this.#timer = undefined
     if (this.#held.size > 0) this.#renewAt(grants.size === locks.length ? sentMs + RENEW_MS : timers.now() + RETRY_MS)
   }
 
@@ -180,7 +193,11 @@ export class QueueLocks {
     const grants = new Map<string, string | false>()
     await this.#eachBroker(mqs, 'locking', async (address, requested) => {
       const { brokerApi } = this.#instance
-      const locked = await brokerApi.lockBatchMQ(address, this.#lockSet(requested), this.#instance.waitOptions())
+      const locked = await brokerApi.lockBatchMQ(
+        address,
+        { ...this.#lockSet(requested), endsOnClose: true },
+        this.#instance.waitOptions()
+      )
       for (const { key } of requested) grants.set(key, locked.has(key) && address)
     })
     return grants

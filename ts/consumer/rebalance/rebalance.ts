@@ -31,6 +31,8 @@ export class Rebalance {
   /** Per-queue limits; see `pullThresholdForTopic`. */
   readonly thresholds: Thresholds
   readonly memoryLimit: MemoryLimit
+  /** Why the last round could not compute this member's share of a topic. */
+  error: Error | undefined
   readonly #instance: ClientInstance
   readonly #config: MemberConfig
   readonly #subscriptions: Subscriptions
@@ -100,12 +102,16 @@ export class Rebalance {
     const { current } = this.#subscriptions
     const topics = [...current.keys()].filter(topic => this.#queues.has(topic))
     const members: MembersByBroker = new Map()
+    let failure: Error | undefined
     const settled = await mapPaced(topics, topic =>
       this.#rebalanceByTopic(topic, members).catch((error: unknown) => {
         this.#report(toError(error), `rebalancing topic ${topic}`)
-        return topic === retryTopicOf(this.#config.consumerGroup)
+        if (topic === retryTopicOf(this.#config.consumerGroup)) return true
+        failure ??= toError(error)
+        return false
       })
     )
+    this.error = failure
     for (const topic of this.#queues.keys()) {
       if (current.has(topic)) continue
       this.#assignment.assign(topic, [], false)

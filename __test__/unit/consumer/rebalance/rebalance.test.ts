@@ -225,31 +225,31 @@ describe('a queue that goes to another member', () => {
       member.consumer.assignedMessageQueues.map(mq => mq.queueId),
       [0]
     )
-    assert.deepEqual([...member.stored], [])
+    assert.deepEqual([...member.stored.values()], [100, 100])
     await end()
-    assert.deepEqual([...member.stored], [[1, 102]])
+    assert.deepEqual([...member.stored.values()], [100, 102])
     await member.consumer.shutdown()
     assert.equal(member.stored.get(1), 102, 'and never again')
   })
 
   it('does not wait for a call that lasts', async t => {
     const { listener, end } = slowListener()
-    const member = new Member(t, {}, listener)
+    const member = new Member(t, { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' }, listener)
     await member.start()
-    await member.receive(1, 100)
+    await member.receive(1, 0)
     await member.membersAre('zzz')
     await member.pass(250)
-    assert.deepEqual([...member.stored], [[1, 100]])
+    assert.deepEqual([...member.stored], [[1, 0]])
     await end()
     await member.consumer.shutdown()
-    assert.equal(member.stored.get(1), 100)
+    assert.equal(member.stored.get(1), 0)
   })
 
   it('is stored where it was begun when nothing came, so that the next member misses nothing', async t => {
     const member = new Member(t)
     await member.start()
     await member.membersAre('zzz')
-    assert.deepEqual([...member.stored], [[1, 100]])
+    assert.equal(member.stored.get(1), 100)
     await member.consumer.shutdown()
   })
 
