@@ -8,9 +8,9 @@ const SHRINK_MS = 90_000
 /** `npm test` runs the first seed of each mode, and `npm run test:slow` the others. Together they cover every step. */
 export const SEEDS: Record<Mode, { first: readonly number[]; others: readonly number[] }> = {
   // The larger ones cover every step, every consumer and every fault of a link.
-  single: { first: [1312], others: [1, 2, 3, 4, 84, 1278, 1937, 2392, 2949] },
+  single: { first: [1588], others: [1, 2, 3, 4, 49, 1785, 2222] },
   // A run with replicas takes longer, so these are chosen to cover every step.
-  replicated: { first: [1744], others: [267, 1076, 1181, 1577] },
+  replicated: { first: [1322], others: [101, 247, 290, 677] },
   // These also cover two and three groups, and each change of a topic while a group is away.
   groups: { first: [90], others: [432] }
 }

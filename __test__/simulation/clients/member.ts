@@ -7,6 +7,7 @@ import {
   Producer,
   TimeoutError
 } from '../../../ts/index.js'
+import { KillableRegistry } from '../../support/clients/killable.js'
 import { PULL_KINDS, type Subscriber } from '../model/subscriber.js'
 import type { Instant } from '../model/time.js'
 import type { World } from '../world.js'
@@ -22,6 +23,7 @@ const REQUEST_ERRORS = [ConnectionError, TimeoutError, BrokerError]
 export class Member {
   readonly listener = new Listener(this)
   readonly options
+  readonly registry = new KillableRegistry()
   client: ConsumerClient | undefined
   joinedAt: Instant
   paused: { at: number; stableSince: number; queues: readonly MessageQueue[] | undefined } | undefined
@@ -84,6 +86,16 @@ export class Member {
     if (this.client === undefined) return
     this.world.model.rebalancedAt = this.world.model.next()
     await this.world.wait.during(`the shutdown of ${this.name}`, this.client.shutdown())
+    this.client = this.paused = undefined
+  }
+
+  /** Ends it as `kill -9` does. */
+  async kill(): Promise<void> {
+    if (this.client === undefined) return
+    const { model, wait } = this.world
+    model.rebalancedAt = model.next()
+    await wait.during(`the end of ${this.name}`, this.registry.kill(this.client))
+    this.subscriber.popLostAt = model.next()
     this.client = this.paused = undefined
   }
 

@@ -4,9 +4,9 @@ import { TOPICS } from '../model/model.js'
 import { type ConsumerClient, EXPRESSIONS } from './consumer-client.js'
 import type { Member } from './member.js'
 
-export function pullClient({ subscriber, options, listener, world }: Member): ConsumerClient {
+export function pullClient({ subscriber, options, listener, world, registry }: Member): ConsumerClient {
   const { kind, attempts, filter } = subscriber.spec
-  const consumer = new LitePullConsumer({ ...options, autoCommit: kind !== 'manual' })
+  const consumer = new LitePullConsumer({ ...options, autoCommit: kind !== 'manual' }, registry)
   const stop = new AbortController()
   const { signal } = stop
   let paused: MessageQueue[] = []

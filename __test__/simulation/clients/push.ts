@@ -6,17 +6,20 @@ import type { Member } from './member.js'
 /** Short, because the messages of a lost response stay away for so long in real time. */
 const INVISIBLE_MS = 2000
 
-export function pushClient({ subscriber, options, listener }: Member): ConsumerClient {
+export function pushClient({ subscriber, options, listener, registry }: Member): ConsumerClient {
   const { kind, attempts, filter } = subscriber.spec
-  const consumer = new PushConsumer({
-    ...options,
-    ...(subscriber.isBroadcast ? { messageModel: 'BROADCASTING' } : { maxReconsumeTimes: attempts - 1 }),
-    ...(subscriber.isPop && { consumeMode: 'POP', invisibleTimeMs: INVISIBLE_MS }),
-    // Less than a first pull reserves, so that queues wait for each other.
-    ...((kind === 'batch' || kind === 'keyed') && { pullThresholdSizeForTopic: 1 }),
-    consumeMessageBatchMaxSize: kind === 'batch' ? 3 : 1,
-    suspendCurrentQueueTimeMillis: 20
-  })
+  const consumer = new PushConsumer(
+    {
+      ...options,
+      ...(subscriber.isBroadcast ? { messageModel: 'BROADCASTING' } : { maxReconsumeTimes: attempts - 1 }),
+      ...(subscriber.isPop && { consumeMode: 'POP', invisibleTimeMs: INVISIBLE_MS }),
+      // Less than a first pull reserves, so that queues wait for each other.
+      ...((kind === 'batch' || kind === 'keyed') && { pullThresholdSizeForTopic: 1 }),
+      consumeMessageBatchMaxSize: kind === 'batch' ? 3 : 1,
+      suspendCurrentQueueTimeMillis: 20
+    },
+    registry
+  )
   for (const topic of TOPICS) consumer.subscribe(topic, EXPRESSIONS[filter])
 
   const each = async (message: MessageExt, { signal }: { signal: AbortSignal }): Promise<void> => {

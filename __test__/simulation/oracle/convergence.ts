@@ -8,7 +8,7 @@ import type { World } from '../world.js'
 import { audit } from './audit.js'
 import { overdue } from './retention.js'
 import { wrongStatuses } from './status.js'
-import type { Rule } from './violation.js'
+import { type Rule, Violation } from './violation.js'
 
 /** Audits until `problems` finds none. */
 function converge(
@@ -74,16 +74,39 @@ function mayBeGivenUp({ transaction }: SentMessage): boolean {
   return transaction !== undefined && transaction.asked > TRANSACTION_CHECK_MAX / 2
 }
 
-export function queuesAreConsumed(world: World, subscribers: readonly Subscriber[]): Promise<void> {
-  const queues = [...world.model.topics.values()].flatMap(topic => topic.queues)
-  return converge(world, 'delivered', SECOND / 2, () =>
-    subscribers.flatMap(subscriber =>
-      queues.flatMap(queue =>
-        subscriber
-          .unfinished(queue)
-          .map(({ message, offset }) => `${subscriber} lacks ${message} at ${queue}:${offset}`)
-      )
+function unconsumed({ model }: World, subscribers: readonly Subscriber[]): string[] {
+  const queues = [...model.topics.values()].flatMap(topic => topic.queues)
+  return subscribers.flatMap(subscriber =>
+    queues.flatMap(queue =>
+      subscriber.unfinished(queue).map(({ message, offset }) => `${subscriber} lacks ${message} at ${queue}:${offset}`)
     )
+  )
+}
+
+export function queuesAreConsumed(world: World, subscribers: readonly Subscriber[]): Promise<void> {
+  return converge(world, 'delivered', SECOND / 2, () => unconsumed(world, subscribers))
+}
+
+/** Well below the minute of a lock, and the two minutes for which a broker keeps a silent connection. */
+const PROMPT_MS = 25 * SECOND
+
+/** The servers' clocks do not run ahead here, which would end those waits early. An election excuses a delay. */
+export function queuesAreReadPromptly(world: World, subscriber: Subscriber): Promise<void> {
+  const [{ masterChangedAt }, endMs] = [world.model, performance.now() + PROMPT_MS]
+  return converge(world, 'prompt', 20, () => {
+    const missing = world.model.masterChangedAt === masterChangedAt ? unconsumed(world, [subscriber]) : []
+    if (missing.length > 0 && performance.now() > endMs) throw new Violation('prompt', missing[0]!)
+    return missing
+  })
+}
+
+/** @param got the ids of the messages that a new group has received */
+export function newGroupGets(world: World, sent: readonly SentMessage[], got: ReadonlySet<number>): Promise<void> {
+  return converge(world, 'begun', SECOND / 10, () =>
+    [...world.model.topics.values()]
+      .flatMap(({ queues }) => queues.flatMap(({ live }) => live))
+      .filter(({ message }) => sent.includes(message) && !got.has(message.id))
+      .map(({ message }) => `the new group lacks ${message}`)
   )
 }
 

@@ -10,6 +10,7 @@ import { FAILOVER_STEPS } from './failovers.js'
 import { FORWARDING_STEPS } from './forwarding.js'
 import { GROUP_STEPS } from './groups.js'
 import { GRPC_STEPS } from './grpc.js'
+import { LIFE_STEPS } from './life.js'
 import { LINK_STEPS } from './links.js'
 import { MEMBER_STEPS } from './members.js'
 import { OFFSET_STEPS } from './offsets.js'
@@ -34,6 +35,7 @@ const WORK = {
   ...RETENTION_STEPS,
   ...STALL_STEPS,
   ...LINK_STEPS,
+  ...LIFE_STEPS,
   ...TOPIC_STEPS
 }
 const { passTime, stepClock, retention, hangNameServer, dropConnections } = DISTURBANCES

@@ -4,6 +4,7 @@ import type { Model } from '../model/model.js'
 import type { Topic } from '../model/topic.js'
 import { DAY, HOUR, MINUTE, SECOND } from '../model/time.js'
 import { audit } from '../oracle/audit.js'
+import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
 import { expireLogFile } from './disturbances.js'
 import { confirm, repairDisk } from './recovery.js'
@@ -37,6 +38,26 @@ function noteWaiting(model: Model, topic: Topic, before: number, reach: number):
   return certain
 }
 
+/** Needs an audit just before. */
+export async function purge(world: World, topic: Topic, before: number, includeWaiting: boolean): Promise<void> {
+  const { admin, model, trace, wait } = world
+  const live = topic.queues.flatMap(queue => queue.live)
+  const { retention } = topic
+  // While store times are far ahead of the clock, a purge up to now goes by when the messages really arrived.
+  const { now, setBack } = model.time
+  const reach = setBack > MINUTE / 2 && before <= now.wall + 2 * MINUTE ? now.wall + setBack + MINUTE : before
+  retention.purgeRequestedTo = Math.max(retention.purgeRequestedTo, reach)
+  noteUnreceived(model, topic, reach)
+  const dropped = includeWaiting ? noteWaiting(model, topic, before, reach) : []
+  const { messages } = await wait.retry('a purge', () => admin.topics.purge(topic.name, { before, includeWaiting }))
+  for (const message of dropped.filter(({ earliestIn }) => earliestIn > DELIVERY_SLACK_MS)) {
+    message.fate = 'cancelled'
+    trace.count('purged while waiting', `${message.id}`)
+  }
+  trace.count('purged', `${messages} of ${topic.name}`)
+  retention.purgeConfirmed(live.filter(({ storedAt }) => storedAt < before))
+}
+
 export const RETENTION_STEPS = {
   /** The log's retention is an hour. With `expireLog`, a longer one moves the topic's messages to the archive at once. */
   setRetention: step(
@@ -58,7 +79,7 @@ export const RETENTION_STEPS = {
 
   /** Drops a stored message and all before it, from a topic or from the dead letters of a group. */
   purge: step(3, fc.record({ topic: INDEX, upTo: INDEX }), async (world, args) => {
-    const { admin, model, trace, wait } = world
+    const { model } = world
     await repairDisk(world)
     await audit(world)
     const topics = [...model.topics.values(), ...model.subscribers.map(({ deadLetters }) => deadLetters)]
@@ -68,21 +89,7 @@ export const RETENTION_STEPS = {
     )
     if (topic === undefined) return
     const live = topic.queues.flatMap(queue => queue.live)
-    const before = pick(live, args.upTo)!.storedAt + 1
-    const { retention } = topic
-    // While store times are far ahead of the clock, a purge up to now goes by when the messages really arrived.
-    const { now, setBack } = model.time
-    const reach = setBack > MINUTE / 2 && before <= now.wall + 2 * MINUTE ? now.wall + setBack + MINUTE : before
-    retention.purgeRequestedTo = Math.max(retention.purgeRequestedTo, reach)
     const includeWaiting = args.upTo % 3 === 0 && !topic.name.startsWith('%')
-    noteUnreceived(model, topic, reach)
-    const dropped = includeWaiting ? noteWaiting(model, topic, before, reach) : []
-    const { messages } = await wait.retry('a purge', () => admin.topics.purge(topic.name, { before, includeWaiting }))
-    for (const message of dropped.filter(({ earliestIn }) => earliestIn > DELIVERY_SLACK_MS)) {
-      message.fate = 'cancelled'
-      trace.count('purged while waiting', `${message.id}`)
-    }
-    trace.count('purged', `${messages} of ${topic.name}`)
-    retention.purgeConfirmed(live.filter(({ storedAt }) => storedAt < before))
+    await purge(world, topic, pick(live, args.upTo)!.storedAt + 1, includeWaiting)
   })
 }

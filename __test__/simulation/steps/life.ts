@@ -1,0 +1,133 @@
+/** The ordinary life of a service: it is deployed for the first time, is killed, and loses its connections to a NAT. */
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import * as fc from 'fast-check'
+import { PushConsumer } from '../../../ts/index.js'
+import { KillableRegistry } from '../../support/clients/killable.js'
+import type { Member } from '../clients/member.js'
+import { clientOptions } from '../clients/options.js'
+import { idOfBody } from '../model/body.js'
+import { audit } from '../oracle/audit.js'
+import { newGroupGets, queuesAreReadPromptly } from '../oracle/convergence.js'
+import { sendsAreAccepted } from '../oracle/replicas.js'
+import type { World } from '../world.js'
+import { INDEX, pick, step } from './define.js'
+import { makeWhole } from './outages.js'
+import { drain, repairDisk } from './recovery.js'
+import { purge } from './retention.js'
+import { send } from './sends.js'
+import { TOPIC, ensureTopic } from './topics.js'
+
+const NEW_KINDS = {
+  concurrent: {},
+  orderly: {},
+  broadcast: { messageModel: 'BROADCASTING' },
+  pop: { consumeMode: 'POP', invisibleTimeMs: 2000 }
+} as const
+
+const NEW_GROUP = fc.record({
+  topic: TOPIC,
+  kind: fc.constantFrom(...(Object.keys(NEW_KINDS) as (keyof typeof NEW_KINDS)[])),
+  then: fc.constantFrom('sends', 'subscribes', 'dies')
+})
+
+/** Nothing but the step itself may stand in the way of a consumer. */
+async function calm(world: World): Promise<void> {
+  await repairDisk(world)
+  world.cluster.nameServers[1].hang(false)
+  if (world.mode === 'replicated') await makeWhole(world)
+  await sendsAreAccepted(world)
+}
+
+/** A running member of a group that has caught up. */
+async function caughtUp(world: World, index: number): Promise<Member | undefined> {
+  const member = pick(world.members, index)
+  if (member === undefined) return undefined
+  await calm(world)
+  await member.join()
+  await drain(world, [member.subscriber])
+  return member
+}
+
+async function sendToEveryQueue(world: World, name: string): Promise<void> {
+  await send(world, 'plain', 2 * (await ensureTopic(world, name)).queues.length, { topic: name })
+}
+
+export const LIFE_STEPS = {
+  /** A group that starts at the end joins a topic whose first messages are gone. It is not part of the model. */
+  newGroup: step(2, NEW_GROUP, async (world, { topic: name, kind, then }) => {
+    const { cluster, model, trace, wait } = world
+    await calm(world)
+    await sendToEveryQueue(world, name)
+    await audit(world)
+    const topic = model.topics.get(name)!
+    const storedAt = topic.queues.flatMap(({ live }) => live.slice(0, 1)).map(entry => entry.storedAt)
+    if (storedAt.length > 0) await purge(world, topic, Math.max(...storedAt) + 1, false)
+
+    const [group, got, registry] = [`new-${model.next()}`, new Set<number>(), new KillableRegistry()]
+    const options = {
+      ...clientOptions(cluster, trace, group),
+      ...NEW_KINDS[kind],
+      consumerGroup: group,
+      localOffsetStoreDir: join(world.directory, group),
+      pullTimeDelayMillsWhenException: 100
+    }
+    const start = (): Promise<PushConsumer> =>
+      world.start(() => {
+        const created = new PushConsumer(options, registry)
+        const note = ({ body }: { body: Buffer }): void => void got.add(idOfBody(body))
+        if (kind === 'orderly') created.eachMessage(note, { orderly: true })
+        else created.eachMessage(note)
+        if (then !== 'subscribes') created.subscribe(name)
+        return created
+      })
+    let consumer = await start()
+    if (then === 'subscribes') consumer.subscribe(name)
+    if (then === 'dies') await registry.kill(consumer)
+    const sent = await send(world, 'plain', 2 * topic.queues.length, { topic: name })
+    if (then === 'dies') consumer = await start()
+    await newGroupGets(world, sent, got)
+    await wait.during(`the shutdown of ${group}`, consumer.shutdown())
+  }),
+
+  /** A member dies, perhaps in the middle of a call. It is restarted with its id, or only its peer goes on. */
+  killMember: step(
+    2,
+    fc.record({ member: INDEX, topic: TOPIC, isBusy: fc.boolean(), restarts: fc.boolean() }),
+    async (world, { topic, isBusy, restarts, ...args }) => {
+      const member = await caughtUp(world, args.member)
+      if (member === undefined) return
+      const { subscriber } = member
+      if (isBusy) {
+        await send(world, 'plain', 3, { topic, blocks: true })
+        // Nothing has to happen here: the pause only makes it likely that a call is running.
+        await sleep(100)
+      }
+      world.trace.count('killed', member.name)
+      await member.kill()
+      world.model.unblockedAt = world.model.next()
+      const peer = world.members.find(other => other !== member && other.subscriber === subscriber)
+      await (restarts ? member : (peer ?? member)).join()
+      await sendToEveryQueue(world, topic)
+      await queuesAreReadPromptly(world, subscriber)
+    }
+  ),
+
+  /** The brokers never learn that a member's connections have ended. With `strand`, the member learns it at once. */
+  dropMember: step(
+    2,
+    fc.record({ member: INDEX, topic: TOPIC, how: fc.constantFrom('silence', 'strand') }),
+    async (world, { topic, how, ...args }) => {
+      const member = await caughtUp(world, args.member)
+      if (member === undefined) return
+      const links = world.cluster.machines.map(({ link }) => link)
+      const dropped = links.flatMap(link => link.connections(member.options.instanceName))
+      world.trace.count('dropped silently', `${dropped.length} connections of ${member.name}`)
+      for (const connection of dropped) connection[how]()
+      await sendToEveryQueue(world, topic)
+      member.subscriber.popLostAt = world.model.next()
+      await queuesAreReadPromptly(world, member.subscriber)
+      for (const link of links) link.repair()
+    }
+  )
+}
