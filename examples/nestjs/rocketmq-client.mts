@@ -13,7 +13,11 @@ export class RocketMQClient extends ClientProxy {
   }
 
   connect(): Promise<void> {
-    return (this.#started ??= this.#producer.start())
+    this.#started ??= this.#producer.start().catch(error => {
+      this.#started = undefined // the next call tries again
+      throw error
+    })
+    return this.#started
   }
 
   close(): Promise<void> {

@@ -175,9 +175,11 @@ export class Admin {
   }
 
   /**
-   * Resolves the name server addresses. Connections open on the first request. A client can be started only once.
+   * Resolves the name server addresses. Connections open on the first request. After a failed or aborted start it can be
+   * called again.
    *
-   * @throws ClientStateError if it was started before, ConfigError, RouteError if no name server can be found, AbortedError
+   * @throws ClientStateError if it is starting, running or shut down
+   * @throws ConfigError, RouteError if no name server can be found, AbortedError
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
     return this.#life.start(options.signal)

@@ -187,6 +187,11 @@ export class ClientInstance {
     return this.#state
   }
 
+  /** Whether it has released its resources. The registry then creates a new one for its client id. */
+  get ended(): boolean {
+    return this.#state === ServiceState.SHUTDOWN_ALREADY || this.#state === ServiceState.START_FAILED
+  }
+
   /**
    * The default timeout and signal for a request that is neither a send nor a pull. @throws InvalidArgumentError if the
    * signal is not an AbortSignal
@@ -203,7 +208,7 @@ export class ClientInstance {
    */
   start(): Promise<void> {
     this.#starting ??= this.#start().catch(async (error: unknown) => {
-      if (!this.#ended) await this.#end(ServiceState.START_FAILED)
+      if (!this.ended) await this.#end(ServiceState.START_FAILED)
       throw error
     })
     return this.#starting
@@ -368,7 +373,7 @@ export class ClientInstance {
 
   /** Shuts the instance down if it has no members. */
   async shutdownIfUnused(): Promise<void> {
-    if (this.#unused && !this.#ended) await this.#end(ServiceState.SHUTDOWN_ALREADY)
+    if (this.#unused && !this.ended) await this.#end(ServiceState.SHUTDOWN_ALREADY)
   }
 
   /** The consumer of this group. */
@@ -389,10 +394,6 @@ export class ClientInstance {
   get #unused(): boolean {
     const own = this.#producers.has(CLIENT_INNER_PRODUCER_GROUP) ? 1 : 0
     return this.#producers.size - own + this.#consumers.size + this.#admins.size === 0
-  }
-
-  get #ended(): boolean {
-    return this.#state === ServiceState.SHUTDOWN_ALREADY || this.#state === ServiceState.START_FAILED
   }
 
   async #start(): Promise<void> {

@@ -18,6 +18,11 @@ export function isRetryable(error: RocketMQError, responseCodes: ReadonlySet<num
   return error instanceof BusyError || error instanceof ProtocolError || error instanceof RouteError
 }
 
+/** Whether a connection to a broker or to a name server was lost or refused. Unlike a timeout, that is quick to try again. */
+export function isConnectionFailure(error: unknown): boolean {
+  return (error instanceof RouteError ? error.cause : error) instanceof ConnectionError
+}
+
 /** Whether the broker may have stored a message although its attempt got no response. */
 export function mayHaveArrived(error: RocketMQError): boolean {
   return !error.outage && (error instanceof ConnectionError || error instanceof TimeoutError)

@@ -8,7 +8,7 @@ export const ServiceState = {
   RUNNING: 'RUNNING',
   /** Shut down; create a new one to continue. */
   SHUTDOWN_ALREADY: 'SHUTDOWN_ALREADY',
-  /** The start failed, or is still in progress. */
+  /** The start is still in progress, or it has failed and `start()` can be called again. */
   START_FAILED: 'START_FAILED'
 } as const
 /** One of {@link ServiceState}. */
@@ -25,11 +25,11 @@ export function notRunning(what: string, state: ServiceState): ClientStateError 
   return new ClientStateError(`the ${what} is not running: ${advice}`)
 }
 
-/** The error for a second `start()`. */
+/** The error for a `start()` while another one is in progress, or after one has succeeded. */
 export function notStartable(what: string, state: ServiceState): ClientStateError {
   const reason = {
     CREATE_JUST: '',
-    START_FAILED: 'its first start failed or is still in progress',
+    START_FAILED: 'its start is still in progress; await that call',
     SHUTDOWN_ALREADY: 'it was shut down; create a new one',
     RUNNING: 'it is already running'
   }[state]

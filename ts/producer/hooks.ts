@@ -135,6 +135,7 @@ export class ProducerHooks {
   readonly #sendMessage: SendMessageHook[] = []
   readonly #checkForbidden: CheckForbiddenHook[] = []
   readonly #endTransaction: EndTransactionHook[] = []
+  #endTransactionTrace: EndTransactionHook | undefined
 
   /** Adds a hook around sends. @throws InvalidArgumentError if a method is missing */
   addSendMessageHook(hook: SendMessageHook): void {
@@ -153,6 +154,14 @@ export class ProducerHooks {
   /** Adds a hook that runs when a transaction ends. @throws InvalidArgumentError if its method is missing */
   addEndTransactionHook(hook: EndTransactionHook): void {
     checkHook('EndTransactionHook', hook, ['endTransaction'])
+    this.#endTransaction.push(hook)
+  }
+
+  /** Adds the hook of the message trace, in place of that of an earlier start. */
+  setEndTransactionTrace(hook: EndTransactionHook): void {
+    const earlier = this.#endTransactionTrace
+    if (earlier !== undefined) this.#endTransaction.splice(this.#endTransaction.indexOf(earlier), 1)
+    this.#endTransactionTrace = hook
     this.#endTransaction.push(hook)
   }
 

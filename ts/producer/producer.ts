@@ -82,7 +82,8 @@ export class Producer<Body = MessageBody> {
     this.#life = new ClientLifecycle('producer', this.#config, {
       open: signal => this.#open(signal),
       prepare: () => this.#prepare(),
-      close: signal => this.#close(signal)
+      close: signal => this.#close(signal),
+      reset: () => (this.#sending = this.#trace = undefined)
     })
     this.#backPressure = new BackPressure(this.#config)
   }
@@ -124,11 +125,13 @@ export class Producer<Body = MessageBody> {
   }
 
   /**
-   * Starts the producer (`impl/producer/DefaultMQProducerImpl.java#start`). Connections are opened on first use. A
-   * producer cannot be restarted: create a new one after a failed start or `shutdown()`.
+   * Starts the producer (`impl/producer/DefaultMQProducerImpl.java#start`). Connections are opened on first use.
+   * After a failed or aborted start it can be called again, and hooks and `status()` iterators stay. After `shutdown()`,
+   * create a new producer.
    *
-   * @param options aborting `signal` fails the start and shuts the producer down
-   * @throws ClientStateError if it was already started, or another producer of its client instance has the same group
+   * @param options aborting `signal` fails the start
+   * @throws ClientStateError if it is starting, running or shut down, or another producer of its client instance has the
+   *   same group
    * @throws ConfigError if the group name is invalid
    * @throws RouteError if no name server is known
    * @throws AbortedError if the signal is aborted first
@@ -516,7 +519,7 @@ export class Producer<Body = MessageBody> {
       await dispatcher.start()
       const { context } = this.#sending!
       context.tracer = new SendTracer(dispatcher, this.#config, instance, context.table)
-      this.#hooks.addEndTransactionHook(new EndTransactionTraceHook(dispatcher, this.#config.namespace))
+      this.#hooks.setEndTransactionTrace(new EndTransactionTraceHook(dispatcher, this.#config.namespace))
       return dispatcher
     } catch (error) {
       instance.report(toError(error), 'starting the message trace')

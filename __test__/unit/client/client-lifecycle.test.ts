@@ -54,13 +54,25 @@ for (const kind of KINDS) {
       await assert.rejects(client.start(), { code: 'RMQ_STATE' })
     })
 
-    it('ends the loops over status() when the start fails', async t => {
+    it('ends for good with a shutdown after a failed start, and so do the loops over status()', async t => {
       const { client } = setUp(t, kind, 'no group!')
       const reading = client.status().next()
       await assert.rejects(client.start(), { code: 'RMQ_CONFIG' })
       assert.equal(client.state, 'START_FAILED')
-      assert.deepEqual(await reading, { done: true, value: undefined })
       await client.shutdown()
+      assert.equal(client.state, 'SHUTDOWN_ALREADY')
+      assert.deepEqual(await reading, { done: true, value: undefined })
+      await assert.rejects(client.start(), { code: 'RMQ_STATE', message: /was shut down/ })
+    })
+
+    it('is not started again by a retry once a shutdown waits for the start that fails', async t => {
+      const { client } = setUp(t, kind)
+      const controller = new AbortController()
+      const retried = client.start({ signal: controller.signal }).catch(() => client.start())
+      const ending = client.shutdown()
+      controller.abort()
+      await assert.rejects(retried, { code: 'RMQ_STATE', message: /was shut down/ })
+      await ending
     })
 
     it('gives up the start when the signal fires', async t => {

@@ -151,7 +151,7 @@ describe('the life of a push consumer', () => {
     const { remoting, consumer } = setUp(t)
     remoting.answers.set(RequestCode.GET_ROUTEINFO_BY_TOPIC, ({ address }) => new ConnectionError('refused', address))
     await assert.rejects(consumer.start(), RouteError)
-    assert.equal(consumer.state, 'SHUTDOWN_ALREADY')
+    assert.equal(consumer.state, 'START_FAILED')
     assert.equal(remoting.closed, true)
   })
 
@@ -163,7 +163,7 @@ describe('the life of a push consumer', () => {
       return {}
     })
     await assert.rejects(consumer.start({ signal: controller.signal }), { code: 'RMQ_ABORTED' })
-    assert.equal(consumer.state, 'SHUTDOWN_ALREADY')
+    assert.equal(consumer.state, 'START_FAILED')
     assert.equal(remoting.closed, true)
   })
 

@@ -1,7 +1,6 @@
 import { Readable } from 'node:stream'
 import type Long from 'long'
 import { checkedSignal } from '../../abort-listeners.js'
-import { abortable } from '../../client/abortable.js'
 import type { ClientRegistry } from '../../client/client-registry.js'
 import { clientRegistry } from '../../client/client-registry.js'
 import { queueWithNamespace, queueWithoutNamespace, withoutNamespace, wrapNamespace } from '../../client/namespace.js'
@@ -80,6 +79,8 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
       }),
       join: member => this.#join(member),
       rebalance: () => this.#queues.rebalance(),
+      // The consumer is already running, so a messageQueueListener can seek and pause.
+      begin: () => Promise.all([this.#watch.begin(config.topicMetadataCheckIntervalMillis), this.#queues.rebalance()]),
       close: () => {
         timers.clearInterval(this.#commits)
         this.#watch.end()
@@ -131,26 +132,6 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
   setSubExpressionForAssign(topic: string, expression: string | null | MessageSelector): void {
     this.#membership.lifecycle.checkFresh()
     this.#queues.filter(subscriptionTo(this.#config, topic, expression))
-  }
-
-  /**
-   * Connects, joins the group and completes the first rebalance; see {@link assignment}. A consumer can be started
-   * only once. A topic that does not exist yet is read when it appears.
-   *
-   * @throws ClientStateError if it was started before, or its client instance already has a consumer of this group
-   * @throws ConfigError if there is no name server, or the group name is invalid
-   * @throws RouteError if no name server responds
-   * @throws BrokerError if a broker rejects a `MessageSelector`; AbortedError. The consumer is then shut down
-   */
-  override async start(options: { signal?: AbortSignal } = {}): Promise<void> {
-    await super.start(options)
-    // The consumer is already running, so a messageQueueListener can seek and pause.
-    try {
-      await abortable('starting the pull consumer', this.#queues.rebalance(), options.signal)
-    } catch (error) {
-      await this.shutdown()
-      throw error
-    }
   }
 
   /**
@@ -394,7 +375,6 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
       this.#commits = timers.setInterval(member.inner().persistConsumerOffset, everyMs).unref()
     }
     await member.join(this.#membership.subscriptions.values())
-    await this.#watch.begin(this.#config.topicMetadataCheckIntervalMillis)
   }
 
   async #queuesOf(topic: string): Promise<MessageQueue[]> {

@@ -18,7 +18,6 @@ export class TopicWatch {
   /** The queues of each topic at the last check, serialized. */
   readonly #known = new Map<string, string>()
   #timer: NodeJS.Timeout | undefined
-  #ended = false
 
   /** @param fetch fetches the queues of a topic; an empty result is not an error */
   constructor(fetch: (topic: string) => Promise<MessageQueue[]>, report: ErrorReporter) {
@@ -34,16 +33,14 @@ export class TopicWatch {
 
   /** Records the current queues without notifying listeners, then checks periodically. */
   async begin(everyMs: number): Promise<void> {
-    // The consumer may have shut down while it was starting.
-    if (this.#ended) return
     this.#timer = timers.setInterval(() => void this.#checkAll(), everyMs).unref()
     await this.#checkAll()
   }
 
   /** Stops checking. */
   end(): void {
-    this.#ended = true
     timers.clearInterval(this.#timer)
+    this.#timer = undefined
   }
 
   async #checkAll(): Promise<void> {

@@ -58,15 +58,19 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
   }
 
   /**
-   * Connects and joins the group. A consumer can be started only once. A topic that does not exist yet is read when it
-   * appears.
+   * Connects and joins the group. A topic that does not exist yet is read when it appears. A `LitePullConsumer` also
+   * completes its first rebalance.
    *
-   * @throws ClientStateError if it was started before, or its client instance already has a consumer of this group
+   * After a failed or aborted start the consumer holds no connection or timer, and `start()` can be called again. It keeps
+   * its subscriptions, assigned queues, listeners, hooks and `status()` iterators. {@link shutdown} ends it for good.
+   *
+   * @throws ClientStateError if it is starting, running or shut down, or its client instance already has a consumer of
+   *   this group
    * @throws ConfigError if there is no name server or the group name is invalid; if a `PushConsumer` has no listener, or
    *   an orderly one in POP mode
    * @throws RouteError if no name server responds
    * @throws BrokerError if a broker rejects a `MessageSelector`; NotSupportedError if it lacks POP and the consumer needs
-   *   it; AbortedError. The consumer is then shut down
+   *   it; AbortedError
    */
   start(options: { signal?: AbortSignal } = {}): Promise<void> {
     return this.#membership.lifecycle.start(options.signal)

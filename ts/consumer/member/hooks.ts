@@ -92,7 +92,7 @@ export class ConsumerHooks {
   readonly #consume: ConsumeMessageHook[] = []
   readonly #filter: FilterMessageHook[] = []
   readonly #report: ErrorReporter
-  #trace: AsyncTraceDispatcher | undefined
+  #trace: { readonly dispatcher: AsyncTraceDispatcher; readonly hook: ConsumeMessageHook } | undefined
 
   /** @param report receives the exceptions of hooks */
   constructor(report: ErrorReporter) {
@@ -112,13 +112,17 @@ export class ConsumerHooks {
   /** Adds the message trace hook, until {@link close}. */
   async addTrace(dispatcher: AsyncTraceDispatcher, hook: ConsumeMessageHook): Promise<void> {
     await dispatcher.start()
-    this.#trace = dispatcher
+    this.#trace = { dispatcher, hook }
     this.addConsumeMessageHook(hook)
   }
 
   /** Flushes pending trace records after the last listener call, unless the signal fires first. */
   async close(signal: AbortSignal | undefined): Promise<void> {
-    await this.#trace?.shutdown(signal)
+    if (this.#trace === undefined) return
+    const { dispatcher, hook } = this.#trace
+    this.#trace = undefined
+    this.#consume.splice(this.#consume.indexOf(hook), 1)
+    await dispatcher.shutdown(signal)
   }
 
   /** @throws InvalidArgumentError if the hook lacks a method */

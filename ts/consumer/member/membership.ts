@@ -26,11 +26,15 @@ export interface MembershipSteps {
   rebalance?(): Promise<boolean>
   /** Replaces what the member's client instance calls. */
   readonly inner?: Partial<ConsumerInner>
+  /** The last step of the start, in which the consumer already accepts calls. */
+  begin?(): Promise<unknown>
   /** Called before the member leaves. */
   close?(): void
+  /** Called after a failed start, which may be repeated with a new member. */
+  reset?(): void
 }
 
-/** What a consumer keeps from its construction to its shutdown. Its {@link GroupMember} exists from the start on. */
+/** What a consumer keeps from its construction to its shutdown. Each start creates a {@link GroupMember}. */
 export class Membership<Config extends GroupConfig = GroupConfig> {
   readonly config: Config
   readonly lifecycle: ClientLifecycle
@@ -45,9 +49,14 @@ export class Membership<Config extends GroupConfig = GroupConfig> {
     this.lifecycle = new ClientLifecycle(what, config, {
       open: signal => this.#open(registry, steps, signal),
       prepare: () => steps.join?.(this.member!) ?? this.member!.join(this.subscriptions.values()),
+      ...(steps.begin && { begin: steps.begin }),
       close: signal => {
         steps.close?.()
         return this.member!.leave(signal)
+      },
+      reset: () => {
+        this.member = undefined
+        steps.reset?.()
       }
     })
     this.hooks = new ConsumerHooks(this.lifecycle.status.report)
@@ -64,7 +73,7 @@ export class Membership<Config extends GroupConfig = GroupConfig> {
     this.member?.unsubscribe(wireTopic)
   }
 
-  /** @throws ClientStateError if the consumer was never started */
+  /** @throws ClientStateError if the consumer was never started, or its start has failed */
   started(): GroupMember {
     if (this.member === undefined) throw this.lifecycle.notRunning()
     return this.member
@@ -89,6 +98,8 @@ export class Membership<Config extends GroupConfig = GroupConfig> {
     const kind = { ...steps.kind(), hooks: this.hooks }
     const instance = registry.getOrCreate(config, messageModel === MessageModel.CLUSTERING)
     const member = await GroupMember.create(instance, config, this.lifecycle.status, kind)
+    // Its last client may have left while the offsets of a broadcasting member were read.
+    if (instance.ended) return this.#open(registry, steps, signal)
     const inner = { ...member.inner(), ...steps.inner, ...(steps.rebalance && { doRebalance: steps.rebalance }) }
     await this.lifecycle.enter(instance, { consumerGroup }, instance.registerConsumer(consumerGroup, inner), signal)
     this.member = member
