@@ -65,7 +65,7 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
    */
   constructor(options: OptionsWith<InferredDeserializer<Value>>, registry: ClientRegistry = clientRegistry) {
     const config = readPushConsumerOptions(options as PushConsumerOptions)
-    const steps = { config: () => config, kind: () => this.#kind() }
+    const steps = { config: () => config, kind: () => this.#kind(), reset: () => this.#listeners.reset() }
     const membership = new Membership('push consumer', config, registry, steps)
     super(membership)
     this.#config = config

@@ -11,7 +11,7 @@ import { recordsAt } from '../../support/fakes/records.js'
 import { repositoryRoot } from '../../support/repository.js'
 
 const PROLOGUE = `
-const { Producer, PushConsumer } = require(${JSON.stringify(join(repositoryRoot(), 'dist', 'index.js'))})
+const { LitePullConsumer, MessageSelector, Producer, PushConsumer } = require(${JSON.stringify(join(repositoryRoot(), 'dist', 'index.js'))})
 const [namesrvAddr] = process.argv.slice(1)
 const message = { topic: 'T', body: 'b' }
 async function started(options) {
@@ -81,6 +81,23 @@ describe('a process ends by itself', () => {
        await send`
     )
     assert.equal(printed, 'RMQ_STATE\n')
+  })
+
+  it('after starts that have failed, without a shutdown', async () => {
+    await using cluster = await FakeCluster.start('a')
+    cluster.scripts.set(46, (request, socket) => void socket.write(reply(request, { code: 1, remark: 'no filters' })))
+    const printed = await run(
+      cluster.nameServerAddress,
+      `const options = { namesrvAddr, consumerGroup: 'g', onError() {} }
+       const pushing = [{ enableTrace: true }, { consumeMode: 'POP' }].map(more => new PushConsumer({ ...options, ...more }))
+       for (const consumer of pushing) consumer.eachMessage(() => undefined)
+       for (const consumer of [...pushing, new LitePullConsumer(options)]) {
+         consumer.subscribe('T', MessageSelector.bySql('a = 1'))
+         consumer.status().next()
+         await consumer.start().catch(() => consumer.start()).catch(error => console.log(error.code))
+       }`
+    )
+    assert.equal(printed, 'RMQ_BROKER\n'.repeat(3))
   })
 
   it('after the shutdown of a producer whose brokers are gone', async () => {

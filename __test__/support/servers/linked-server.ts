@@ -21,7 +21,7 @@ export async function startBehindLink(shape: LinkShape, options: ServerOptions =
   const link = new NetworkLink()
   link.shape(shape)
   const toBroker = await new WatchedProxy().listen()
-  const toNameServer = await new TcpProxy().listen()
+  const toNameServer = await new WatchedProxy().listen()
   const proxies = [toBroker, toNameServer]
   for (const proxy of proxies) proxy.link = link
   const outsideNameServerPort = await freePort()
@@ -39,6 +39,9 @@ export async function startBehindLink(shape: LinkShape, options: ServerOptions =
     connections: (): Connection[] => proxies.flatMap(({ connections }) => [...connections]),
     /** The listener gets each new connection that leads straight to the broker, before any byte has passed. */
     onBrokerConnection: (listener: (connection: Connection) => void): void => void (toBroker.onConnection = listener),
+    /** The same for the connections to the name server. */
+    onNameServerConnection: (listener: (connection: Connection) => void): void =>
+      void (toNameServer.onConnection = listener),
     async [Symbol.asyncDispose]() {
       for (const proxy of proxies) proxy[Symbol.dispose]()
       await direct.shutdown()

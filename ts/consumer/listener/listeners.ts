@@ -103,6 +103,11 @@ export class Listeners implements Schemas {
     return this.#started
   }
 
+  /** Undoes {@link start}, after the consumer has failed to start. */
+  reset(): void {
+    this.#started = undefined
+  }
+
   readonly dispatch: BatchListener = (messages, context) => {
     const first = messages[0]!
     const target = this.#of(first)

@@ -72,6 +72,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
         member.subscriptions.current.set(config.topic, buildSubscriptionData(config.topic, SUB_ALL, Date.now()))
         return this.#links!.start()
       },
+      reset: () => (this.#links = undefined),
       inner: {
         // A heartbeat would create an ordinary group on a broker that does not have this one yet.
         consumerData: () => undefined,
@@ -157,8 +158,16 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
 
   async #change(change: Change): Promise<void> {
     if (change.names.length === 0) return
-    if (this.#links === undefined) this.#early.push(change)
-    else await this.#links.change(change)
+    if (this.state !== ServiceState.RUNNING) this.#early.push(change)
+    await this.#links?.change(change)
+  }
+
+  /** What each start sends first. A subscription that made an earlier start fail may have been removed since. */
+  #earlyChanges(): Change[] {
+    return this.#early.flatMap(change => {
+      const names = change.names.filter(name => change.action !== 'PARTIAL_ADD' || this.#names.has(name))
+      return names.length === 0 ? [] : { ...change, names }
+    })
   }
 
   #kind(): ConsumerKind {
@@ -179,7 +188,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
       consumeType: 'CONSUME_POP',
       orderly: false,
       createArrivals: member => (service = new LiteService(member, setup, () => this.#links!.wake())),
-      createPopping: member => (this.#links = new Links(member, config, service, this.#names, this.#early))
+      createPopping: member => (this.#links = new Links(member, config, service, this.#names, this.#earlyChanges()))
     }
   }
 }
