@@ -2,23 +2,92 @@ import { performance } from 'node:perf_hooks'
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
 import { scheduler } from 'node:timers/promises'
 
+/** Fake timers hide a method behind a property of the object itself, and leave that of its class alone. */
+function realMethod<T extends object, Name extends keyof T>(object: T, name: Name): T[Name] {
+  const method = (Object.getPrototypeOf(object) as Partial<T>)[name] ?? object[name]
+  return (method as () => unknown).bind(object) as T[Name]
+}
+
 const { timeOrigin } = performance
-const elapsed = performance.now.bind(performance)
+const elapsed = realMethod(performance, 'now')
+const wait = realMethod(scheduler, 'wait') as (ms: number, options: { ref: boolean }) => Promise<void>
 const nextTick = process.nextTick.bind(process)
 
 /** Schedules microtasks. `queueMicrotask()` is slower, because it creates an async resource each time. */
 export const SOON = Promise.resolve()
 
 /**
- * The real timers, captured when the package is loaded. Applications install fake timers in their tests, but brokers
- * keep running in real time, and a client that waited for a fake timer would hang.
+ * A timer on `scheduler.wait()`, the only real one that fake timers leave reachable. To abort such a wait takes
+ * `clearTimeout`, which may be fake. So every wait runs to its end, and an open port keeps the process alive in its place.
+ */
+class SchedulerTimeout {
+  static readonly #referenced = new Set<SchedulerTimeout>()
+  static #port: InstanceType<typeof MessagePort> | undefined
+  #task: (() => void) | undefined
+
+  constructor(task: () => void, ms: number | undefined, repeats: boolean) {
+    this.#task = task
+    SchedulerTimeout.#referenced.add(this)
+    SchedulerTimeout.#port ??= new MessageChannel().port1
+    SchedulerTimeout.#port.ref()
+    this.#wait(ms ?? 0, repeats)
+  }
+
+  unref(): this {
+    SchedulerTimeout.#referenced.delete(this)
+    if (SchedulerTimeout.#referenced.size === 0) SchedulerTimeout.#port!.unref()
+    return this
+  }
+
+  close(): void {
+    this.#task = undefined
+    this.unref()
+  }
+
+  #wait(ms: number, repeats: boolean): void {
+    void wait(ms, { ref: false }).then(() => {
+      const task = this.#task
+      if (repeats && task !== undefined) this.#wait(ms, repeats)
+      else this.close()
+      return task?.()
+    })
+  }
+}
+
+/** Of its result, only `unref()` may be used, because it may be a {@link SchedulerTimeout}. */
+type SetTimer = <Args extends unknown[]>(task: (...args: Args) => void, ms?: number, ...args: Args) => NodeJS.Timeout
+
+interface Timers {
+  setTimeout: SetTimer & ((task: (nothing: void) => void, ms?: number) => NodeJS.Timeout)
+  setInterval: SetTimer
+  clearTimeout(timer: NodeJS.Timeout | undefined): void
+  clearInterval(timer: NodeJS.Timeout | undefined): void
+  setImmediate(task: (nothing: void) => void): void
+}
+
+function onScheduler(repeats: boolean): SetTimer {
+  return (task, ms, ...args) => new SchedulerTimeout(() => task(...args), ms, repeats) as unknown as NodeJS.Timeout
+}
+
+const NODE_TIMERS: Timers = { setTimeout, setInterval, clearTimeout, clearInterval, setImmediate }
+/** Slower than those of Node.js, and only for a process that has replaced them. */
+const SCHEDULER_TIMERS: Timers = {
+  setTimeout: onScheduler(false),
+  setInterval: onScheduler(true),
+  clearTimeout: timer => void timer?.close(),
+  clearInterval: timer => void timer?.close(),
+  setImmediate: inNextTurn
+}
+
+/** The fakes of `node:test` have other names, and Sinon's have a `clock`. To mistake a real timer for one costs only speed. */
+const isFake = ([name, timer]: [string, () => void]): boolean => timer.name !== name || 'clock' in timer
+
+/**
+ * Real timers, whether an application's tests install fake ones before or after this package is loaded. Brokers keep
+ * running in real time, and a client that waited for a fake timer would hang.
  */
 export const timers = {
-  setTimeout,
-  clearTimeout,
-  setInterval,
-  clearInterval,
-  setImmediate,
+  ...(Object.entries(NODE_TIMERS).some(isFake) ? SCHEDULER_TIMERS : NODE_TIMERS),
   /** Monotonic time in milliseconds, with a fraction. */
   elapsed,
   /** Monotonic time in whole milliseconds, for durations. It starts at the wall clock and ignores later clock steps. */

@@ -9,6 +9,7 @@ import {
   startBroker
 } from '../native.js'
 import { readOptions } from '../options.js'
+import { timers } from '../timers.js'
 import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
 import { restoredDefaults } from './restored.js'
@@ -149,7 +150,7 @@ export class Broker {
       })
       .finally(() => {
         this.#logLock?.release()
-        clearInterval(this.#running)
+        timers.clearInterval(this.#running)
       })
     return this.#stopped
   }

@@ -1,3 +1,5 @@
+import { timers } from '../timers.js'
+
 /** The maximum interval of a timer. */
 const MAX_INTERVAL_MS = 2 ** 31 - 1
 
@@ -6,5 +8,5 @@ const MAX_INTERVAL_MS = 2 ** 31 - 1
  * which would stop if garbage-collected, since applications need not keep the result of `startServer()`.
  */
 export function holdProcess(server: object): NodeJS.Timeout {
-  return setInterval((_held: object) => undefined, MAX_INTERVAL_MS, server)
+  return timers.setInterval(() => server, MAX_INTERVAL_MS)
 }

@@ -3,6 +3,7 @@ import { ConfigError } from '../errors.js'
 import { type NativeNameServer, startNameServer } from '../native.js'
 import { readOptions } from '../options.js'
 import { brokerConf } from './broker.js'
+import { timers } from '../timers.js'
 import { holdProcess } from './hold-process.js'
 import { NAME_SERVER_OPTIONS, type NameServerOptions } from './options.js'
 import { findSelf } from './peers.js'
@@ -93,7 +94,7 @@ export class NameServer {
       .catch((error: unknown) => {
         throw serverError(error)
       })
-      .finally(() => clearInterval(this.#running))
+      .finally(() => timers.clearInterval(this.#running))
     return this.#stopped
   }
 
