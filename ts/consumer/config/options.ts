@@ -1,9 +1,9 @@
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { CLIENT_OPTIONS, impliedNamespace } from '../../client/client-config.js'
 import { ConsumeFromWhere, MessageModel } from '../../client/heartbeat.js'
 import { wrapNamespace } from '../../client/namespace.js'
 import { ConfigError, quoted } from '../../errors.js'
+import { homeDirectory } from '../../home-directory.js'
 import type { OptionsInput, OptionsOf } from '../../options.js'
 import { MAX_TIMER_MS, bool, custom, int, timeMs, oneOf, optionalFunction, readOptions, str } from '../../options.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -190,9 +190,9 @@ const OWN_OPTIONS = {
   pullTimeDelayMillsWhenException: timeMs(1_000, 1),
   /**
    * With `'BROADCASTING'`, offsets are stored in `<clientId>/<consumerGroup>/offsets.json` under this directory.
-   * @default `.rocketmq_offsets` in the home directory
+   * @default `.rocketmq_offsets` in the home directory, or without one in the working directory
    */
-  localOffsetStoreDir: str(join(homedir(), '.rocketmq_offsets')),
+  localOffsetStoreDir: str(join(homeDirectory(), '.rocketmq_offsets')),
   /** How long `shutdown()` waits for running listener calls, in milliseconds. Java's default is 0. @default 30000 */
   awaitTerminationMillisWhenShutdown: int(30_000, 0)
 }
