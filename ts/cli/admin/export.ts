@@ -1,5 +1,5 @@
 import { createWriteStream } from 'node:fs'
-import { rm, stat } from 'node:fs/promises'
+import { open, rm, stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
@@ -62,7 +62,14 @@ async function writeFile(terminal: Terminal, path: string, chunks: AsyncIterable
   const temporary = `${path}.${process.pid}.partial`
   const signal = terminal.stopSignal()
   try {
-    await pipeline(chunks, createWriteStream(temporary, { flush: true, mode: existing?.mode }), { signal })
+    const file = await open(temporary, 'w', existing?.mode)
+    try {
+      await pipeline(chunks, createWriteStream(temporary, { fd: file.fd, autoClose: false }), { signal })
+      // The stream's option `flush` is ignored before Node.js 20.10.
+      await file.sync()
+    } finally {
+      await file.close()
+    }
     await renameFile(temporary, path)
   } catch (error) {
     await rm(temporary, { force: true })
