@@ -1,6 +1,6 @@
 /**
- * Compiles ts/ into an emptied dist/, with all modules in two files: the library, and what only the commands need.
- * Node.js takes longer to find and open a small file than to compile it.
+ * Compiles ts/ into an emptied dist/, with the modules in few files: the library, what only the commands need, and one for
+ * each entry point with an optional peer. Node.js takes longer to find and open a small file than to compile it.
  *
  * Each module stays as tsc emits it, in a function of its own, which V8 compiles and runs when it is first imported.
  * The file is read at once, so a running program does not depend on its node_modules or on a free file descriptor.
@@ -23,6 +23,8 @@ const INDEX = 'index.js'
 const COMMAND_LINE = 'cli/main.js'
 /** The modules that are loaded by path: the `exports` and `bin` of package.json, and the file that piscina starts. */
 const ENTRIES = [INDEX, COMMAND_LINE, 'telemetry/opentelemetry.js', 'threads/threads.js', 'threads/thread.js']
+/** An application's bundler resolves every `require()` of a file, so the library's file must not name an optional peer. */
+const FOLDERS_WITH_PEERS = new Set(['telemetry', 'threads'])
 
 /**
  * What these modules import, they load on first use. An ES module that imports the package reads every export, so the
@@ -48,8 +50,13 @@ const RELATIVE_IMPORT = /\bimport\(["'](\.[^"']+)["']\)/g
 const STATIC_IMPORT = /^(?:(?:const|var) (?<name>\w+) = )?(?<call>(?:\w+\()?require\("(?<specifier>.+)"\)\)?);/gm
 const EXPORTED_NAME = /(?<=\bexports\.)\w+(?= =)|(?<=\bObject\.defineProperty\(exports, ")\w+/g
 
-/** dist/load.js, which runs each module once, for all entry points and both bundles. */
+/** dist/load.js, which runs each module once, for all entry points and bundles. */
 const LOADER = `'use strict'
+// \`using\` needs these symbols, which Node.js 20.3 and the contexts of Jest 29 lack. The values are those of Node.js 20.4.
+for (const name of ['dispose', 'asyncDispose']) {
+  if (Symbol[name] === undefined) Reflect.defineProperty(Symbol, name, { value: Symbol.for('nodejs.' + name) })
+}
+
 const loaded = new Map()
 
 module.exports = function load(bundle, id) {
@@ -123,7 +130,12 @@ function withImports(ids) {
 }
 
 const library = withImports(ENTRIES.filter(id => id !== COMMAND_LINE))
-const bundleOf = id => (library.has(id) ? 'bundle.js' : 'cli/bundle.js')
+
+function bundleOf(id) {
+  const [folder] = id.split('/')
+  if (FOLDERS_WITH_PEERS.has(folder)) return `${folder}/bundle.js`
+  return library.has(id) ? 'bundle.js' : 'cli/bundle.js'
+}
 
 /** A `require()` with a literal path, which the bundler of an application can follow. */
 function requireFrom(file, target) {

@@ -10,9 +10,10 @@ import { parseArgs } from 'node:util'
 import { pathWithoutRust, root } from '../install/project.mjs'
 import { install } from './installation.mjs'
 import { inspect } from './macos.mjs'
-import { glibcOnArm, musl, nodeVersion, windows } from './runtimes.mjs'
+import { glibcOnArm, musl, nodeVersion, oldNode, windows } from './runtimes.mjs'
 
 const LOGS = join(root, 'build/platforms')
+const OLDEST_NODE = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).engines.node.replace('>=', '')
 const THIS_NODE = () => ({ command: [process.execPath] })
 
 /** These run programs that npm or apt installed for this machine alone: compilers, bundlers, Chromium, promtool. */
@@ -105,6 +106,20 @@ const movedDirectory = withInstalled({ 'linux-x64-gnu': THIS_NODE, 'win32-x64-ms
   return 'between Linux and Windows, both ways, after a stop and after a kill'
 })
 
+/** The test runner of this version lacks too much, so it gets a program and commands. */
+const oldestNode = withInstalled({ 'linux-x64-gnu': () => oldNode(OLDEST_NODE) }, ([system], log) => {
+  const { runtime, project, directory } = system
+  const data = join(project.directory, 'data')
+  for (const number of [0, 1, 2]) visit(system, data, number, log)
+  for (const words of [
+    ['store', 'verify', data],
+    ['store', 'stats', data],
+    ['demo', '--messages=1000']
+  ])
+    assert.equal(node(runtime, ['dist/cli/main.js', ...words], directory, log).status, 0, words.join(' '))
+  return `the library and commands on Node.js ${OLDEST_NODE}`
+})
+
 const CHECKS = {
   'win32-x64-msvc': tests('win32-x64-msvc', windows, INTEGRATION),
   'moved-directory': movedDirectory,
@@ -113,6 +128,7 @@ const CHECKS = {
   'linux-arm64-musl': tests('linux-arm64-musl', () => musl('arm64'), EMULATED),
   'darwin-x64': macos('x64'),
   'darwin-arm64': macos('arm64'),
+  'node-oldest': oldestNode,
   'node-22': tests('linux-x64-gnu', () => nodeVersion(22), INTEGRATION),
   'node-24': tests('linux-x64-gnu', () => nodeVersion(24), INTEGRATION)
 }

@@ -1,11 +1,11 @@
 /** An application that is bundled with this package. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { promisify } from 'node:util'
-import { type BuildOptions, build } from 'esbuild'
+import { type BuildOptions, type Plugin, build } from 'esbuild'
 import { TemporaryDirectory } from '../../support/owned.js'
 import { USER_ENV, copyPackage } from '../../support/package-copy.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -55,7 +55,12 @@ describe('an application bundled by esbuild', () => {
     }
   })
 
-  it('runs when the addon is copied beside the bundle', async () => {
-    assert.equal(await bundleAndRun({ loader: { '.node': 'copy' } }), 'SEND_OK\n')
+  it('runs when the addon is copied beside the bundle, and needs no optional peer', async () => {
+    const { peerDependenciesMeta } = JSON.parse(readFileSync(join(repositoryRoot(), 'package.json'), 'utf8'))
+    const peers: string[] = []
+    const notePeer = ({ path }: { path: string }): undefined => void (path in peerDependenciesMeta && peers.push(path))
+    const plugin: Plugin = { name: 'peers', setup: ({ onResolve }) => onResolve({ filter: /./ }, notePeer) }
+    assert.equal(await bundleAndRun({ loader: { '.node': 'copy' }, plugins: [plugin] }), 'SEND_OK\n')
+    assert.deepEqual(peers, [])
   })
 })

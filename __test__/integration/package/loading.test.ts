@@ -104,8 +104,7 @@ describe('loading the package', () => {
       const rocketmq = require('rocketmq-native')
       const before = new Set(Object.keys(require.cache))
       const [bundle, load] = [require('./dist/bundle.js'), require('./dist/load.js')]
-      const ofOtherEntries = /^(telemetry|threads)\\//
-      for (const id of Object.keys(bundle)) if (!ofOtherEntries.test(id)) load(bundle, id)
+      for (const id of Object.keys(bundle)) load(bundle, id)
       for (const name of Object.keys(rocketmq)) rocketmq[name]
       console.log(Object.keys(require.cache).filter(file => !before.has(file)))`
     assert.equal(await run(program), '[]\n')

@@ -1,0 +1,82 @@
+/** The built package in processes that lack something, or that have replaced it before the import. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, describe, it } from 'node:test'
+import { promisify } from 'node:util'
+import { startServer } from '../../../ts/index.js'
+import { TemporaryDirectory } from '../../support/owned.js'
+import { repositoryRoot } from '../../support/repository.js'
+
+const directory = new TemporaryDirectory()
+after(() => directory[Symbol.dispose]())
+
+/** A server, and each kind of consumer with a message. It has to end by itself. */
+const PROGRAM = `
+const rocketmq = require(${JSON.stringify(repositoryRoot())})
+rocketmq.startServer().then(async server => {
+  const namesrvAddr = server.nameServerAddress
+  const producer = new rocketmq.Producer({ namesrvAddr, producerGroup: 'g', sendMsgTimeout: 30_000 })
+  await producer.start()
+  await producer.send({ topic: 'T', body: 'x' })
+  for (const options of [{}, { consumeMode: 'POP' }, { messageModel: 'BROADCASTING' }]) {
+    const consumerGroup = 'g' + Object.keys(options)
+    const consumer = new rocketmq.PushConsumer({ namesrvAddr, consumerGroup, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', ...options })
+    const received = new Promise(resolve => consumer.subscribe('T', '*', message => resolve(message.body)))
+    await consumer.start()
+    process.stdout.write(await received)
+    await consumer[Symbol.asyncDispose]()
+  }
+  await producer.shutdown()
+  await server.shutdown()
+})`
+
+/** Runs Node.js, with this code before all other. */
+async function node(preload: string, ...args: string[]): Promise<string> {
+  const file = join(directory.path, 'preload.cjs')
+  writeFileSync(file, preload)
+  const options = { cwd: directory.path, env: { ...process.env, HOME: directory.path }, timeout: 60_000 }
+  return (await promisify(execFile)(process.execPath, ['--require', file, ...args], options)).stdout
+}
+
+describe('without Symbol.dispose and Symbol.asyncDispose, as on Node.js 20.3 and under Jest 29', () => {
+  const OLD_SYMBOL = `
+    const real = Symbol
+    globalThis.Symbol = text => real(text)
+    for (const key of Reflect.ownKeys(real)) if (!/ispose$|^length$|^name$/.test(key)) Symbol[key] = real[key]`
+
+  it('every entry point defines them as later versions do', async () => {
+    const { exports } = JSON.parse(readFileSync(join(repositoryRoot(), 'package.json'), 'utf8'))
+    for (const entry of Object.values<{ require?: { default: string } }>(exports)) {
+      if (entry.require === undefined) continue
+      const path = JSON.stringify(join(repositoryRoot(), entry.require.default))
+      const printed = await node(
+        OLD_SYMBOL,
+        '-p',
+        `require(${path}), [Symbol.dispose, Symbol.asyncDispose].map(Symbol.keyFor).join()`
+      )
+      assert.equal(printed, 'nodejs.dispose,nodejs.asyncDispose\n', path)
+    }
+  })
+
+  it('the commands work', async () => {
+    await using server = await startServer()
+    const main = join(repositoryRoot(), 'dist/cli/main.js')
+    await node(OLD_SYMBOL, main, 'send', '-t', 'Orders', 'paid', '-n', server.nameServerAddress)
+    assert.match(await node(OLD_SYMBOL, main, 'topics', 'ls', '-n', server.nameServerAddress), /Orders/)
+  })
+})
+
+it('runs without a home directory, and keeps the offsets of a broadcast in the working directory', async () => {
+  const homeless = `const os = require('node:os'); os.homedir = os.userInfo = () => { throw new Error('ENOENT') }`
+  const printDirectory = `console.log(new rocketmq.PushConsumer({ consumerGroup: 'g' }).options.localOffsetStoreDir)`
+  assert.equal(await node(homeless, '-e', `${PROGRAM}; ${printDirectory}`), '.rocketmq_offsets\nxxx')
+})
+
+it('runs on real time although fake timers were installed before the import', async () => {
+  const fakes = `
+    require('node:test').mock.timers.enable()
+    require('node:perf_hooks').performance.now = () => 0`
+  assert.match(await node('', '-e', `${fakes}; ${PROGRAM}`), /^xxx/)
+})
