@@ -28,6 +28,10 @@ function finish(job: { keys?: string | undefined }): void {
   if (open.delete(job.keys ?? '')) console.log(`${job.keys}: done`)
 }
 
+// The timeout outlasts a failover. `await using` stops the worker first, so its jobs could use this producer too.
+await using queue = new Producer({ namesrvAddr, producerGroup: 'site', serializer: User, sendMsgTimeout: 30_000 })
+await queue.start()
+
 await using worker = new PushConsumer({
   namesrvAddr,
   consumerGroup: 'workers',
@@ -58,9 +62,7 @@ worker.subscribe('Jobs', {
 })
 await worker.start()
 
-// The timeout outlasts a failover, and the id makes it safe to add a job again.
-await using queue = new Producer({ namesrvAddr, producerGroup: 'site', serializer: User, sendMsgTimeout: 30_000 })
-await queue.start()
+// The id makes it safe to add a job again.
 for (let id = 1; id <= users; id++) {
   for (const [tags, priority] of [
     ['email', 3],
