@@ -26,6 +26,7 @@ const EVERYWHERE = new Set([
   'diagnostics',
   'abort-listeners',
   'heap',
+  'home-directory',
   'timers',
   'event-loop',
   'realm',

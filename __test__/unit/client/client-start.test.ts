@@ -46,6 +46,7 @@ describe('a start that fails leaves nothing behind', () => {
     const reading = producer.status().next()
     await assert.rejects(producer.start(), { code: 'RMQ_ROUTE' })
     await assertNothingLeft(t, registry, remoting)
+    await producer.shutdown()
     assert.deepEqual(await reading, { done: true, value: undefined })
     const consumer = consumerOf(registry, { namesrvAddr: NOWHERE })
     await assert.rejects(consumer.start(), { code: 'RMQ_ROUTE' })
