@@ -34,6 +34,49 @@ export function ownTurn(): Promise<void> {
   return turn
 }
 
+/**
+ * Paces calls that run side by side. {@link mustYield} cannot see what a call computes after an `await`, because all the
+ * others have started by then. So calls start in waves, and the time that a wave's microtasks take sizes the next one.
+ */
+export class CallPacer {
+  /** How many calls of a wave may start. */
+  #size = 1
+  #count = 0
+  /** Set while the microtasks of a wave are timed. */
+  #measurement: Promise<void> | undefined
+  /** Calls that start one by one, each after its own I/O, would otherwise each pay for a measurement. */
+  #nextSampleMs = 0
+
+  /** Whether the next call has to wait for {@link turn}. */
+  mustWait(): boolean {
+    return this.#count >= this.#size || mustYield()
+  }
+
+  /** Resolves when it is worth asking {@link mustWait} again. */
+  turn(): Promise<void> {
+    return this.#measurement?.then(ownTurn) ?? ownTurn()
+  }
+
+  /** Counts a call that goes on in microtasks. */
+  started(): void {
+    this.#count++
+    if (this.#measurement !== undefined) return
+    const startMs = timers.elapsed()
+    if (this.#count < this.#size && startMs < this.#nextSampleMs) return
+    this.#measurement = new Promise<void>(afterMicrotasks).then(() => this.#endWave(startMs))
+  }
+
+  #endWave(startMs: number): void {
+    const nowMs = timers.elapsed()
+    const fitting = Math.floor((this.#count * SLICE_MS) / (nowMs - startMs))
+    // A few quick calls say little about many, so a wave at most doubles.
+    this.#size = Math.max(1, Math.min(fitting, Math.max(this.#size, 2 * this.#count)))
+    this.#count = 0
+    this.#measurement = undefined
+    this.#nextSampleMs = startMs + SLICE_MS
+  }
+}
+
 /** Immediates run right after I/O callbacks. So a slice that was used up lasts for one more round of the loop, which has the timers. */
 function endSlice(): void {
   if (mustYield()) inNextTurn(beginAgain)

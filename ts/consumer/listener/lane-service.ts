@@ -1,18 +1,23 @@
 import { toError } from '../../errors.js'
+import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageFailure } from '../../message/failure.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { hasAttempt } from '../config/attempts.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { CallContext } from './call-signals.js'
+import { Fifo } from './fifo.js'
 import { OrderlyLane } from './lane.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
+import type { KeyOf } from './listeners.js'
 import { NonRetryableError } from './non-retryable-error.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 import type { ListenerWorker } from './worker.js'
 
 /** What a service with lanes needs of its consumer. */
 export interface LaneServiceOptions<Context> extends ListenerServiceOptions<Context> {
+  /** Set if the lanes are those of keys. Messages with the same key are consumed in order, and those without one in none. */
+  readonly keyOf?: KeyOf | undefined
   /** What to record with a message that failed. */
   readonly failureOf?: (message: MessageExt, error: Error) => MessageFailure | undefined
   readonly sendToDeadLetters: (message: MessageExt, failure: MessageFailure | undefined, cause: Error) => Promise<void>
@@ -23,6 +28,8 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
   readonly #options: LaneServiceOptions<Context>
   /** The non-empty lanes, by {@link OrderlyLane.id}. */
   readonly #lanes = new Map<string, OrderlyLane>()
+  /** Messages that are in no lane yet, oldest first. */
+  readonly #unsorted = new Fifo<{ readonly messages: readonly MessageExt[]; readonly queue: HeldMessages }>()
   /** Lanes that wait for a worker. */
   readonly #ready: OrderlyLane[] = []
 
@@ -45,12 +52,31 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
     return Math.max(0, this.idle.length - this.#ready.length)
   }
 
+  override get idleWorkers(): number {
+    return this.#unsorted.length > 0 ? 0 : super.idleWorkers
+  }
+
   take(messages: readonly MessageExt[], queue: HeldMessages): void {
     if (this.stopped || queue.dropped) return
-    for (const message of messages) {
-      const lane = this.#laneOf(queue, this.laneIdOf(message, queue))
-      lane.add(message)
-      if (!lane.busy) this.schedule(lane)
+    this.#unsorted.push({ messages, queue })
+    if (this.#unsorted.length === 1) void this.#sort()
+  }
+
+  /** Runs synchronously until the event loop needs its turn. */
+  async #sort(): Promise<void> {
+    for (let first; (first = this.#unsorted.first) !== undefined; this.#unsorted.shift()) {
+      const { messages, queue } = first
+      for (const message of messages) {
+        // A key function is the application's code, and may be as slow as a listener.
+        if (this.#options.keyOf !== undefined && mustYield()) {
+          this.work()
+          await ownTurn()
+        }
+        if (this.stopped || queue.dropped) break
+        const lane = this.#laneOf(queue, this.laneIdOf(message, queue))
+        lane.add(message)
+        if (!lane.busy) this.schedule(lane)
+      }
     }
     this.work()
   }

@@ -1,7 +1,7 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
 import { toError } from '../../errors.js'
-import { mustYield, ownTurn } from '../../event-loop.js'
+import { CallPacer } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { timers } from '../../timers.js'
@@ -41,6 +41,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   readonly concurrency: number
   readonly maxSpan: number
   readonly statusOf: StatusOf
+  readonly pacer = new CallPacer()
   protected readonly inFlight = new InFlight()
   /** See `InFlight.frameName`. */
   readonly frameName = this.inFlight.frameName
@@ -130,14 +131,14 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   /** False if the event loop needs its turn first. The work then goes on after that. */
   #mayCall(): boolean {
-    if (!mustYield()) return true
+    if (!this.pacer.mustWait()) return true
     if (!this.#awaitsTurn) void this.#workInOwnTurn()
     return false
   }
 
   async #workInOwnTurn(): Promise<void> {
     this.#awaitsTurn = true
-    await ownTurn()
+    await this.pacer.turn()
     this.#awaitsTurn = false
     this.work()
   }

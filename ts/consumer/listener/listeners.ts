@@ -1,6 +1,7 @@
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
+import { inOwnContext } from '../../own-context.js'
 import type { Schemas } from '../config/deserializer.js'
 import { valueOf } from '../config/deserializer.js'
 import { SUB_ALL } from '../subscription/subscription.js'
@@ -47,6 +48,8 @@ export class Listeners implements Schemas {
   /** The schema that a buffered message was parsed with. */
   readonly #parsedWith = new WeakMap<MessageExt, Deserializer<unknown>>()
   #fallback: Registered | undefined
+  /** Set by {@link start}, in whose async context the application's key functions begin. */
+  #callKeyFunction: ((keyOf: KeyOf, message: MessageExt) => unknown) | undefined
   #started: { readonly ordering: Ordering; readonly batchMaxSize: number } | undefined
 
   /** @param deserializer that of the consumer */
@@ -99,6 +102,7 @@ export class Listeners implements Schemas {
     if (unhandled !== undefined) throw noHandler(unhandled)
     const { ordering } = all[0]!
     if (all.some(other => other.ordering !== ordering)) throw mixedOrdering()
+    this.#callKeyFunction = inOwnContext((keyOf: KeyOf, message: MessageExt) => keyOf(message))
     this.#started = { ordering, batchMaxSize: all.every(each => each.takesBatches) ? this.#batchMaxSize : 1 }
     return this.#started
   }
@@ -112,7 +116,11 @@ export class Listeners implements Schemas {
     return target.listener(messages, context)
   }
 
-  readonly keyOf: KeyOf = message => this.#of(message)?.keyOf?.(message)
+  readonly keyOf: KeyOf = message => {
+    const keyOf = this.#of(message)?.keyOf
+    if (keyOf === undefined || keyOf === orderingKeyOf) return keyOf?.(message)
+    return this.#callKeyFunction!(keyOf, message) as ReturnType<KeyOf>
+  }
 
   schemaOf(message: MessageExt): Deserializer<unknown> | undefined {
     const schema = this.#of(message)?.schema
@@ -146,11 +154,15 @@ function register(given: AnyListener, options: OrderlyOptions<never> | undefined
   if (options === undefined) return { ...common, ordering: 'none' }
   const by = options?.orderly
   if (by === true) return { ...common, ordering: 'queue' }
-  if (by === 'orderingKey') return { ...common, ordering: 'key', keyOf: message => message.orderingKey }
+  if (by === 'orderingKey') return { ...common, ordering: 'key', keyOf: orderingKeyOf }
   if (typeof by === 'function') return { ...common, ordering: 'key', keyOf: by as KeyOf }
   throw new InvalidArgumentError(
     `orderly must be true, 'orderingKey' or a function that returns the key, not ${quoted(by)}`
   )
+}
+
+function orderingKeyOf(message: MessageExt): string | undefined {
+  return message.orderingKey
 }
 
 function noHandler(topic: string): ConfigError {

@@ -1,5 +1,6 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { isThenable } from '../../own-context.js'
 import type { ConsumeMessageContext, ConsumeReturnType, ConsumerHooks } from '../member/hooks.js'
 import { consumeContext } from '../member/hooks.js'
 import type { CallContext } from './call-signals.js'
@@ -8,7 +9,6 @@ import type { ProcessEvent } from './process-event.js'
 import { processTracing } from './process-event.js'
 import { timers } from '../../timers.js'
 import type { ListenerStatuses, StatusOf } from './results.js'
-import { isThenable } from './worker.js'
 
 /** The context of a listener of any kind. */
 export type QueueContext = CallContext & { readonly messageQueue: MessageQueue }

@@ -1,6 +1,7 @@
 import type { MessageExt } from '../../message/message-ext.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
 import type { HeldMessages } from '../queues/arrivals.js'
+import { isThenable } from '../../own-context.js'
 import { timers } from '../../timers.js'
 import type { CallContext } from './call-signals.js'
 import { waitedMs } from './call-signals.js'
@@ -64,6 +65,7 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
         if (isThenable(result)) {
           this.waitsSinceMs = this.#count === 1 ? this.#startMs : timers.now()
           this.context = context
+          this.#service.pacer.started()
           result = await result
           this.#recordCalls()
         }
@@ -92,8 +94,4 @@ export class ListenerWorker<From extends Source, Context extends CallContext> {
     this.waitsSinceMs = 0
     this.timedOut = false
   }
-}
-
-export function isThenable(result: unknown): result is PromiseLike<unknown> {
-  return typeof result === 'object' && result !== null && 'then' in result && typeof result.then === 'function'
 }

@@ -1,5 +1,7 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BusyError, toError } from '../../errors.js'
+import { CallPacer } from '../../event-loop.js'
+import { inOwnContext } from '../../own-context.js'
 import type { TransactionCheck } from '../../client/transaction-check.js'
 
 /** Limits on running and queued checks; see the options of the same names. */
@@ -16,16 +18,17 @@ export interface CheckLimits {
  */
 export class TransactionChecks {
   readonly #limits: CheckLimits
-  readonly #perform: (check: TransactionCheck) => Promise<void>
+  readonly #perform: (check: TransactionCheck) => Promise<unknown>
   readonly #report: ErrorReporter
   readonly #waiting: TransactionCheck[] = []
   readonly #workers = new Set<Promise<unknown>>()
+  readonly #pacer = new CallPacer()
   #running = 0
 
-  /** @param perform responds to one check */
+  /** @param perform responds to one check. Each call begins in the async context of this constructor */
   constructor(limits: CheckLimits, perform: (check: TransactionCheck) => Promise<void>, report: ErrorReporter) {
     this.#limits = limits
-    this.#perform = perform
+    this.#perform = inOwnContext(perform)
     this.#report = report
   }
 
@@ -58,7 +61,9 @@ export class TransactionChecks {
   /** Runs this check, then the queued ones. */
   async #work(first: TransactionCheck): Promise<void> {
     for (let check: TransactionCheck | undefined = first; check !== undefined; check = this.#waiting.shift()) {
+      while (this.#pacer.mustWait()) await this.#pacer.turn()
       try {
+        this.#pacer.started()
         await this.#perform(check)
       } catch (error) {
         this.#report(toError(error), `the check of a transaction by ${check.address}`)
