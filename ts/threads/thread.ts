@@ -1,4 +1,5 @@
 /** The entry point of a thread handler's threads. */
+import { OBSERVABLE, checkNoGenerator, isObservable } from '../consumer/listener/lazy-results.js'
 import { ConfigError } from '../errors.js'
 import type { PlainMessage } from '../message/plain-message.js'
 import { isError } from '../realm.js'
@@ -14,7 +15,9 @@ export default async function run({ url, name, message }: Task): Promise<Outcome
     const { buffer, byteOffset, byteLength } = message.body
     const result = await handler({ ...message, body: Buffer.from(buffer, byteOffset, byteLength) })
     if (isError(result)) throw result
-    return { result: cloned(result) }
+    // A clone would hide both from the consumer.
+    checkNoGenerator(result)
+    return { result: isObservable(result) ? OBSERVABLE : cloned(result) }
   } catch (error) {
     return { error: encodeError(error) }
   }

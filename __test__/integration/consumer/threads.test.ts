@@ -43,6 +43,8 @@ export function fail() {
 export const work = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
 export const measure = ({ body }) => ({ length: body.length })
 export const scheduleOf = ({ schedule }) => schedule
+export async function* generate() {}
+export const observe = () => new (class { ['@@observable']() {} })()
 export function exit() {
   process.exit(3)
 }
@@ -144,6 +146,17 @@ describe('a thread handler', () => {
     ['missing', /no function as its export missing/]
   ] as const) {
     it(`fails the call if the thread cannot finish it: ${exported}`, async () => {
+      await using job = await runJob(exported, exported)
+      await until('it is reported', () => job.errors.length > 0)
+      assert.match(job.errors[0]!.message, message)
+    })
+  }
+
+  for (const [exported, message] of [
+    ['generate', /returned a generator/],
+    ['observe', /returned an Observable/]
+  ] as const) {
+    it(`is reported if it returns work that has not run: ${exported}`, async () => {
       await using job = await runJob(exported, exported)
       await until('it is reported', () => job.errors.length > 0)
       assert.match(job.errors[0]!.message, message)

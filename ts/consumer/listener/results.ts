@@ -2,6 +2,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { InvalidArgumentError } from '../../errors.js'
 import { editDistance } from '../../options.js'
 import { isError } from '../../realm.js'
+import { checkNoGenerator, isObservable } from './lazy-results.js'
 import { invalid } from './types.js'
 
 /** The statuses of a kind of listener. The first applies when it returns nothing, the second when it fails. */
@@ -10,27 +11,36 @@ export type ListenerStatuses = readonly [success: string, later: string, ...othe
 export const CONCURRENT_STATUSES: ListenerStatuses = ['CONSUME_SUCCESS', 'RECONSUME_LATER']
 export const ORDERLY_STATUSES: ListenerStatuses = ['SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT', 'COMMIT', 'ROLLBACK']
 
+const RETURNED_FALSE =
+  'a listener returned false, which acknowledges its messages: throw to retry them, or set strictListenerResult'
+const RETURNED_OBSERVABLE =
+  'a listener returned an Observable, which nothing subscribes to, so its messages are acknowledged although its work may never run: ' +
+  'return lastValueFrom(observable), or set strictListenerResult to retry them'
+
 /** The status that a listener's return value stands for. @throws the returned error, or one for an invalid value */
 export type StatusOf = (result: unknown) => string
 
 /** @param strict see the option `strictListenerResult` */
 export function statusReader(statuses: ListenerStatuses, strict: boolean, report: ErrorReporter): StatusOf {
   const expected = `${['nothing', ...statuses.slice(0, -1)].join(', ')} or ${statuses.at(-1)}`
-  let hasReportedFalse = false
+  const reported = new Set<string>()
+  function reportOnce(text: string): void {
+    if (reported.has(text)) return
+    reported.add(text)
+    report(new InvalidArgumentError(text), 'consuming')
+  }
   return result => {
     if (result === undefined) return statuses[0]
     if (typeof result === 'string' && statuses.includes(result)) return result
     if (isError(result)) throw result
+    checkNoGenerator(result)
     const letters = lettersOf(result)
     if (!strict && SUCCESS_WORDS.has(letters)) return statuses.includes(letters) ? letters : statuses[0]
     if (strict || looksLikeStatus(letters)) throw invalid('what a listener returns', expected, result)
     // It may mean a failure, but `message => stream.write(message.body)` returns it too.
-    if (result === false && !hasReportedFalse) {
-      hasReportedFalse = true
-      const text =
-        'a listener returned false, which acknowledges its messages: throw to retry them, or set strictListenerResult'
-      report(new InvalidArgumentError(text), 'consuming')
-    }
+    if (result === false) reportOnce(RETURNED_FALSE)
+    // A hot one, as from `ClientProxy#emit()` of NestJS, has done its work, which a retry would repeat.
+    else if (isObservable(result)) reportOnce(RETURNED_OBSERVABLE)
     return statuses[0]
   }
 }

@@ -40,6 +40,29 @@ for (const orderly of [false, true]) {
       assert.match(errors[0]!.message, /returned false.*strictListenerResult/)
     })
 
+    for (const [what, generate] of Object.entries({
+      generator: function* () {},
+      'async generator': async function* () {}
+    })) {
+      it(`is a failure if it is a ${what}, whose body has not run`, async t => {
+        const { outcomes, errors } = await consume(t, [generate()])
+        assert.deepEqual(outcomes, ['FAILED'])
+        assert.match(errors[0]!.message, /returned a generator/)
+      })
+    }
+
+    it('acknowledges if it is an Observable, which is reported once', async t => {
+      const observable = { subscribe: () => undefined, '@@observable': () => observable }
+      const { outcomes, errors } = await consume(t, [
+        { subscribe: () => undefined },
+        [].values(),
+        observable,
+        observable
+      ])
+      assert.deepEqual([outcomes, errors.length], [Array(4).fill('SUCCESS'), 1])
+      assert.match(errors[0]!.message, /returned an Observable.*lastValueFrom/)
+    })
+
     for (const result of [false, null, true, 0, 'done', { id: 1 }]) {
       it(`is a failure under strictListenerResult if it is ${JSON.stringify(result)}`, async t => {
         const { outcomes, errors } = await consume(t, [result], { strictListenerResult: true })
