@@ -2,6 +2,7 @@ import type { ClientRegistry } from '../client/client-registry.js'
 import { clientRegistry } from '../client/client-registry.js'
 import { queueWithoutNamespace, withoutNamespace } from '../client/namespace.js'
 import type { Promised } from '../client/promised.js'
+import { ServiceState } from '../client/service-state.js'
 import { ConfigError, InvalidArgumentError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
@@ -10,6 +11,7 @@ import type { InferredDeserializer, Received, TypedMessage } from './config/dese
 import type { ConsumerKind, GroupMember, SendBackOptions } from './member/group-member.js'
 import { Membership } from './member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from './member/hooks.js'
+import { CallGate, definePaused } from './listener/call-gate.js'
 import { pullKind } from './listener/kinds.js'
 import type { AnyListener, SchemaHandler, TagHandlers, TopicHandlers } from './listener/handlers.js'
 import { expressionOf, isByTag, parseHandler, parseTagHandlers } from './listener/handlers.js'
@@ -52,10 +54,16 @@ type Overridable<Inferred, Type> = 0 extends 1 & Inferred ? never : Type
  *
  * @typeParam Value the result of the `deserializer` option
  */
+// oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- `definePaused()` implements the interface
 export class PushConsumer<Value = unknown> extends ConsumerQueries {
   readonly #config: PushConsumerConfig
   readonly #membership: Membership
   readonly #listeners: Listeners
+  readonly #gate = new CallGate()
+
+  static {
+    definePaused(this.prototype, consumer => consumer.#gate)
+  }
 
   /**
    * Validates the options. Does not connect.
@@ -296,13 +304,14 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     return deadLetterTopicOf(withoutNamespace(this.#config.namespace, this.#config.consumerGroup))
   }
 
-  /** Whether {@link suspend} has paused this consumer. */
+  /** Whether {@link suspend} has stopped this consumer from fetching. */
   get suspended(): boolean {
     return this.#membership.member?.suspended === true
   }
 
   /**
-   * Pauses fetching until {@link resume}. Buffered messages are still delivered, and the member keeps its queues.
+   * Stops fetching until {@link resume}. Buffered messages are still delivered, and the member keeps its queues. To stop the
+   * calls too, use {@link pause}.
    *
    * @throws ClientStateError if the consumer is not running
    */
@@ -310,8 +319,21 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     this.running().suspended = true
   }
 
-  /** Resumes fetching. @throws ClientStateError if the consumer is not running */
+  /**
+   * Starts no further listener call until {@link resume}, and stops fetching. Running calls go on. In pull mode the member
+   * keeps its queues and its buffered messages. In POP mode it hands its waiting messages back, which uses no attempt.
+   *
+   * It can be called in any state, so a consumer can start paused.
+   *
+   * @param _none there are no parameters. This type lets a subclass have a `pause()` with its own
+   */
+  pause(..._none: never[]): void {
+    this.#gate.pause()
+  }
+
+  /** Ends {@link pause} and {@link suspend}. @throws ClientStateError if the consumer is neither running nor paused */
   resume(): void {
+    if (this.#gate.resume() && this.state !== ServiceState.RUNNING) return
     const member = this.running()
     member.suspended = false
     member.popping?.resume()
@@ -348,7 +370,14 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     const { consumeMode, namespace } = this.#config
     const listeners = this.#listeners
     const topics = [...this.#membership.subscriptions.keys()].map(topic => withoutNamespace(namespace, topic))
-    const setup = { ...listeners.start(topics), listeners, config: this.#config, hooks: this.#membership.hooks }
+    const { hooks } = this.#membership
+    const setup = { ...listeners.start(topics), listeners, config: this.#config, hooks, gate: this.#gate }
     return consumeMode === 'POP' ? popKind(setup) : pullKind(setup)
   }
+}
+
+// Declared in an interface, which lets a subclass have a field or an accessor of this name.
+export interface PushConsumer {
+  /** Whether `pause()` was called, and `resume()` has not been since. */
+  readonly paused: boolean
 }

@@ -8,6 +8,7 @@ import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { Piscina } from 'piscina'
+import { gateOf } from '../consumer/listener/call-gate.js'
 import type { CallContext } from '../consumer/listener/call-signals.js'
 import { offTheClock } from '../consumer/listener/call-signals.js'
 import { drainedSignalOf } from '../consumer/queues/in-flight.js'
@@ -63,11 +64,13 @@ export function threadHandler(
     const drained = drainedSignalOf(signal)
     drained?.throwIfAborted()
     let pool = pools.get(signal)
-    if (pool === undefined)
-      pools.set(signal, (pool = { piscina: startPool(threads, drained), turns: new Turns(threads, signal) }))
+    if (pool === undefined) {
+      pool = { piscina: startPool(threads, drained), turns: new Turns(threads, signal, gateOf(signal)) }
+      pools.set(signal, pool)
+    }
     const { piscina, turns } = pool
     const task = { url, name, message: message.toObject() }
-    const turn = turns.take()
+    const turn = turns.take(message.brokerName)
     if (turn !== undefined) await (timeoutSignal === null ? turn : offTheClock(timeoutSignal, turn))
     const outcome = await piscina
       .run(task, { signal: timeoutSignal })

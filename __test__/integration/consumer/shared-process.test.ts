@@ -133,6 +133,15 @@ for (const [name, { isListener }] of Object.entries(WAYS)) {
       assert.ok(turns.most <= MOST_CALLS_IN_A_TURN, `${turns.most} calls in a row`)
     })
 
+    it('gives the event loop its turn between calls that compute after an await', async () => {
+      using turns = watchTurns()
+      await drain(name, 'Small', async () => {
+        for (let hops = 0; hops < 5; hops++) await Promise.resolve()
+        turns.call()
+      })
+      assert.ok(turns.most <= MOST_CALLS_IN_A_TURN, `${turns.most} calls in a row`)
+    })
+
     it(`holds only a part of ${COUNT} MiB that were compressed`, async () => {
       const grown = await growthOf(name, 'Large')
       assert.ok(grown < COUNT / 3, `${Math.round(grown)} MiB`)
@@ -206,6 +215,57 @@ describe('a push consumer', () => {
       await until('all have arrived', () => sizes.reduce((sum, size) => sum + size, 0) === COUNT)
       assert.ok(turns.most <= MOST_CALLS_IN_A_TURN, `${turns.most} calls in a row`)
       assert.ok(sizes.length <= COUNT / 4, `batches of ${sizes.join()}`)
+    })
+  }
+
+  it('gives the event loop its turn between calls of a key function, and each its own context', async () => {
+    using turns = watchTurns()
+    const context = new AsyncLocalStorage<string>()
+    const seen: (string | undefined)[] = []
+    function orderly({ msgId }: MessageExt): string {
+      seen.push(context.getStore())
+      context.enterWith(msgId)
+      turns.call()
+      return 'one'
+    }
+    await using consumer = consumerOf('keyed')
+    const offsets: number[] = []
+    consumer.subscribe('Small', '*', each => void offsets.push(each.queueId * COUNT + each.queueOffsetNumber), {
+      orderly
+    })
+    await context.run('start', () => consumer.start())
+    await until('all have arrived', () => offsets.length === COUNT)
+    context.disable()
+    assert.deepEqual([...new Set(seen)], ['start'])
+    assert.ok(turns.most <= MOST_CALLS_IN_A_TURN, `${turns.most} calls in a row`)
+    const ofFirstQueue = offsets.filter(offset => offset < COUNT)
+    assert.deepEqual(ofFirstQueue, [...ofFirstQueue.keys()])
+  })
+
+  for (const options of [{ pullThresholdSizeForTopic: LIMIT_MIB }, { consumeMode: 'POP' }]) {
+    it(`inflates only what it has room for when many idle queues wake together, with ${Object.keys(options)}`, async () => {
+      const topics = Array.from({ length: 32 }, (_, n) => `Idle-${Object.keys(options)}-${n}`)
+      await using producer = await startProducer(server, { compressType: 'ZSTD', compressLevel: 1 })
+      for (const topic of topics) await producer.createTopic('TBW102', topic, 1)
+      await using consumer = consumerOf(topics[0]!, { ...options, consumeThreadMax: 2 })
+      const whole: string[] = []
+      let held: Promise<number> | undefined
+      const body = bodyOf(1, MIB)
+      for (const topic of topics) {
+        consumer.subscribe(topic, '*', async message => {
+          if (message.bodyLength > 1) await (held ??= pause(500).then(heldMib))
+          if (message.bodyLength === 1 || message.body.equals(body)) whole.push(`${topic} ${message.reconsumeTimes}`)
+        })
+      }
+      await consumer.start()
+      for (const topic of topics) await producer.send({ topic, body: 'x' })
+      await until('every queue is read', () => whole.length === topics.length)
+      const base = await heldMib()
+      await Promise.all(topics.map(topic => producer.send({ topic, body }, { timeoutMs: 30_000 })))
+      await until('all have arrived', () => whole.length === 2 * topics.length)
+      assert.deepEqual(new Set(whole), new Set(topics.map(topic => `${topic} 0`)))
+      const grown = (await held!) - base
+      assert.ok(grown < 16, `${Math.round(grown)} MiB`)
     })
   }
 

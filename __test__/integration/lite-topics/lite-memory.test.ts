@@ -47,6 +47,27 @@ describe('the memory of a consumer of lite topics', () => {
     await until('the others have come', () => held.size === 80)
   })
 
+  it('stays within its limit when messages suddenly become much larger, which costs them no attempt', async () => {
+    await using t = await setUp(server)
+    await t.send('a', ...numbers(100))
+    const [seen, pops]: [string[], number[]] = [[], []]
+    const options = { ...t.at, consumerGroup: await t.group() }
+    await using consumer = await startConsumer(options, ({ body, liteOffset, reconsumeTimes }) => {
+      seen.push(`${liteOffset} ${reconsumeTimes}`)
+      pops.push(body.buffer.byteLength)
+    })
+    await consumer.subscribe('a')
+    await until('pops have grown', () => seen.length === 100)
+    for (const _ of numbers(32)) await t.send('b', LARGE.repeat(3))
+    await consumer.subscribe('b')
+    await until('all are consumed', () => seen.length >= 132)
+    assert.deepEqual(
+      seen.slice(100),
+      numbers(32).map(offset => `${offset} 0`)
+    )
+    assert.ok(Math.max(...pops) <= 64 * MIB, `${Math.max(...pops) / MIB} MiB`)
+  })
+
   it("of a small message does not include another lite topic's large one", async () => {
     await using t = await setUp(server)
     await t.send('first', ...numbers(3))

@@ -99,3 +99,21 @@ export function optionsWithDeserializer<Value>(deserializer: Deserializer<Value>
 function create<Value>(options: PushConsumerOptions<Value>): PushConsumer<Value> {
   return new PushConsumer(options)
 }
+
+/** Subclasses had these names before the consumers did. */
+export class OwnPauseField extends PushConsumer {
+  override paused = false
+
+  override async pause(ms: number): Promise<number> {
+    this.paused = true
+    return ms
+  }
+}
+
+export class OwnPauseGetter extends PushConsumer {
+  override get paused(): boolean {
+    return this.suspended
+  }
+
+  override pause = (): void => this.suspend()
+}

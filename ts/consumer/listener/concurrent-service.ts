@@ -63,6 +63,7 @@ export class ConsumeConcurrentlyService
 
   /** How many more messages could start right now. */
   get capacity(): number {
+    if (this.gate.isPaused) return 0
     let free = Math.min(this.idle.length * this.#options.batchMaxSize, this.limiter?.available() ?? Infinity)
     for (const { messages, position } of this.#waiting.toArray()) free -= messages.length - position
     return free
@@ -70,10 +71,11 @@ export class ConsumeConcurrentlyService
 
   /** Removes and returns the messages that arrived before this time and have not started. */
   withdraw(beforeMs: number): MessageExt[] {
-    const waiting = this.#waiting.toArray()
+    const waiting = [...this.heldBack, ...this.#waiting.toArray()]
     const isStale = ({ processQueue }: Pulled): boolean => processQueue.heldSinceMs < beforeMs
     if (!waiting.some(isStale)) return []
-    this.#waiting.replace(waiting.filter(pulled => !isStale(pulled)))
+    this.heldBack = this.heldBack.filter(pulled => !isStale(pulled))
+    this.#waiting.replace(this.#waiting.toArray().filter(pulled => !isStale(pulled)))
     this.#options.onCapacity?.()
     return waiting.filter(isStale).flatMap(({ messages, position }) => messages.slice(position))
   }
@@ -93,7 +95,7 @@ export class ConsumeConcurrentlyService
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
     const context = new ConsumeConcurrentlyContext(queueOf(message))
     const consumed = await consumeDirectly(
-      () => this.#options.listener([message], context),
+      () => this.callDirectly(message, context),
       result => (acknowledgedBy(this.statusOf(result), context, 1) === 1 ? 'CR_SUCCESS' : 'CR_LATER')
     )
     return { order: false, autoCommit: true, ...consumed }
@@ -103,6 +105,10 @@ export class ConsumeConcurrentlyService
     for (let pulled; (pulled = this.#waiting.first) !== undefined;) {
       if (pulled.processQueue.dropped) {
         this.#waiting.shift()
+        continue
+      }
+      if (!this.gate.admits(pulled.processQueue.messageQueue.brokerName)) {
+        this.heldBack.push(this.#waiting.shift())
         continue
       }
       const { messages, position } = pulled
@@ -121,6 +127,10 @@ export class ConsumeConcurrentlyService
       return true
     }
     return false
+  }
+
+  protected requeue(sources: readonly Pulled[]): void {
+    this.#waiting.replace([...sources, ...this.#waiting.toArray()])
   }
 
   newContext(mq: MessageQueue): ConsumeConcurrentlyContext {

@@ -7,10 +7,12 @@ import { backoffOf } from '../config/retry.js'
 import type { ConsumerKind, GroupMember } from '../member/group-member.js'
 import type { ConsumerHooks } from '../member/hooks.js'
 import { DEAD_LETTER, sendCopyOrReference } from '../member/send-back.js'
+import type { CallGate } from './call-gate.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
 import { delayLevels, levelFor } from './delay-levels.js'
+import { watchEnabled } from './enabled-watch.js'
 import type { LaneServiceOptions } from './lane-service.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import type { Listeners, Ordering } from './listeners.js'
@@ -27,6 +29,7 @@ export interface CallSetup {
   readonly batchMaxSize: number
   readonly config: PushConsumerConfig
   readonly hooks: ConsumerHooks
+  readonly gate: CallGate
 }
 
 /** That of a push consumer. */
@@ -72,6 +75,7 @@ function orderlyService(member: GroupMember, setup: ListenerSetup): ConsumeOrder
   return new ConsumeOrderlyService({
     ...laneOptions(member, setup, ORDERLY_STATUSES),
     keyOf: ordering === 'key' ? listeners.keyOf : undefined,
+    hasKeyFunctions: () => listeners.hasKeyFunctions,
     suspendMs: ([message]) => backoffOf(config.retry, message!, member.report) ?? config.suspendCurrentQueueTimeMillis,
     // As in `ConsumeMessageOrderlyService.java#getMaxReconsumeTimes`.
     maxReconsumeTimes: config.maxReconsumeTimes < 0 ? Infinity : config.maxReconsumeTimes
@@ -93,20 +97,23 @@ function sendingBack(
 }
 
 function serviceOptions(
-  { instance: { clientId }, offsets, report }: GroupMember,
-  { listeners, ordering, batchMaxSize, config, hooks }: CallSetup,
+  member: GroupMember,
+  { listeners, ordering, batchMaxSize, config, hooks, gate }: CallSetup,
   statuses: ListenerStatuses
 ): ListenerServiceOptions<QueueContext> {
+  const { instance, offsets, report } = member
   const { consumerGroup, namespace } = config
   const timeoutMs = config.consumeTimeoutMs ?? config.consumeTimeout * 60_000
   const statusOf = statusReader(statuses, config.strictListenerResult, report)
-  const consumer = { clientId, consumerGroup, namespace, timeoutMs, hooks, statusOf }
+  const consumer = { clientId: instance.clientId, consumerGroup, namespace, timeoutMs, hooks, statusOf }
   return {
     listener: inOwnContext(observed(listeners.dispatch, statuses, consumer)),
     statusOf,
     concurrency: config.consumeThreadMax,
     batchMaxSize,
     rateLimit: config.rateLimit,
+    gate,
+    watchGroup: stopped => watchEnabled(member, gate, stopped),
     timeoutMs,
     // As in Java, a queue that is consumed in order needs no such limit: its unfinished messages have no gaps.
     maxSpan: ordering === 'queue' ? Infinity : config.consumeConcurrentlyMaxSpan,

@@ -9,18 +9,25 @@ import { Fifo } from './fifo.js'
 import { OrderlyLane } from './lane.js'
 import type { ListenerServiceOptions } from './listener-service.js'
 import { ListenerService } from './listener-service.js'
-import type { KeyOf } from './listeners.js'
 import { NonRetryableError } from './non-retryable-error.js'
 import { ConsumeTimeoutError } from './timeout-error.js'
 import type { ListenerWorker } from './worker.js'
 
 /** What a service with lanes needs of its consumer. */
 export interface LaneServiceOptions<Context> extends ListenerServiceOptions<Context> {
-  /** Set if the lanes are those of keys. Messages with the same key are consumed in order, and those without one in none. */
-  readonly keyOf?: KeyOf | undefined
+  /** Whether the application's code decides on the lanes. */
+  readonly hasKeyFunctions?: () => boolean
   /** What to record with a message that failed. */
   readonly failureOf?: (message: MessageExt, error: Error) => MessageFailure | undefined
   readonly sendToDeadLetters: (message: MessageExt, failure: MessageFailure | undefined, cause: Error) => Promise<void>
+}
+
+/** Messages that wait to be put into their lanes. */
+interface Unsorted {
+  readonly messages: readonly MessageExt[]
+  readonly queue: HeldMessages
+  /** Index of the first one that is in no lane yet. */
+  position: number
 }
 
 /** Delivers the messages of each lane in order, one call at a time. Failed messages are retried here, and block later ones. */
@@ -28,10 +35,10 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
   readonly #options: LaneServiceOptions<Context>
   /** The non-empty lanes, by {@link OrderlyLane.id}. */
   readonly #lanes = new Map<string, OrderlyLane>()
-  /** Messages that are in no lane yet, oldest first. */
-  readonly #unsorted = new Fifo<{ readonly messages: readonly MessageExt[]; readonly queue: HeldMessages }>()
+  /** Oldest first. */
+  readonly #unsorted = new Fifo<Unsorted>()
   /** Lanes that wait for a worker. */
-  readonly #ready: OrderlyLane[] = []
+  #ready: OrderlyLane[] = []
 
   constructor(options: LaneServiceOptions<Context>) {
     super(options)
@@ -49,7 +56,7 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
 
   /** How many more lanes could start a call right now. */
   get capacity(): number {
-    return Math.max(0, this.idle.length - this.#ready.length)
+    return this.gate.isPaused ? 0 : Math.max(0, this.idle.length - this.#ready.length)
   }
 
   override get idleWorkers(): number {
@@ -58,27 +65,29 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
 
   take(messages: readonly MessageExt[], queue: HeldMessages): void {
     if (this.stopped || queue.dropped) return
-    this.#unsorted.push({ messages, queue })
-    if (this.#unsorted.length === 1) void this.#sort()
+    this.#unsorted.push({ messages, queue, position: 0 })
+    if (this.#unsorted.length === 1) this.#sort()
   }
 
-  /** Runs synchronously until the event loop needs its turn. */
-  async #sort(): Promise<void> {
-    for (let first; (first = this.#unsorted.first) !== undefined; this.#unsorted.shift()) {
-      const { messages, queue } = first
-      for (const message of messages) {
-        // A key function is the application's code, and may be as slow as a listener.
-        if (this.#options.keyOf !== undefined && mustYield()) {
-          this.work()
-          await ownTurn()
-        }
-        if (this.stopped || queue.dropped) break
-        const lane = this.#laneOf(queue, this.laneIdOf(message, queue))
-        lane.add(message)
-        if (!lane.busy) this.schedule(lane)
-      }
-    }
+  #sort(): void {
+    while (this.#unsorted.length > 0 && this.#addToLanes(this.#unsorted.first!)) this.#unsorted.shift()
+    if (this.#unsorted.length > 0) void ownTurn().then(() => this.#sort())
     this.work()
+  }
+
+  /** Returns false if the event loop needs its turn before the rest. */
+  #addToLanes(unsorted: Unsorted): boolean {
+    const { messages, queue } = unsorted
+    // A key function is the application's code, and may be as slow as a listener.
+    const mayBeSlow = this.#options.hasKeyFunctions?.() === true
+    while (unsorted.position < messages.length && !this.stopped && !queue.dropped) {
+      if (mayBeSlow && mustYield()) return false
+      const message = messages[unsorted.position++]!
+      const lane = this.#laneOf(queue, this.laneIdOf(message, queue))
+      lane.add(message)
+      if (!lane.busy) this.schedule(lane)
+    }
+    return true
   }
 
   override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
@@ -96,6 +105,10 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
         this.#end(lane)
         continue
       }
+      if (!this.gate.admits(processQueue.messageQueue.brokerName)) {
+        this.heldBack.push(lane)
+        continue
+      }
       this.watchTimeouts()
       worker.source = lane
       worker.messages = lane.take(Math.min(permits, this.#options.batchMaxSize))
@@ -104,6 +117,10 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
       return true
     }
     return false
+  }
+
+  protected requeue(lanes: readonly OrderlyLane[]): void {
+    this.#ready = [...lanes, ...this.#ready]
   }
 
   /** The worker asks for its next messages when this returns. */
@@ -187,6 +204,10 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
     lane.pause = undefined
     this.schedule(lane)
     this.work()
+  }
+
+  protected awaitsRetry(id: string): boolean {
+    return this.#lanes.get(id)?.pause !== undefined
   }
 
   /** Closes the lane of a dropped queue now, if it only waits for a retry. */

@@ -1,6 +1,6 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
-import { toError } from '../../errors.js'
+import { ClientStateError, toError } from '../../errors.js'
 import { CallPacer } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
@@ -9,6 +9,7 @@ import type { RateLimit } from '../config/rate-limit.js'
 import type { HeldMessages, ListenerState } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
 import { InFlight } from '../queues/in-flight.js'
+import { CallGate, registerGate } from './call-gate.js'
 import type { CallContext } from './call-signals.js'
 import { isOwnAbort, timeoutOf } from './call-signals.js'
 import { RateLimiter } from './rate-limiter.js'
@@ -25,6 +26,10 @@ export interface ListenerServiceOptions<Context> {
   /** The maximum number of messages per call. */
   readonly batchMaxSize: number
   readonly rateLimit?: RateLimit | undefined
+  /** @default one that is always open */
+  readonly gate?: CallGate
+  /** Keeps the gate up to date until the signal fires. */
+  readonly watchGroup?: (stopped: AbortSignal) => void
   /** Called when more messages may be able to start. */
   readonly onCapacity?: () => void
   /** How long a call may take, in milliseconds. */
@@ -48,6 +53,9 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   protected readonly workers: ListenerWorker<From, Context>[]
   protected readonly idle: ListenerWorker<From, Context>[]
   protected readonly limiter: RateLimiter | undefined
+  protected readonly gate: CallGate
+  /** The sources whose broker has disabled the group. They must not hold up those of other brokers. */
+  protected heldBack: From[] = []
   protected stopped = false
   readonly #options: ListenerServiceOptions<Context>
   readonly #delays = new Set<NodeJS.Timeout>()
@@ -62,11 +70,19 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     this.statusOf = options.statusOf
     this.workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.idle = [...this.workers]
-    const onPermit = (): void => {
+    const goOn = (): void => {
       this.work()
       options.onCapacity?.()
     }
-    this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, onPermit)
+    this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, goOn)
+    const { signal } = this.inFlight
+    this.gate = options.gate ?? new CallGate()
+    this.gate.watch(() => {
+      this.requeue(this.heldBack.splice(0))
+      goOn()
+    }, signal)
+    registerGate(signal, this.gate)
+    options.watchGroup?.(signal)
   }
 
   /** The calls that have timed out and are still running. */
@@ -76,6 +92,14 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   get idleWorkers(): number {
     return this.hasWaiting() ? 0 : this.idle.length
+  }
+
+  get paused(): boolean {
+    return this.gate.isPaused
+  }
+
+  wants(): boolean {
+    return !this.gate.isPaused
   }
 
   /** Sets a worker's next messages and their source. If none may start now, marks it idle and returns false. */
@@ -88,6 +112,8 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   /** Sets a worker's next messages and their source, or returns false. */
   protected abstract assign(worker: ListenerWorker<From, Context>): boolean
+  /** Puts sources that were held back in front of those that wait. */
+  protected abstract requeue(sources: readonly From[]): void
   abstract newContext(mq: MessageQueue, messages: readonly MessageExt[]): Context
   /** Acts on the status that a call returned, or the error that it threw. */
   abstract ended(worker: ListenerWorker<From, Context>, context: Context, result: string | Error): void
@@ -105,6 +131,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
 
   stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     this.stopped = true
+    this.heldBack = []
     for (const timer of this.#delays) this.cancel(timer)
     this.limiter?.stop()
     // Calls still time out meanwhile, so that one that hangs does not use up the deadline.
@@ -129,8 +156,17 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     }
   }
 
-  /** False if the event loop needs its turn first. The work then goes on after that. */
+  /** Calls the listener for an administrator. @throws ClientStateError if the consumer is paused */
+  protected callDirectly(message: MessageExt, context: Context): unknown {
+    if (!this.gate.isPaused) return this.#options.listener([message], context)
+    throw new ClientStateError(
+      'the consumer is paused; repeat the request after its resume(), or choose another member'
+    )
+  }
+
+  /** False while the consumer is paused, or if the event loop needs its turn first. The work goes on after either. */
   #mayCall(): boolean {
+    if (this.gate.isPaused) return false
     if (!this.pacer.mustWait()) return true
     if (!this.#awaitsTurn) void this.#workInOwnTurn()
     return false

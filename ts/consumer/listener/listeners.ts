@@ -41,6 +41,8 @@ interface Registered {
 /** The listener of a push consumer, and the handlers of its subscriptions, which take precedence for their topics. */
 export class Listeners implements Schemas {
   hasSchemas = false
+  /** Whether the application has passed a function as `orderly`. */
+  hasKeyFunctions = false
   readonly #batchMaxSize: number
   readonly #deserializer: Deserializer<unknown> | undefined
   /** By topic, and by tag or {@link SUB_ALL}. */
@@ -62,6 +64,7 @@ export class Listeners implements Schemas {
   setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): boolean {
     const replaced = this.#fallback !== undefined
     this.#fallback = register(listener, options, takesBatches)
+    this.hasKeyFunctions ||= typeof options?.orderly === 'function'
     return replaced
   }
 
@@ -85,6 +88,7 @@ export class Listeners implements Schemas {
       }
     }
     this.#handlers.set(topic, byTag)
+    this.hasKeyFunctions ||= typeof options?.orderly === 'function'
     this.hasSchemas ||= registered.some(({ schema }) => schema !== undefined)
     return [...previous].some(([tag, { given }]) => byTag.get(tag)?.given !== given)
   }

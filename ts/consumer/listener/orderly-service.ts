@@ -8,6 +8,7 @@ import { consumeDirectly, queueOf } from './consume-directly.js'
 import type { LaneServiceOptions } from './lane-service.js'
 import { LaneService } from './lane-service.js'
 import type { OrderlyLane } from './lane.js'
+import type { KeyOf } from './listeners.js'
 import { ConsumeOrderlyContext, ConsumeOrderlyStatus } from './orderly-types.js'
 import { statusError } from './types.js'
 
@@ -25,6 +26,8 @@ const DIRECTLY = {
 
 /** What an orderly service needs of its consumer. */
 export interface OrderlyServiceOptions extends LaneServiceOptions<ConsumeOrderlyContext> {
+  /** Messages with the same key are consumed in order, and those without one in none. Undefined orders the whole queue. */
+  readonly keyOf: KeyOf | undefined
   /** The delay before these failed messages are retried, in milliseconds. */
   suspendMs(messages: readonly MessageExt[]): number
   /** The maximum number of retries before a message is dead-lettered. */
@@ -46,7 +49,7 @@ export class ConsumeOrderlyService extends LaneService<ConsumeOrderlyContext> im
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
     const context = new ConsumeOrderlyContext(queueOf(message))
     const consumed = await consumeDirectly(
-      () => this.#options.listener([message], context),
+      () => this.callDirectly(message, context),
       result => DIRECTLY[this.statusOf(result) as ConsumeOrderlyStatus]
     )
     return { order: true, autoCommit: context.autoCommit, ...consumed }

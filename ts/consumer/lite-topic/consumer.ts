@@ -10,6 +10,7 @@ import { deadLetterTopicOf } from '../../message/topics.js'
 import { custom, readOptions } from '../../options.js'
 import type { Received } from '../config/deserializer.js'
 import { withPushDefaults } from '../config/options.js'
+import { CallGate, definePaused } from '../listener/call-gate.js'
 import { GroupConsumer } from '../member/group-consumer.js'
 import type { ConsumerKind } from '../member/group-member.js'
 import type { ConsumerHealth } from '../member/health.js'
@@ -49,6 +50,7 @@ const SUBSCRIBE_OPTIONS = { from: custom<LiteTopicStart | undefined>(undefined, 
  *
  * @typeParam Value the result of the `deserializer` option
  */
+// oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- `definePaused()` implements the interface
 export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicConsumerConfig> {
   readonly #membership: Membership<LiteTopicConsumerConfig>
   readonly #names = new Set<string>()
@@ -56,6 +58,11 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
   #listener: LiteTopicListener | undefined
   /** Exists once the consumer starts. */
   #links: Links | undefined
+  readonly #gate = new CallGate()
+
+  static {
+    definePaused(this.prototype, consumer => consumer.#gate)
+  }
 
   /**
    * Validates the options. Does not connect.
@@ -138,6 +145,23 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
     await this.#change({ action: 'PARTIAL_REMOVE', names: all.filter(name => this.#names.delete(name)) })
   }
 
+  /**
+   * Starts no further listener call until {@link resume}, and stops fetching. Running calls go on. The member keeps its
+   * subscriptions, and hands its waiting messages back, which uses no attempt.
+   *
+   * It can be called in any state, so a consumer can start paused.
+   *
+   * @param _none there are no parameters. This type lets a subclass have a `pause()` with its own
+   */
+  pause(..._none: never[]): void {
+    this.#gate.pause()
+  }
+
+  /** Ends {@link pause}. @param _none see there */
+  resume(..._none: never[]): void {
+    this.#gate.resume()
+  }
+
   /** Adds a hook that is called before and after each listener call. */
   registerConsumeMessageHook(hook: ConsumeMessageHook): void {
     this.#membership.hooks.addConsumeMessageHook(hook)
@@ -172,7 +196,8 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
       ordering: 'key',
       batchMaxSize: 1,
       config: withPushDefaults(config),
-      hooks
+      hooks,
+      gate: this.#gate
     } as const
     let service: LiteService
     return {
@@ -182,4 +207,10 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
       createPopping: member => (this.#links = new Links(member, config, service, this.#names, this.#early))
     }
   }
+}
+
+// Declared in an interface, which lets a subclass have a field or an accessor of this name.
+export interface LiteTopicConsumer {
+  /** Whether `pause()` was called, and `resume()` has not been since. */
+  readonly paused: boolean
 }

@@ -20,7 +20,8 @@ export async function liteHealthOf(links: Links, signal: AbortSignal | undefined
     missingTopics: isMissing ? [withoutNamespace(config.namespace, links.topic)] : [],
     queues: [],
     lag: probes.reduce((sum, { lag }) => sum + lag, 0),
-    expiredMessages: links.member.expiredMessages
+    expiredMessages: links.member.expiredMessages,
+    ...(links.member.arrivals.paused === true && { paused: true })
   }
 }
 

@@ -1,10 +1,11 @@
 import { Backoff } from '../../client/backoff.js'
 import { withoutNamespace } from '../../client/namespace.js'
 import { patient } from '../../client/patient.js'
-import { BrokerError, NotSupportedError, asRocketMQError } from '../../errors.js'
+import { BrokerError, NotSupportedError, asRocketMQError, hasCause } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
-import { inflateRecords } from '../../message/view-record.js'
+import { inflateWithin, viewableRecords } from '../../message/view-record.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { RemotingCommand, RemotingRequest } from '../../remoting/types.js'
 import { timers } from '../../timers.js'
@@ -38,7 +39,11 @@ export interface LinkOwner {
   readonly wantedNames: number
   /** How many more bytes one pop may add to what it holds. */
   readonly roomBytes: number
+  /** How far a response that arrives now may be inflated, in bytes. 0 if it takes none. */
+  readonly admittedBytes: number
   readonly popSize: PopSize
+  /** Returns a batch to the broker, without using an attempt. */
+  handBack(batch: Batch): void
   /** Holds the batch at once, and resolves when it has passed it on. */
   received(batch: Batch, retryLimit: number): Promise<void>
 }
@@ -90,6 +95,20 @@ export class Link {
   reconnected(): void {
     this.#syncedMs = -Infinity
     this.tick()
+  }
+
+  /**
+   * Subscribes to nothing, which a disabled group may not. A request for the settings of a group that has just been deleted
+   * would create an ordinary group.
+   */
+  async isGroupEnabled(): Promise<boolean> {
+    try {
+      await this.#send({ action: 'PARTIAL_ADD', names: [] })
+      return true
+    } catch (error) {
+      if (isTransient(error)) throw error
+      return !hasCause(error, 'groupDisabled')
+    }
   }
 
   /** Starts a pop, unless one is in flight or the member has enough to do. */
@@ -165,8 +184,15 @@ export class Link {
     reportGaps(member, brokerName, topic, response.extFields['gaps'])
     if (response.body.length === 0) return false
     const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }
-    const messages = viewRecords(inflateRecords(response.body), { ...from, topic: withoutNamespace(namespace, topic) })
-    popSize.received(messages)
+    const view = (records: Buffer): MessageExt[] =>
+      viewRecords(records, { ...from, topic: withoutNamespace(namespace, topic) })
+    const { admittedBytes } = this.#owner
+    const inflated = admittedBytes > 0 ? inflateWithin(response.body, admittedBytes) : undefined
+    const admitted = inflated === undefined ? [] : view(inflated.records)
+    if (inflated !== undefined) popSize.received(admitted)
+    // A lite topic's batch cannot be split, so all go back. The next pop asks for as many as fit.
+    const fits = inflated?.isComplete === true
+    const messages = fits ? admitted : view(viewableRecords(response.body))
     // Every pop is a long poll. One that was held looks slow, until the next quick response lifts the limit again.
     fetchLimit.record(messages.length, response.body.length, timers.now() - sentMs)
     const times = timesOf(response, brokerName)
@@ -178,6 +204,10 @@ export class Link {
       startOffset: 0,
       ...times
     })
+    if (!fits) {
+      for (const batch of batches) this.#owner.handBack(batch)
+      return true
+    }
     const hasRetries = batches.some(batch => batch.messages.some(each => each.reconsumeTimes > 0))
     const retryLimit = hasRetries ? await member.retryLimit(brokerName) : Infinity
     await Promise.all(batches.map(batch => this.#owner.received(batch, retryLimit)))

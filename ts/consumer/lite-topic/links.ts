@@ -4,6 +4,7 @@ import { coalesced, timers } from '../../timers.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { Popping } from '../member/popping.js'
 import { faultsOf } from '../pop/intake.js'
+import type { PopCheckpoint } from '../pop/requests.js'
 import { TopicSearch } from '../rebalance/topic-search.js'
 import type { Batch } from './batch.js'
 import type { Change, LinkOwner } from './link.js'
@@ -63,6 +64,10 @@ export class Links implements Popping, LinkOwner {
     return [...this.#links.values()]
   }
 
+  get checkpoints(): PopCheckpoint[] {
+    return this.#service.leases.checkpoints
+  }
+
   async start(): Promise<void> {
     await this.member.instance.updateTopicRoute(this.topic)
     if (this.#isStopped) return
@@ -104,10 +109,24 @@ export class Links implements Popping, LinkOwner {
     return this.#freeBytes * Math.min(MAX_SHARE, 1 / this.#links.size)
   }
 
+  /** The responses of all links may arrive before the first of them is counted. */
+  get admittedBytes(): number {
+    return this.#service.paused ? 0 : Math.max(0, Math.ceil(this.#freeBytes / Math.max(1, this.#links.size)))
+  }
+
+  async isEnabledAt(brokerName: string): Promise<boolean> {
+    return this.#links.get(brokerName)?.isGroupEnabled() ?? true
+  }
+
+  handBack(batch: Batch): void {
+    this.#hold(batch)
+    this.#service.leases.release(batch.messages)
+  }
+
   async received(batch: Batch, retryLimit: number): Promise<void> {
     const { messages, checkpoint } = batch
     const { leases } = this.#service
-    for (const message of messages) leases.hold(message, checkpoint, timers.now())
+    this.#hold(batch)
     const isWanted = (): boolean => !this.#isStopped && (!this.#hasSubscribed || this.names.has(checkpoint.liteTopic!))
     if (!isWanted()) return leases.release(messages)
     const faults = await faultsOf(messages, retryLimit, this.#config, this.member.report)
@@ -158,7 +177,12 @@ export class Links implements Popping, LinkOwner {
     return this.#service.leases.heldCount >= MAX_HELD_MESSAGES || this.#freeBytes <= 0
   }
 
+  #hold({ messages, checkpoint }: Batch): void {
+    for (const message of messages) this.#service.leases.hold(message, checkpoint, timers.now())
+  }
+
   #tick(): void {
+    this.#service.dropHeldBack()
     this.#service.leases.renew()
     this.#reportFull()
     this.wake()

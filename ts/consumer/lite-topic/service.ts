@@ -87,6 +87,13 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     this.endPause(name)
   }
 
+  /** Leaves the lite topics whose calls may not start to the other members. One that waits for a retry stays until that is due. */
+  dropHeldBack(): void {
+    for (const [name, { messageQueue }] of this.#names) {
+      if (!this.gate.admits(messageQueue.brokerName) && !this.awaitsRetry(name)) this.drop(name)
+    }
+  }
+
   override stop(deadlineMs: number, signal?: AbortSignal): Promise<boolean> {
     for (const name of this.#names.keys()) this.drop(name)
     return super.stop(deadlineMs, signal)

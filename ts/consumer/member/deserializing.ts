@@ -68,6 +68,11 @@ export class Deserializing {
     this.#options = options
   }
 
+  /** Whether messages wait here. */
+  get isBusy(): boolean {
+    return this.#waiting.length > 0
+  }
+
   take(messages: readonly MessageExt[], queue: ProcessQueue): void {
     if (!isTyped(this.#options) && messages.every(isReadable) && this.#waiting.length === 0) {
       return this.#member.arrivals.take(messages, queue)

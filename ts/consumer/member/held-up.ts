@@ -10,6 +10,11 @@ import type { GroupMember } from './group-member.js'
 /** The listener counts as blocked once it has finished nothing for this long. */
 export const IDLE_MS = 10_000
 
+/** Whether the application has stopped the whole consumer, with `suspend()` or `pause()`. */
+export function isSuspended({ suspended, arrivals }: GroupMember): boolean {
+  return suspended || arrivals.paused === true
+}
+
 /** Whether calls that do not end block a queue: one with its messages, or those of all workers. */
 export function hasSlowCall({ calls, concurrency }: ListenerState, { key }: MessageQueue): boolean {
   const slow = calls.filter(({ runningMs }) => runningMs >= IDLE_MS)

@@ -89,6 +89,12 @@ export class Leases {
     this.#held.set(message, new Lease(message, checkpoint, nowMs, transitMs))
   }
 
+  /** Moves the lease of a held message to another view of it. */
+  transfer(from: MessageExt, to: MessageExt): void {
+    this.#held.set(to, this.#held.get(from)!)
+    this.#held.delete(from)
+  }
+
   holds(message: MessageExt): boolean {
     return this.#held.has(message)
   }

@@ -4,7 +4,6 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { MessageConst } from '../../message/properties.js'
-import { inflateRecords } from '../../message/view-record.js'
 import type { GroupMember } from '../member/group-member.js'
 import type { HeldMessages } from '../queues/arrivals.js'
 import type { ConsumeStats } from '../queues/consume-stats.js'
@@ -42,9 +41,14 @@ export class PoppedMessages implements HeldMessages {
 /**
  * The messages of a response, by checkpoint, with the topics that the application knows.
  *
+ * @param decode validates the records, and may inflate them
  * @throws ProtocolError if a record is malformed or belongs to no checkpoint
  */
-export function messagesOf(member: GroupMember, response: PopResponse): Map<PopCheckpoint, MessageExt[]> {
+export function messagesOf(
+  member: GroupMember,
+  response: PopResponse,
+  decode: (records: Buffer) => Buffer
+): Map<PopCheckpoint, MessageExt[]> {
   const { records, checkpoints, redeliveries } = response
   const grouped = new Map<PopCheckpoint, MessageExt[]>()
   if (records.length === 0) return grouped
@@ -54,7 +58,7 @@ export function messagesOf(member: GroupMember, response: PopResponse): Map<PopC
   const isRetryTopic = topic === retryTopic
   const from = { brokerName, offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic }
   const messages = viewRecords(
-    inflateRecords(records),
+    decode(records),
     isRetryTopic ? from : { ...from, topic: withoutNamespace(config.namespace, topic) }
   )
   const hasRevived = checkpoints.some(({ retryFlag }) => retryFlag !== '0')

@@ -1,7 +1,9 @@
 import { BrokerError, NotSupportedError, RouteError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
+import { isReadable } from '../../message/sys-flag.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
+import { inflateRecords, viewableRecords } from '../../message/view-record.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { coalesced, timers } from '../../timers.js'
 import type { RetryOptions } from '../config/retry.js'
@@ -15,7 +17,7 @@ import { Intake } from './intake.js'
 import { Leases } from './leases.js'
 import { PoppedMessages, messagesOf } from './popped-messages.js'
 import { Ranking } from './ranking.js'
-import type { PopResponse } from './requests.js'
+import type { PopCheckpoint, PopResponse } from './requests.js'
 import { MAX_POP_MESSAGES, PopRequests } from './requests.js'
 import { PopRetries } from './retries.js'
 import type { Source } from './sources.js'
@@ -55,6 +57,19 @@ export interface PopSink {
   failed?(error: Error): void
 }
 
+/** The messages of a response, whose leases are held. */
+interface Arrival {
+  readonly source: Source
+  readonly grouped: ReadonlyMap<PopCheckpoint, readonly MessageExt[]>
+  readonly count: number
+  readonly arrivedMs: number
+}
+
+/** One whose bodies are not inflated yet. */
+interface CompressedArrival extends Arrival {
+  readonly response: PopResponse
+}
+
 /** Pops as many messages as its sink can take, from all brokers of all subscribed topics. */
 export class PopReceiver implements Popping {
   readonly leases: Leases
@@ -69,6 +84,10 @@ export class PopReceiver implements Popping {
   readonly #longPolls = new Set<Promise<void>>()
   /** How many messages were requested from sources with a backlog, and are therefore expected. */
   #reserved = 0
+  /** How many messages are inflated, and have not reached the sink yet. */
+  #delivering = 0
+  /** The responses for which the sink had no room, oldest first. */
+  readonly #compressed: CompressedArrival[] = []
   /** The source that is served first. It rotates, so that one backlog does not starve the others. */
   #turn = 0
   /** Whether the last poll compared offers. No response ends the wait for a silent broker, so each tick polls again. */
@@ -101,6 +120,10 @@ export class PopReceiver implements Popping {
         return { mq, heldMessages: held.get(mq.key) ?? 0, ...(error && { error }) }
       })
     })
+  }
+
+  get checkpoints(): PopCheckpoint[] {
+    return this.leases.checkpoints
   }
 
   get invisibleTimeMs(): number {
@@ -163,7 +186,7 @@ export class PopReceiver implements Popping {
     this.cancel()
     this.#sources.stop()
     for (const source of this.#sources.all) this.#endPause(source)
-    this.leases.release(this.#sink.withdraw(Infinity))
+    this.#releaseWaiting(Infinity)
   }
 
   flush(): Promise<void> {
@@ -188,7 +211,7 @@ export class PopReceiver implements Popping {
   #tick(): void {
     // While all workers are busy, messages from a long poll would wait here and use up the group's limits.
     if (this.#member.suspended || (this.#sink.renews && this.#sink.demand().count <= 0)) this.cancel()
-    this.leases.release(this.#sink.withdraw(timers.now() - MAX_WAIT_MS))
+    this.#releaseWaiting(timers.now() - MAX_WAIT_MS)
     this.leases.renew()
     if (this.#wasContested) this.wake()
     for (const { subscription } of this.#sources.all) this.#member.stats(subscription.topic).sample(timers.now())
@@ -200,9 +223,10 @@ export class PopReceiver implements Popping {
    */
   #poll(isLastChance = false): void {
     if (this.#state !== 'running') return
+    const inflated = this.#inflateWaiting()
     const { all } = this.#sources
     const demand = this.#sink.demand()
-    const count = this.#member.suspended ? 0 : demand.count
+    const count = this.#member.suspended ? 0 : demand.count - inflated
     const ranking = new Ranking(all, timers.now())
     const outdated = count > this.#reserved ? ranking.outdated() : []
     for (const source of outdated) this.#request(source, 0, 0, demand)
@@ -296,37 +320,84 @@ export class PopReceiver implements Popping {
     inFlight.add(request)
   }
 
-  async #received(source: Source, response: PopResponse, startMs: number, pollMs: number): Promise<void> {
-    const { subscription, brokerName } = source
-    const member = this.#member
+  #received(source: Source, response: PopResponse, startMs: number, pollMs: number): Promise<void> | undefined {
     const nowMs = timers.now()
-    const grouped = messagesOf(member, response)
-    const stats = member.stats(subscription.topic)
+    // Every source has a long poll, so together they may bring far more than the sink has asked for.
+    const hasRoom = pollMs === 0 || this.#hasRoom()
+    const grouped = messagesOf(this.#member, response, hasRoom ? inflateRecords : viewableRecords)
+    const stats = this.#member.stats(source.subscription.topic)
     // It is unknown how much of its time a long poll has spent on the link.
     const transitMs = pollMs === 0 ? nowMs - startMs : undefined
-    let hasRetries = false
     let count = 0
     for (const [checkpoint, messages] of grouped) {
-      for (const message of messages) {
-        this.leases.hold(message, checkpoint, nowMs, transitMs)
-        hasRetries ||= message.reconsumeTimes > 0
-      }
+      for (const message of messages) this.leases.hold(message, checkpoint, nowMs, transitMs)
       count += messages.length
     }
     if (transitMs !== undefined) source.fetchLimit.record(count, response.records.length, transitMs)
     stats.pulledMessages += count
     stats.pulls++
     stats.pullMs += nowMs - startMs
-    // When Apache's broker revives a dead letter, it keeps the count of the group that failed.
-    const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
-    const retryLimit = isLimited && this.#state === 'running' ? await member.retryLimit(brokerName) : Infinity
+    const arrival = { source, grouped, count, arrivedMs: nowMs }
+    // While it stops, a delivery only hands the messages back.
+    if (hasRoom || this.#state !== 'running' || messagesIn(grouped).every(isReadable)) return this.#deliver(arrival)
+    this.#compressed.push({ ...arrival, response })
+    return undefined
+  }
+
+  #hasRoom(): boolean {
+    return !this.#member.suspended && this.#sink.demand().count > this.#delivering
+  }
+
+  /** Inflates the responses that waited, as far as the sink has room for them now. Returns the number of their messages. */
+  #inflateWaiting(): number {
+    let count = 0
+    while (this.#compressed.length > 0 && this.#hasRoom()) {
+      const waiting = this.#compressed.shift()!
+      count += waiting.count
+      const delivery: Promise<void> = this.#inflate(waiting)
+        .catch((error: unknown) => this.#failed(waiting.source, toError(error)))
+        .finally(() => {
+          this.#immediate.delete(delivery)
+          this.wake()
+        })
+      this.#immediate.add(delivery)
+    }
+    return count
+  }
+
+  async #inflate(waiting: CompressedArrival): Promise<void> {
+    const stored = messagesIn(waiting.grouped)
+    const grouped = messagesOf(this.#member, waiting.response, inflateRecords)
+    messagesIn(grouped).forEach((message, at) => this.leases.transfer(stored[at]!, message))
+    await this.#deliver({ ...waiting, grouped })
+  }
+
+  /** Hands back the messages that arrived before this time, and that the application has not got. */
+  #releaseWaiting(beforeMs: number): void {
+    const stale = this.#compressed.filter(({ arrivedMs }) => arrivedMs < beforeMs)
+    this.#compressed.splice(0, stale.length)
+    this.leases.release([...stale.flatMap(({ grouped }) => messagesIn(grouped)), ...this.#sink.withdraw(beforeMs)])
+  }
+
+  async #deliver({ source, grouped, count, arrivedMs }: Arrival): Promise<void> {
+    const { subscription, brokerName } = source
+    const member = this.#member
     const isWanted = (): boolean =>
       this.#state === 'running' && !member.suspended && member.subscriptions.current.has(subscription.topic)
     const admitted = new Map<PoppedMessages, readonly MessageExt[]>()
-    for (const [checkpoint, messages] of grouped) {
-      const queue = new PoppedMessages(member, this.leases, checkpoint, nowMs)
-      if (isWanted()) admitted.set(queue, await this.#intake.admit(messages, queue, subscription, retryLimit))
-      else this.leases.release(messages)
+    this.#delivering += count
+    try {
+      const hasRetries = [...grouped.values()].some(messages => messages.some(each => each.reconsumeTimes > 0))
+      // When Apache's broker revives a dead letter, it keeps the count of the group that failed.
+      const isLimited = hasRetries && !subscription.topic.startsWith(DEAD_LETTER_PREFIX)
+      const retryLimit = isLimited && this.#state === 'running' ? await member.retryLimit(brokerName) : Infinity
+      for (const [checkpoint, messages] of grouped) {
+        const queue = new PoppedMessages(member, this.leases, checkpoint, arrivedMs)
+        if (isWanted()) admitted.set(queue, await this.#intake.admit(messages, queue, subscription, retryLimit))
+        else this.leases.release(messages)
+      }
+    } finally {
+      this.#delivering -= count
     }
     // All at once, so that a `receive()` gets the whole response.
     for (const [queue, messages] of admitted) {
@@ -372,6 +443,10 @@ export class PopReceiver implements Popping {
     timers.clearTimeout(source.pause)
     source.pause = undefined
   }
+}
+
+function messagesIn(grouped: Arrival['grouped']): MessageExt[] {
+  return [...grouped.values()].flat()
 }
 
 /** Whether the consumer can never work with this broker as it is configured. */

@@ -57,6 +57,8 @@ export interface Arrivals {
   drainOthers(callers: readonly Frame[]): Promise<void> | undefined
   /** Whether the application has paused a queue. */
   isPaused?(queue: ProcessQueue): boolean
+  /** Whether it has paused all calls of its listener. */
+  readonly paused?: boolean
   /** Undefined without a listener. */
   listenerState?(): ListenerState | undefined
   /** Consumes a message sent by an administrator (request 309), and returns the result. */

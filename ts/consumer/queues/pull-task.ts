@@ -8,6 +8,7 @@ import { BrokerError, ProtocolError, StoreError, toError } from '../../errors.js
 import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
+import { inflateRecords } from '../../message/view-record.js'
 import { PULL_RESULTS, RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { PulledBatch } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
@@ -54,6 +55,8 @@ export interface PullContext {
   /** Where messages go. */
   readonly arrivals: Arrivals
   readonly take: Arrivals['take']
+  /** Whether messages that were taken have yet to reach {@link arrivals}. */
+  isDeserializing?(): boolean
   /** A topic's subscription, as announced to the brokers. */
   subscription(topic: string): SubscriptionData | undefined
   /** The statistics of a topic. */
@@ -94,7 +97,7 @@ export class PullTask implements QueueReader {
   #round = 0
   /** See `QueueState.messageBytes`. */
   #messageBytes: number | undefined
-  /** Whether the last response had messages, and the broker has more. */
+  /** Whether the last response showed that the broker has messages for the next pull. */
   #hasBacklog = false
 
   constructor(context: PullContext, mq: MessageQueue, start: ReaderStart) {
@@ -190,13 +193,15 @@ export class PullTask implements QueueReader {
     const longPoll = mayWait && !(memoryLimit.isSet && this.#hasBacklog)
     // For the same reason a broker that has failed, and may hang again, gets none.
     const reserves = memoryLimit.isSet && !longPoll && !isProbe && this.error === undefined
+    // Any number of queues may wake together. So a pull that has reserved nothing gets one message, as it is stored.
+    const needsAdmission = memoryLimit.isSet && !reserves && !isProbe
     const fields = isProbe
       ? probeFields(config, mq, this.continuity.probeOffset(this.#nextOffset), generation)
       : pullFields(config, mq, subscription, {
           offset: this.#nextOffset,
           commitOffset: slave ? -1 : this.#context.committedOffset(mq),
           longPoll,
-          count,
+          count: needsAdmission ? 1 : count,
           maxBytes: Math.min(config.pullBatchSizeInBytes, roomBytes),
           generation
         })
@@ -206,8 +211,9 @@ export class PullTask implements QueueReader {
     // The time for which the broker holds a pull says nothing about the link.
     const measuresLink = !isProbe && (!longPoll || this.#hasBacklog)
     const sentMs = this.processQueue.lastPullTimestamp
+    const room = isProbe || needsAdmission ? PROBE_ROOM_BYTES : roomBytes
     instance.remoting.pull(
-      { address, extFields: fields, tags, timeoutMs, roomBytes: isProbe ? PROBE_ROOM_BYTES : roomBytes },
+      { address, extFields: fields, tags, timeoutMs, roomBytes: room },
       {
         onPart: batch => void (this.#isCurrent(round) && this.#streamed(batch)),
         onPulled: batch => {
@@ -215,6 +221,7 @@ export class PullTask implements QueueReader {
           // Apache's broker delivers a reset once, maybe to an abandoned pull or during the shutdown.
           const isFollowed = this.#context.followBroker(mq, generation, batch)
           if (this.#isCurrent(round) && isFollowed) this.read()
+          else if (this.#isCurrent(round) && needsAdmission && batch.messageCount > 0) this.#admit(batch, slave)
           else if (this.#isCurrent(round)) this.#responded(batch, slave, isProbe)
           // Only now does the queue count the response itself.
           endReservation?.()
@@ -225,6 +232,21 @@ export class PullTask implements QueueReader {
         }
       }
     )
+  }
+
+  /** Inflates a message that came without a reservation, or else leaves it to a pull that makes one. */
+  #admit(batch: PulledBatch, slave: boolean): void {
+    if (!this.#isBlocked()) {
+      if (batch.unreadable === undefined) return this.#responded(batch, slave, false)
+      const messages = inflateRecords(batch.messages)
+      // Only a pull with room says why a body cannot be inflated.
+      if (messages.length !== batch.messages.length) {
+        return this.#responded({ ...batch, messages, unreadable: undefined }, slave, false)
+      }
+    }
+    this.error = undefined
+    this.#hasBacklog = true
+    this.read()
   }
 
   #isCurrent(round: number): boolean {
@@ -238,11 +260,12 @@ export class PullTask implements QueueReader {
   #isBlocked(): boolean {
     const { thresholds, arrivals, memoryLimit } = this.#context
     const { messageCount, heldBytes, maxSpan } = this.processQueue
+    const idleWorkers = this.#context.isDeserializing?.() === true ? 0 : (arrivals.idleWorkers ?? 0)
     return (
       this.#context.isSuspended() ||
       messageCount > thresholds.messages ||
       heldBytes > thresholds.bytes ||
-      !memoryLimit.admits(this.#mq.brokerName, messageCount === 0, arrivals.idleWorkers ?? 0) ||
+      !memoryLimit.admits(this.#mq.brokerName, messageCount === 0, idleWorkers) ||
       maxSpan > arrivals.maxSpan ||
       arrivals.wants?.(this.processQueue) === false
     )

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, it } from 'node:test'
+import { CallGate } from '../../../../ts/consumer/listener/call-gate.js'
 import type { ConsumeServiceOptions } from '../../../../ts/consumer/listener/concurrent-service.js'
 import { ConsumeConcurrentlyService } from '../../../../ts/consumer/listener/concurrent-service.js'
 import { CONCURRENT_STATUSES, statusReader } from '../../../../ts/consumer/listener/results.js'
@@ -58,6 +59,30 @@ function offsetsOf(messages: readonly MessageExt[]): number[] {
 }
 
 describe('the listener', () => {
+  it('goes on with other brokers while its group is disabled on one', async () => {
+    const gate = new CallGate()
+    const brokers: string[] = []
+    const { service, submit } = setUp({
+      gate,
+      listener: (_, { messageQueue }) => void brokers.push(messageQueue.brokerName)
+    })
+    gate.setEnabled('a', false)
+    submit([0, 1])
+    service.take(viewRecords(recordsAt([0]), FROM), new ProcessQueue(new MessageQueue('T', 'b', 0), new ConsumeStats()))
+    assert.deepEqual(brokers, ['b'])
+    gate.setEnabled('a', true)
+    await settle()
+    assert.deepEqual(brokers, ['b', 'a', 'a'])
+  })
+
+  it('is not called for an administrator while it is paused', async () => {
+    const gate = new CallGate()
+    const { service } = setUp({ gate, listener: () => assert.fail('called') })
+    gate.pause()
+    const { remark } = await service.consumeDirectly(viewRecords(recordsAt([0]), FROM)[0]!)
+    assert.match(remark!, /the consumer is paused/)
+  })
+
   it('is counted with its time and its outcomes', async t => {
     mockTimers(t)
     const outcomes: (() => ReturnType<ConsumeServiceOptions['listener']>)[] = [
@@ -91,6 +116,7 @@ describe('the listener', () => {
       listener: () => new Promise<void>(resolve => open.push(resolve))
     })
     submit(range(0, 5))
+    await settle()
     assert.equal(open.length, 3)
     open[1]!()
     await settle()
@@ -345,6 +371,7 @@ describe('a call of the listener that does not end', () => {
       sendMessageBack: async message => void back.push(message.queueOffsetNumber)
     })
     submit([1])
+    await settle()
     t.mock.timers.tick(20_000)
     submit([2])
     t.mock.timers.tick(TIMEOUT_MS - 20_000)

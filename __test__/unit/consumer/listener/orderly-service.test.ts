@@ -89,6 +89,7 @@ describe('an orderly listener', () => {
     fixture.take(one, [0, 1])
     fixture.take(two, [7])
     fixture.take(one, [2])
+    await settle()
     assert.deepEqual(fixture.offsets, [[0], [7]])
     await fixture.calls[0]!.end()
     await fixture.calls[2]!.end('SUCCESS')
@@ -224,6 +225,7 @@ describe('an orderly listener by key', () => {
   it('has one call a key at a time, several keys of a queue at once, and no order for those without one', async t => {
     const fixture = new Fixture(t, { keyOf: parity })
     fixture.take(fixture.queue(), [1, 2, 3, 4, 10, 20])
+    await settle()
     assert.deepEqual(fixture.offsets, [[1], [2], [10], [20]])
     await fixture.calls[1]!.end()
     assert.deepEqual(fixture.offsets.slice(4), [[4]])
