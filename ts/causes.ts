@@ -22,6 +22,8 @@ export type RefusalCause =
   | 'delayTooLong'
   /** Apache's broker gets more sends than it can store. */
   | 'overloaded'
+  /** The group has `consumeEnable=false`. */
+  | 'groupDisabled'
 
 /** What a cause is read from. */
 export interface Refusal {
@@ -44,7 +46,8 @@ const REMARKS: readonly (readonly [RefusalCause, RegExp])[] = [
   ['tornPage', /IndexOutOfBoundsException/],
   ['noOffset', /consumer group <.*> not exist/i],
   ['delayTooLong', /^timer message illegal/],
-  ['overloaded', /busy, start flow control for a while/]
+  ['overloaded', /busy, start flow control for a while/],
+  ['groupDisabled', /^subscription group no permission|Consumer group is not allowed to consume/]
 ]
 
 /** The cause of a refusal, if it is one that code decides by. */

@@ -28,6 +28,7 @@ const EVERYWHERE = new Set([
   'heap',
   'timers',
   'event-loop',
+  'own-context',
   'realm',
   'format',
   'rename',

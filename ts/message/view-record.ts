@@ -29,8 +29,30 @@ export function viewRecord(record: Buffer, from: Pick<ReceivedFrom, 'brokerName'
  * @throws ProtocolError if a record is malformed
  */
 export function inflateRecords(records: Buffer, enoughBytes?: number): Buffer {
+  return decoded(records, MAX_BODY_BYTES, enoughBytes)
+}
+
+/** As {@link inflateRecords}, and says whether the result has all records. None of them may wrap a batch. */
+export function inflateWithin(records: Buffer, enoughBytes: number): { records: Buffer; isComplete: boolean } {
+  const inflated = inflateRecords(records, enoughBytes)
+  return { records: inflated, isComplete: inflated.length < enoughBytes || countOf(inflated) === countOf(records) }
+}
+
+/** Validates concatenated records, and leaves their bodies compressed. @throws ProtocolError if a record is malformed */
+export function viewableRecords(records: Buffer): Buffer {
+  return decoded(records, 0, undefined)
+}
+
+/** Each record begins with its length. The ones behind those that were inflated are not validated yet. */
+function countOf(records: Buffer): number {
+  let count = 0
+  for (let at = 0; at + 4 <= records.length; at += Math.max(4, records.readUInt32BE(at))) count++
+  return count
+}
+
+function decoded(records: Buffer, maxBodyBytes: number, enoughBytes: number | undefined): Buffer {
   try {
-    return decodePulledBody(records, undefined, MAX_BODY_BYTES, enoughBytes)
+    return decodePulledBody(records, undefined, maxBodyBytes, enoughBytes)
   } catch (error) {
     throw addonError(ProtocolError, error)
   }

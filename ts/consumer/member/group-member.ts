@@ -341,6 +341,7 @@ export class GroupMember {
       retryTopic,
       arrivals,
       take: (messages, queue) => this.deserializing.take(messages, queue),
+      isDeserializing: () => this.deserializing.isBusy,
       thresholds: rebalance.thresholds,
       memoryLimit: rebalance.memoryLimit,
       isRunning: () => this.#running,

@@ -12,7 +12,7 @@ import { subscribeQueues } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import { abortable } from '../../client/abortable.js'
 import { pause } from '../queues/hand-over.js'
-import { IDLE_MS, failingTopicsOf, hangsOnShared, hasSlowCall, reachedLimit } from './held-up.js'
+import { IDLE_MS, failingTopicsOf, hangsOnShared, hasSlowCall, isSuspended, reachedLimit } from './held-up.js'
 import type { SharedQueue } from './popping.js'
 
 /** The result of a consumer's `health()`. */
@@ -40,6 +40,8 @@ export interface ConsumerHealth {
    * and do not count toward `consumeThreadMax`. Present for a running `PushConsumer`.
    */
   readonly overdueCalls?: number
+  /** Present while `pause()` keeps the listener from being called. It does not affect `healthy`. */
+  readonly paused?: true
 }
 
 /** Whether a broker is reachable. */
@@ -64,8 +66,8 @@ export interface QueueHealth {
   /** How many messages this consumer has fetched and not finished. */
   readonly heldMessages: number
   /**
-   * Why the queue makes no progress: the consumer is `suspended` or the queue is paused, the `broker` does not serve
-   * it, or the `listener` has finished none of its buffered messages for 10 s. For a `LitePullConsumer`, `listener`
+   * Why the queue makes no progress: the consumer is `suspended` or paused, or the queue is, the `broker` does not
+   * serve it, or the `listener` has finished none of its buffered messages for 10 s. For a `LitePullConsumer`, `listener`
    * means the application. With POP it means that all running calls have taken 10 s, and that they occupy every worker
    * or have a message of this queue.
    */
@@ -126,6 +128,7 @@ export async function healthOf(
     queues: queues.sort((a, b) => compareMessageQueues(a.messageQueue, b.messageQueue)),
     lag: isReadable && isAssigned ? queues.reduce((sum, { lag = NaN }) => sum + lag, 0) : NaN,
     expiredMessages: member.expiredMessages,
+    ...(member.arrivals.paused === true && { paused: true }),
     ...(member.arrivals.overdueCalls !== undefined && { overdueCalls: member.arrivals.overdueCalls })
   }
 }
@@ -158,7 +161,7 @@ async function healthOfReader(
   const isLimited = messageCount > 0 && listener?.isRateLimited === true && !hasSlowCall(listener, messageQueue)
   const isStuck =
     messageCount > 0 && !isLimited && timers.now() - Math.max(heldSinceMs, lastConsumeTimestamp) >= IDLE_MS
-  const isPaused = member.suspended || member.arrivals.isPaused?.(processQueue) === true
+  const isPaused = isSuspended(member) || member.arrivals.isPaused?.(processQueue) === true
   const max = end.offset ?? (error === undefined ? reader.maxOffset : undefined)
   return {
     ...progressOf(member, messageQueue, committed < 0 ? reader.consumedOffset : committed, max),
@@ -194,7 +197,7 @@ async function healthOfShared(
   const health = await healthOfPending(member, shared, signal)
   const listener = member.arrivals.listenerState?.()
   const hangs = listener !== undefined && hangsOnShared(listener, shared.mq)
-  const heldUpBy = health.heldUpBy ?? (member.suspended ? 'suspended' : hangs ? 'listener' : undefined)
+  const heldUpBy = health.heldUpBy ?? (isSuspended(member) ? 'suspended' : hangs ? 'listener' : undefined)
   const result = { ...health, heldMessages: shared.heldMessages, heldUpBy }
   if (!health.lag || health.error !== undefined) return result
   if (listener?.isRateLimited === true) return { ...result, limitedBy: 'rateLimit' }

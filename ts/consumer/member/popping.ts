@@ -12,12 +12,16 @@ export interface SharedQueue {
 /** Receives a member's messages with POP. It takes the place of the rebalance: such a member owns no queues or offsets. */
 export interface Popping {
   readonly queues: readonly SharedQueue[]
+  /** Where each message that it holds is from. */
+  readonly checkpoints: readonly { readonly brokerName: string }[]
   /** What its pops ask for. Absent for lite topics, whose lag shows a call that hangs. */
   readonly invisibleTimeMs?: number
   /** @throws NotSupportedError if a broker has no POP, BrokerError if it rejects a filter */
   start(): Promise<void>
   /** A subscribed topic does not exist yet, so a new group must not skip its first messages. */
   topicMissing?(topic: string): void
+  /** Asks a broker whether the group is enabled, if the group's settings must not be read for that. */
+  isEnabledAt?(brokerName: string): Promise<boolean>
   /** Applies changes of subscriptions and routes. */
   update(): void
   /** Retries failed requests now, and continues after a suspension. */

@@ -23,10 +23,20 @@ export function retryLimitOf(instance: ClientInstance, config: MemberConfig, rep
   })
 }
 
-async function fetchLimit(instance: ClientInstance, address: string, group: string): Promise<number> {
+/** A group's settings on one broker, as far as consumers need them. */
+export async function fetchGroupSettings(
+  instance: ClientInstance,
+  address: string,
+  group: string
+): Promise<{ readonly retryMaxTimes?: unknown; readonly consumeEnable?: unknown }> {
   const code = RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG
   const { body } = await instance.brokerApi.invoke(address, code, { group }, instance.waitOptions())
-  const { retryMaxTimes } = (parseFastJson(body, 'the group settings') ?? {}) as { retryMaxTimes?: unknown }
+  return parseFastJson(body, 'the group settings') ?? {}
+}
+
+async function fetchLimit(instance: ClientInstance, address: string, group: string): Promise<number> {
+  const { retryMaxTimes } = await fetchGroupSettings(instance, address, group)
   if (typeof retryMaxTimes === 'number') return retryMaxTimes
+  const code = RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG
   throw new ProtocolError(`the response of ${address} to request ${code} has no retryMaxTimes`)
 }
