@@ -29,6 +29,7 @@ const EVERYWHERE = new Set([
   'home-directory',
   'timers',
   'event-loop',
+  'own-context',
   'realm',
   'format',
   'rename',

@@ -1,6 +1,7 @@
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
+import { inOwnContext } from '../../own-context.js'
 import type { Schemas } from '../config/deserializer.js'
 import { valueOf } from '../config/deserializer.js'
 import { SUB_ALL } from '../subscription/subscription.js'
@@ -40,6 +41,8 @@ interface Registered {
 /** The listener of a push consumer, and the handlers of its subscriptions, which take precedence for their topics. */
 export class Listeners implements Schemas {
   hasSchemas = false
+  /** Whether the application has passed a function as `orderly`. */
+  hasKeyFunctions = false
   readonly #batchMaxSize: number
   readonly #deserializer: Deserializer<unknown> | undefined
   /** By topic, and by tag or {@link SUB_ALL}. */
@@ -47,6 +50,8 @@ export class Listeners implements Schemas {
   /** The schema that a buffered message was parsed with. */
   readonly #parsedWith = new WeakMap<MessageExt, Deserializer<unknown>>()
   #fallback: Registered | undefined
+  /** Set by {@link start}, in whose async context the application's key functions begin. */
+  #callKeyFunction: ((keyOf: KeyOf, message: MessageExt) => unknown) | undefined
   #started: { readonly ordering: Ordering; readonly batchMaxSize: number } | undefined
 
   /** @param deserializer that of the consumer */
@@ -59,6 +64,7 @@ export class Listeners implements Schemas {
   setListener(listener: AnyListener, options: OrderlyOptions<never> | undefined, takesBatches: boolean): boolean {
     const replaced = this.#fallback !== undefined
     this.#fallback = register(listener, options, takesBatches)
+    this.hasKeyFunctions ||= typeof options?.orderly === 'function'
     return replaced
   }
 
@@ -82,6 +88,7 @@ export class Listeners implements Schemas {
       }
     }
     this.#handlers.set(topic, byTag)
+    this.hasKeyFunctions ||= typeof options?.orderly === 'function'
     this.hasSchemas ||= registered.some(({ schema }) => schema !== undefined)
     return [...previous].some(([tag, { given }]) => byTag.get(tag)?.given !== given)
   }
@@ -99,6 +106,7 @@ export class Listeners implements Schemas {
     if (unhandled !== undefined) throw noHandler(unhandled)
     const { ordering } = all[0]!
     if (all.some(other => other.ordering !== ordering)) throw mixedOrdering()
+    this.#callKeyFunction = inOwnContext((keyOf: KeyOf, message: MessageExt) => keyOf(message))
     this.#started = { ordering, batchMaxSize: all.every(each => each.takesBatches) ? this.#batchMaxSize : 1 }
     return this.#started
   }
@@ -117,7 +125,11 @@ export class Listeners implements Schemas {
     return target.listener(messages, context)
   }
 
-  readonly keyOf: KeyOf = message => this.#of(message)?.keyOf?.(message)
+  readonly keyOf: KeyOf = message => {
+    const keyOf = this.#of(message)?.keyOf
+    if (keyOf === undefined || keyOf === orderingKeyOf) return keyOf?.(message)
+    return this.#callKeyFunction!(keyOf, message) as ReturnType<KeyOf>
+  }
 
   schemaOf(message: MessageExt): Deserializer<unknown> | undefined {
     const schema = this.#of(message)?.schema
@@ -151,11 +163,15 @@ function register(given: AnyListener, options: OrderlyOptions<never> | undefined
   if (options === undefined) return { ...common, ordering: 'none' }
   const by = options?.orderly
   if (by === true) return { ...common, ordering: 'queue' }
-  if (by === 'orderingKey') return { ...common, ordering: 'key', keyOf: message => message.orderingKey }
+  if (by === 'orderingKey') return { ...common, ordering: 'key', keyOf: orderingKeyOf }
   if (typeof by === 'function') return { ...common, ordering: 'key', keyOf: by as KeyOf }
   throw new InvalidArgumentError(
     `orderly must be true, 'orderingKey' or a function that returns the key, not ${quoted(by)}`
   )
+}
+
+function orderingKeyOf(message: MessageExt): string | undefined {
+  return message.orderingKey
 }
 
 function noHandler(topic: string): ConfigError {

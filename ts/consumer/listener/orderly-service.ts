@@ -49,7 +49,7 @@ export class ConsumeOrderlyService extends LaneService<ConsumeOrderlyContext> im
   async consumeDirectly(message: MessageExt): Promise<ConsumeMessageDirectlyResult> {
     const context = new ConsumeOrderlyContext(queueOf(message))
     const consumed = await consumeDirectly(
-      () => this.#options.listener([message], context),
+      () => this.callDirectly(message, context),
       result => DIRECTLY[this.statusOf(result) as ConsumeOrderlyStatus]
     )
     return { order: true, autoCommit: context.autoCommit, ...consumed }
