@@ -56,6 +56,20 @@ export interface QueueLockSet {
   readonly endsOnClose?: true
 }
 
+/** A group's offset in a queue. The other fields are for the member that takes it at this package's broker. */
+export interface GroupOffset {
+  readonly offset: Long | undefined
+  readonly generation: number | undefined
+  readonly crashes?: { readonly count: number; readonly ageMs: number } | undefined
+}
+
+/** What the owner of a queue sends with its commit to this package's broker. */
+export interface Owner {
+  readonly generation?: number | undefined
+  /** How many members will have died at this offset if it does. */
+  readonly crashes?: number | undefined
+}
+
 /** The offset that a queue's next message will get, and the broker's time in milliseconds since 1970. */
 export interface QueueEnd {
   readonly offset: Long
@@ -200,7 +214,7 @@ export class BrokerApi {
     mq: MessageQueue,
     options: WaitOptions,
     { zeroIfNotFound, takes }: { readonly zeroIfNotFound: boolean; readonly takes: boolean }
-  ): Promise<{ offset: Long | undefined; generation: number | undefined }> {
+  ): Promise<GroupOffset> {
     const code = RequestCode.QUERY_CONSUMER_OFFSET
     const extFields = {
       consumerGroup,
@@ -214,7 +228,9 @@ export class BrokerApi {
     const offset = offsetOf(response, address, code)
     const isAmbiguous = !zeroIfNotFound && offset.isZero() && response.version < VERSION_5
     const isMissing = isAmbiguous && (await this.#hasNoOffset(address, consumerGroup, mq, options))
-    return { offset: isMissing ? undefined : offset, generation }
+    const { crashes: count, crashAgeMs } = response.extFields
+    const crashes = count === undefined ? undefined : { count: Number(count), ageMs: Number(crashAgeMs) }
+    return { offset: isMissing ? undefined : offset, generation, crashes }
   }
 
   /** Whether the group has stored an offset. A broker before 5.0 also says so of a young queue, in which it starts at 0. */
@@ -253,9 +269,15 @@ export class BrokerApi {
     mq: MessageQueue,
     commitOffset: LongLike,
     options: WaitOptions,
-    generation?: number
+    { generation, crashes }: Owner = {}
   ): Promise<boolean> {
-    const fields = { consumerGroup, ...queueFields(mq), commitOffset, ...(generation !== undefined && { generation }) }
+    const fields = {
+      consumerGroup,
+      ...queueFields(mq),
+      commitOffset,
+      ...(generation !== undefined && { generation }),
+      ...(crashes !== undefined && { crashes })
+    }
     const { remark } = await this.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, fields, options)
     return !isCommitIgnored(remark)
   }

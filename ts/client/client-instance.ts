@@ -538,7 +538,8 @@ export class ClientInstance {
     if (this.#nameServersConnected.delete(address)) {
       this.emit({ type: 'disconnect', peer: 'nameServer', address, reason })
     }
-    if (this.routes.addresses(false).includes(address)) {
+    // Not by the routes: a master that stops may have left them already, and its successor may lack the latest commits.
+    if (!this.nameServerApi.nameServers.addresses.includes(address)) {
       for (const consumer of this.#consumers.values()) consumer.disconnected?.(address)
     }
     this.followers?.disconnected(address, reason)

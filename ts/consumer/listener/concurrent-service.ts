@@ -107,7 +107,7 @@ export class ConsumeConcurrentlyService
         this.#waiting.shift()
         continue
       }
-      if (!this.gate.admits(pulled.processQueue.messageQueue.brokerName)) {
+      if (!this.admits(pulled.processQueue)) {
         this.heldBack.push(this.#waiting.shift())
         continue
       }

@@ -105,7 +105,7 @@ export abstract class LaneService<Context extends CallContext> extends ListenerS
         this.#end(lane)
         continue
       }
-      if (!this.gate.admits(processQueue.messageQueue.brokerName)) {
+      if (!this.admits(processQueue)) {
         this.heldBack.push(lane)
         continue
       }

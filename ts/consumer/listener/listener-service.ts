@@ -4,7 +4,7 @@ import { ClientStateError, toError } from '../../errors.js'
 import { CallPacer } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
-import { timers } from '../../timers.js'
+import { pause, timers } from '../../timers.js'
 import type { RateLimit } from '../config/rate-limit.js'
 import type { HeldMessages, ListenerState } from '../queues/arrivals.js'
 import type { Frame } from '../queues/call-stack.js'
@@ -16,6 +16,9 @@ import { RateLimiter } from './rate-limiter.js'
 import type { StatusOf } from './results.js'
 import type { Source } from './worker.js'
 import { ListenerWorker } from './worker.js'
+
+/** A reservation follows a crash, which is too rare to be worth a notification from every call. */
+const RESERVATION_CHECK_MS = 20
 
 /** What every listener service needs of its consumer. */
 export interface ListenerServiceOptions<Context> {
@@ -54,7 +57,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   protected readonly idle: ListenerWorker<From, Context>[]
   protected readonly limiter: RateLimiter | undefined
   protected readonly gate: CallGate
-  /** The sources whose broker has disabled the group. They must not hold up those of other brokers. */
+  /** The sources that are not {@link admits | admitted}. They must not hold up the others. */
   protected heldBack: From[] = []
   protected stopped = false
   readonly #options: ListenerServiceOptions<Context>
@@ -62,6 +65,7 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   /** One timer finds the timed-out calls of all workers. */
   #timeoutCheck: NodeJS.Timeout | undefined
   #awaitsTurn = false
+  #reservedFor: HeldMessages | undefined
 
   constructor(options: ListenerServiceOptions<Context>) {
     this.#options = options
@@ -70,17 +74,10 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     this.statusOf = options.statusOf
     this.workers = Array.from({ length: options.concurrency }, () => new ListenerWorker(this, options.listener))
     this.idle = [...this.workers]
-    const goOn = (): void => {
-      this.work()
-      options.onCapacity?.()
-    }
-    this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, goOn)
+    this.limiter = options.rateLimit && new RateLimiter(options.rateLimit, () => this.#goOn())
     const { signal } = this.inFlight
     this.gate = options.gate ?? new CallGate()
-    this.gate.watch(() => {
-      this.requeue(this.heldBack.splice(0))
-      goOn()
-    }, signal)
+    this.gate.watch(() => this.#admitAgain(), signal)
     registerGate(signal, this.gate)
     options.watchGroup?.(signal)
   }
@@ -147,6 +144,32 @@ export abstract class ListenerService<From extends Source, Context extends CallC
       .filter(({ waitsSinceMs }) => waitsSinceMs > 0)
       .map(({ source, runningMs }) => ({ messageQueue: source!.processQueue.messageQueue, runningMs }))
     return { concurrency: this.concurrency, calls, isRateLimited: this.limiter?.isNearlyUsed() === true }
+  }
+
+  async reserveFor(queue: HeldMessages): Promise<() => void> {
+    this.#reservedFor = queue
+    const isReady = (): boolean =>
+      this.idle.length === this.workers.length && this.admits(queue) && this.limiter?.available() !== 0
+    while (!isReady() && !queue.dropped && !this.stopped) await pause(RESERVATION_CHECK_MS)
+    return () => {
+      this.#reservedFor = undefined
+      this.#admitAgain()
+    }
+  }
+
+  /** Whether a call may start with the messages of a queue. */
+  protected admits(queue: HeldMessages): boolean {
+    return (this.#reservedFor ?? queue) === queue && this.gate.admits(queue.messageQueue.brokerName)
+  }
+
+  #admitAgain(): void {
+    this.requeue(this.heldBack.splice(0))
+    this.#goOn()
+  }
+
+  #goOn(): void {
+    this.work()
+    this.#options.onCapacity?.()
   }
 
   /** Starts idle workers while messages wait. */

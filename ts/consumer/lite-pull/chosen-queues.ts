@@ -2,6 +2,7 @@ import type { SubscriptionData } from '../../client/heartbeat.js'
 import { ClientStateError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { wrapNamespace } from '../../client/namespace.js'
+import type { GroupMember } from '../member/group-member.js'
 import type { Membership } from '../member/membership.js'
 import { SUB_ALL, buildSubscriptionData } from '../subscription/subscription.js'
 
@@ -47,6 +48,8 @@ export class ChosenQueues {
   /** Replaces the assigned queues. @throws ClientStateError when there are subscriptions */
   assign(queues: readonly MessageQueue[]): void {
     this.#decide('assign')
+    const known = new Set(this.#assigned.map(mq => mq.key))
+    for (const { key } of queues) if (!known.has(key)) this.#membership.member?.startOffset.subscribed(key)
     this.#assigned = queues
     this.#readAssigned()
   }
@@ -60,6 +63,18 @@ export class ChosenQueues {
     if (this.areAssigned) member?.assignment.assign(topic, [], false)
   }
 
+  /** Joins the group with these queues. */
+  join(member: GroupMember): Promise<void> {
+    if (!this.areAssigned) return member.join(this.#membership.subscriptions.values())
+    const topics = new Set(this.#assigned.map(mq => mq.topic))
+    const unfiltered = [...topics].filter(topic => !this.#membership.subscriptions.has(topic))
+    const subscriptions = [
+      ...this.#membership.subscriptions.values(),
+      ...unfiltered.map(topic => this.#filterOf(topic))
+    ]
+    return member.join(subscriptions, this.#assigned)
+  }
+
   /** Applies this member's current assignment; returns whether it is fully balanced. */
   async rebalance(): Promise<boolean> {
     if (!this.areAssigned) return this.#membership.member?.rebalance() ?? true
@@ -69,19 +84,21 @@ export class ChosenQueues {
 
   /** Starts readers for assigned queues that have none: all at first, later those that were dropped. */
   #readAssigned(): void {
-    const { member, subscriptions: filters } = this.#membership
+    const { member } = this.#membership
     if (!this.areAssigned || member === undefined) return
     const { subscriptions, assignment, retryTopic } = member
     assignment.isExclusive = false
     const topics = new Set(this.#assigned.map(mq => mq.topic))
     for (const topic of new Set([...subscriptions.current.keys(), ...topics])) {
       if (!topics.has(topic) && topic !== retryTopic) member.unsubscribe(topic)
-      else if (!subscriptions.current.has(topic)) {
-        member.subscribe(filters.get(topic) ?? buildSubscriptionData(topic, SUB_ALL, Date.now()))
-      }
+      else if (!subscriptions.current.has(topic)) member.subscribe(this.#filterOf(topic))
       const queues = this.#assigned.filter(mq => mq.topic === topic)
       assignment.assign(topic, queues, false)
     }
+  }
+
+  #filterOf(topic: string): SubscriptionData {
+    return this.#membership.subscriptions.get(topic) ?? buildSubscriptionData(topic, SUB_ALL, Date.now())
   }
 
   #decide(mode: Mode): void {

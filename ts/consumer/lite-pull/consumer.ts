@@ -374,7 +374,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
       const everyMs = Math.min(autoCommitIntervalMillis, persistConsumerOffsetInterval)
       this.#commits = timers.setInterval(member.inner().persistConsumerOffset, everyMs).unref()
     }
-    await member.join(this.#membership.subscriptions.values())
+    await this.#queues.join(member)
   }
 
   async #queuesOf(topic: string): Promise<MessageQueue[]> {

@@ -109,7 +109,7 @@ export class Deserializing {
     const dropsAll = !clustering || queue.messageQueue.topic === deadLetterTopicOf(config.consumerGroup)
     for (const [message, error] of unreadable) {
       if (dropsAll || (this.#options.whenUnreadable === 'skip' && isReadable(message))) this.#done(message, queue)
-      else void this.#deadLetter(message, queue, error)
+      else void this.deadLetter(message, queue, error)
     }
   }
 
@@ -119,7 +119,8 @@ export class Deserializing {
     return message
   }
 
-  async #deadLetter(message: MessageExt, queue: ProcessQueue, cause: Error): Promise<void> {
+  /** Makes a message a dead letter without a listener call. It tries until that succeeds or the queue is dropped. */
+  async deadLetter(message: MessageExt, queue: ProcessQueue, cause: Error): Promise<void> {
     if (this.inFlight.signal.aborted || queue.dropped) return
     this.inFlight.began(queue)
     try {
@@ -127,7 +128,7 @@ export class Deserializing {
       this.#done(message, queue)
     } catch (error) {
       this.#member.report(toError(error), `sending ${message.toString()} to the dead letters`)
-      timers.setTimeout(() => void this.#deadLetter(message, queue, cause), REFUSED_RETRY_MS).unref()
+      timers.setTimeout(() => void this.deadLetter(message, queue, cause), REFUSED_RETRY_MS).unref()
     }
     this.inFlight.ended(queue)
   }

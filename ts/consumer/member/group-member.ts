@@ -17,6 +17,7 @@ import type { Arrivals } from '../queues/arrivals.js'
 import { Assignment } from '../queues/assignment.js'
 import { brokerRequests } from './broker-requests.js'
 import { ConsumeStats } from '../queues/consume-stats.js'
+import { CrashGuard } from '../queues/crash-guard.js'
 import type { ReadingOptions } from './deserializing.js'
 import { Deserializing } from './deserializing.js'
 import { FetchLimit } from '../queues/fetch-limit.js'
@@ -172,6 +173,11 @@ export class GroupMember {
   /** How many messages expired before this member could pull them. */
   get expiredMessages(): number {
     return [...this.#stats.values()].reduce((sum, { expired }) => sum + expired, 0)
+  }
+
+  /** Whether it has begun to join, and has not begun to leave. */
+  get isRunning(): boolean {
+    return this.#running
   }
 
   /** Why this member does not know which queues are its own. */
@@ -374,13 +380,15 @@ export class GroupMember {
   #newPullContext(): PullContext {
     const { instance, config, report, retryTopic, arrivals, offsets, subscriptions } = this
     const rebalance = this.#rebalance
+    const limitsAttempts = config.maxReconsumeTimes >= 0 && arrivals.reserveFor !== undefined
+    const intake = limitsAttempts ? new CrashGuard(this) : this.deserializing
     return {
       instance,
       config,
       report,
       retryTopic,
       arrivals,
-      take: (messages, queue) => this.deserializing.take(messages, queue),
+      take: (messages, queue) => intake.take(messages, queue),
       isDeserializing: () => this.deserializing.isBusy,
       thresholds: rebalance.thresholds,
       memoryLimit: rebalance.memoryLimit,

@@ -6,11 +6,16 @@ import { BrokerError, TimeoutError, firstOf } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { ResponseCode } from '../../remoting/request-code.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
-import type { OffsetEntry } from './store.js'
+import type { Crashes, OffsetEntry } from './store.js'
 import { OffsetStore } from './store.js'
 
 /** The timeout of a request, as in Java. */
 const REQUEST = patient(5_000)
+
+interface AtOffset {
+  readonly offset: number
+  readonly count: number
+}
 
 /** The offsets of a group, stored on the brokers (`client/consumer/store/RemoteBrokerOffsetStore.java`). */
 export class RemoteBrokerOffsetStore extends OffsetStore {
@@ -23,6 +28,10 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
   readonly #writes = new Map<string, Promise<unknown>>()
   /** Queues whose offset the master may lack, although it is unchanged. */
   readonly #unconfirmed = new Set<string>()
+  /** By queue key, the crashes that the broker has told of when this member took the queue. */
+  readonly #found = new Map<string, Crashes & AtOffset>()
+  /** The counts that go with the commits of their offsets. */
+  readonly #expected = new Map<string, AtOffset>()
 
   /** @param zeroIfNotFound whether a broker may start a new group at offset 0 of a young queue */
   constructor(instance: ClientInstance, group: string, report: ErrorReporter, zeroIfNotFound = true) {
@@ -36,9 +45,34 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     const { brokerApi } = this.#instance
     const address = await this.#addressOf(mq)
     const how = { zeroIfNotFound: this.#zeroIfNotFound, takes }
-    const { offset, generation } = await brokerApi.readOffset(address, this.#group, mq, REQUEST, how)
-    if (generation !== undefined) this.generations.set(mq.key, generation)
-    return offset?.toNumber() ?? -1
+    const { offset: stored, generation, crashes } = await brokerApi.readOffset(address, this.#group, mq, REQUEST, how)
+    const offset = stored?.toNumber() ?? -1
+    if (generation === undefined) return offset
+    this.generations.set(mq.key, generation)
+    // A member that takes a queue again after a lost connection finds its own count, and has not crashed.
+    if (this.#expected.get(mq.key)?.offset === offset) return offset
+    if (crashes === undefined) this.#found.delete(mq.key)
+    else this.#found.set(mq.key, { ...crashes, offset })
+    return offset
+  }
+
+  override crashesAt(mq: MessageQueue, offset: number): Crashes | undefined {
+    const found = this.#found.get(mq.key)
+    return found?.offset === offset ? found : undefined
+  }
+
+  override expectCrashes(mq: MessageQueue, count: number): Promise<void> {
+    this.#expected.set(mq.key, { offset: this.readFromMemory(mq), count })
+    this.#unconfirmed.add(mq.key)
+    return this.persist(mq)
+  }
+
+  override release(queueKeys: Iterable<string>): void {
+    for (const { mq, offset } of this.entriesOf(new Set(queueKeys))) {
+      if (this.#expected.get(mq.key)?.offset !== offset) continue
+      this.#expected.set(mq.key, { offset, count: this.crashesAt(mq, offset)?.count ?? 0 })
+      this.#unconfirmed.add(mq.key)
+    }
   }
 
   override async has(mq: MessageQueue): Promise<boolean> {
@@ -66,6 +100,12 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     return (
       await mapPaced(queues, async ({ mq }) => ((await this.#enqueue(mq, () => this.#write(mq))) ? [] : [mq]))
     ).flat()
+  }
+
+  override forget(mq: MessageQueue): void {
+    super.forget(mq)
+    this.#found.delete(mq.key)
+    this.#expected.delete(mq.key)
   }
 
   override persistAll(queueKeys: ReadonlySet<string>): void {
@@ -122,10 +162,11 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     const entry = this.#unwritten(mq)
     if (entry === undefined) return true
     const [{ offset }, generation] = [entry, this.generations.get(mq.key)]
+    const expected = this.#expected.get(mq.key)
+    const owner = { generation, crashes: expected?.offset === offset ? expected.count : undefined }
     this.#unconfirmed.add(mq.key)
     try {
-      if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST, generation)))
-        return false
+      if (!(await brokerApi.updateConsumerOffset(broker.address, this.#group, mq, offset, REQUEST, owner))) return false
     } catch (error) {
       const code = error instanceof BrokerError ? error.responseCode : undefined
       if (code === ResponseCode.ILLEGAL_OPERATION && generation !== undefined) {
@@ -137,7 +178,7 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     }
     // A slave's copy serves the next owner during the outage, but the master overwrites it when it returns.
     if (broker.slave) throw this.#instance.brokerNotExist(mq.brokerName)
-    this.#unconfirmed.delete(mq.key)
+    if (this.#expected.get(mq.key) === expected) this.#unconfirmed.delete(mq.key)
     entry.stored = offset
     return true
   }

@@ -52,10 +52,10 @@ export class StartOffset {
       async mq => {
         if (await this.#offsets.has(mq)) return
         const offset = await this.#endOfSubscription(mq)
-        // A reader has started meanwhile, and its offset is the newer one.
-        if (this.#offsets.readFromMemory(mq) >= 0) return this.#offsets.persist(mq)
-        this.#pinned.set(mq.key, offset)
-        return this.#offsets.begin?.(mq, offset)
+        // A reader may have started meanwhile.
+        const ofReader = this.#offsets.readFromMemory(mq)
+        if (ofReader < 0) this.#pinned.set(mq.key, offset)
+        await this.#offsets.begin?.(mq, ofReader < 0 ? offset : ofReader)
       }
     )
   }

@@ -10,6 +10,12 @@ export interface MessageIdentity {
   readonly msgId: string
 }
 
+/** How many members in a row have died at an offset, and the milliseconds since the last began its call there. */
+export interface Crashes {
+  readonly count: number
+  readonly ageMs: number
+}
+
 /** The offset of a queue (`store/ControllableOffset.java`). */
 export interface OffsetEntry {
   readonly mq: MessageQueue
@@ -102,6 +108,12 @@ export abstract class OffsetStore {
     this.table.delete(mq.key)
   }
 
+  /** The queue is no longer this member's. */
+  forget(mq: MessageQueue): void {
+    this.remove(mq)
+    this.generations.delete(mq.key)
+  }
+
   /** The offsets in memory of the queues of a topic (`#cloneOffsetTable`). */
   offsetsOf(topic: string): QueueOffset[] {
     return [...this.table.values()].filter(({ mq }) => mq.topic === topic).map(({ mq, offset }) => ({ mq, offset }))
@@ -136,6 +148,15 @@ export abstract class OffsetStore {
 
   /** The message that was last read from a queue, if the store keeps that beside the offset. */
   lastMessageOf?(mq: MessageQueue): MessageIdentity | undefined
+
+  /** The crashes of the queue's former owners, if they were at this offset. Only this package's broker counts them. */
+  crashesAt?(mq: MessageQueue, offset: number): Crashes | undefined
+
+  /** Stores a queue's offset, with the count of crashes that its next owner finds there unless this member releases it. */
+  expectCrashes?(mq: MessageQueue, count: number): Promise<void>
+
+  /** This member gives the queues up, so their next write takes back what {@link expectCrashes} has stored. */
+  release?(queueKeys: Iterable<string>): void
 
   /** The connection to a broker has closed. */
   disconnected?(): void

@@ -268,7 +268,7 @@ export class PopReceiver implements Popping {
   }
 
   #request(source: Source, maxMessages: number, pollMs: number, { invisibleTimeMs }: Demand, minPriority = 0): void {
-    const { brokerName, subscription, fromFirstOffset } = source
+    const { brokerName, subscription } = source
     const reserved = source.hasBacklog ? maxMessages : 0
     const inFlight = pollMs === 0 ? this.#immediate : this.#longPolls
     const startMs = timers.now()
@@ -278,18 +278,19 @@ export class PopReceiver implements Popping {
     if (maxMessages === 0) source.probes++
     if (pollMs === 0) source.sentMs.push(startMs)
     this.#reserved += reserved
-    const request: Promise<void> = this.#requests
-      .pop({
+    const pop = (): Promise<PopResponse> =>
+      this.#requests.pop({
         brokerName,
         subscription,
         maxMessages,
         minPriority,
         invisibleTimeMs,
         pollMs,
-        fromFirstOffset,
+        fromFirstOffset: source.fromFirstOffset,
         endsHeld,
         renews: this.#sink.renews
       })
+    const request: Promise<void> = (this.#sources.pinStart(source)?.then(pop) ?? pop())
       .then(response => {
         const isEmpty = response.records.length === 0
         if (response.gaps !== undefined) reportGaps(this.#member, brokerName, subscription.topic, response.gaps)

@@ -1,4 +1,5 @@
 import type { SubscriptionData } from '../../client/heartbeat.js'
+import { BrokerError } from '../../errors.js'
 import { PermName } from '../../route/topic-route-data.js'
 import { timers } from '../../timers.js'
 import type { FetchLimit } from '../queues/fetch-limit.js'
@@ -83,6 +84,31 @@ export class Sources {
   /** A topic that does not exist yet is read from its first message. */
   topicMissing(topic: string): void {
     this.#wereMissing.add(topic)
+  }
+
+  /**
+   * Before the first pop of a source. While the consumer starts, that pop gives the group its offsets in time. Later it would
+   * skip what was sent since the subscription. Undefined if there is nothing to wait for.
+   */
+  pinStart(source: Source): Promise<void> | undefined {
+    const { startOffset, retryTopic } = this.#member
+    if (source.fromFirstOffset || startOffset.isStarting || source.subscription.topic === retryTopic) return undefined
+    return this.#pin(source)
+  }
+
+  async #pin(source: Source): Promise<void> {
+    const member = this.#member
+    const { brokerName, subscription } = source
+    // The heartbeat creates the group on a broker that is new to it.
+    await member.subscriptions.announce()
+    try {
+      await member.startOffset.pin(member.queuesOf(subscription.topic).filter(mq => mq.brokerName === brokerName))
+      source.fromFirstOffset = true
+    } catch (error) {
+      // An ACL may allow only pops.
+      if (!(error instanceof BrokerError) || error.retryable) throw error
+      member.report(error, `storing where the group starts in topic ${subscription.topic}`)
+    }
   }
 
   /** A changed subscription gets a new source, because Apache's broker holds the long poll with the old filter to its end. */

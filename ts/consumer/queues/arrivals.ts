@@ -59,6 +59,11 @@ export interface Arrivals {
   isPaused?(queue: ProcessQueue): boolean
   /** Whether it has paused all calls of its listener. */
   readonly paused?: boolean
+  /**
+   * Starts calls only for this queue, until the returned function is called. Resolves once no call is running and one could
+   * start, or the queue is dropped. Absent without a listener.
+   */
+  reserveFor?(queue: HeldMessages): Promise<() => void>
   /** Undefined without a listener. */
   listenerState?(): ListenerState | undefined
   /** Consumes a message sent by an administrator (request 309), and returns the result. */

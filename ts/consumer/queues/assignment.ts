@@ -210,6 +210,7 @@ export class Assignment {
     this.#closed = true
     this.#pending.clear()
     const leaving = [...this.#leaving.values()].filter(({ reader }) => reader.processQueue.offsetReleased)
+    this.#context.offsets.release?.(this.offsetKeys)
     await Promise.all([this.#context.offsets.flush(this.offsetKeys), ...leaving.map(({ left }) => left)])
     // A reset may have crossed that write.
     await Promise.all(this.#moves)
@@ -241,13 +242,15 @@ export class Assignment {
     processQueue.offsetReleased = true
     // The shutdown stores all offsets itself.
     if (this.#closed) return
-    if (isOurs) await offsets.persist(messageQueue)
+    if (isOurs) {
+      offsets.release?.([messageQueue.key])
+      await offsets.persist(messageQueue)
+    }
     if (!this.#readers.has(messageQueue.key)) await this.#release(messageQueue)
   }
 
   #release(mq: MessageQueue): Promise<void> {
-    this.#context.offsets.remove(mq)
-    this.#context.offsets.generations.delete(mq.key)
+    this.#context.offsets.forget(mq)
     return this.#context.handOver.release(mq)
   }
 

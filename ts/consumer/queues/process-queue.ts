@@ -57,6 +57,7 @@ export class ProcessQueue {
   /** Listener calls and send-backs in flight. */
   #inFlight = 0
   #onDrained: (() => void)[] = []
+  #onRemoved: (() => void) | undefined
 
   constructor(messageQueue: MessageQueue, stats: ConsumeStats, userQueue = messageQueue, limit = new MemoryLimit()) {
     this.#limit = limit
@@ -88,6 +89,11 @@ export class ProcessQueue {
   /** The distance between the oldest and newest unfinished offsets. */
   get maxSpan(): number {
     return this.maxOffset - this.minOffset
+  }
+
+  /** Whether a listener call or a send-back is in flight. */
+  get isBusy(): boolean {
+    return this.#inFlight > 0
   }
 
   /** Whether its pull loop has stalled. */
@@ -137,6 +143,7 @@ export class ProcessQueue {
    */
   remove(messages: readonly MessageExt[]): number {
     this.lastConsumeTimestamp = timers.now()
+    this.#onRemoved?.()
     if (this.#messageCount === 0) return -1
     let freedBytes = 0
     for (const message of messages) {
@@ -155,6 +162,17 @@ export class ProcessQueue {
     if (freedBytes > 0 && !this.dropped) this.#release(freedBytes)
     if (this.offsetReleased) return -1
     return this.#head === this.#tail ? Math.max(this.#lastOffset + 1, this.pulledTo) : this.#offset(this.#head)
+  }
+
+  /** Resolves after the next {@link remove}, or after `timeoutMs`. It serves one caller at a time. */
+  async nextRemoval(timeoutMs: number): Promise<void> {
+    let timer: NodeJS.Timeout | undefined
+    await new Promise<void>(resolve => {
+      timer = timers.setTimeout(resolve, timeoutMs).unref()
+      this.#onRemoved = resolve
+    })
+    this.#onRemoved = undefined
+    timers.clearTimeout(timer)
   }
 
   /** Records the start of a listener call or a send-back. */

@@ -214,6 +214,28 @@ describe('a queue that comes from another member', () => {
   })
 })
 
+it('stores its offsets again if a master has left the routes before its connection closed', async t => {
+  const member = new Member(t, { pollNameServerInterval: 1_000 })
+  await member.start()
+  await member.pass(5_000)
+  member.remoting.route({ T: { b: 2 } })
+  member.others = []
+  const listed = member.remoting.answers.get(RequestCode.GET_CONSUMER_LIST_BY_GROUP)!
+  // No rebalance takes the queues away meanwhile.
+  member.remoting.answers.set(RequestCode.GET_CONSUMER_LIST_BY_GROUP, () => ({ code: 14 }))
+  await member.pass(1_000)
+  member.remoting.closeHandler('a:10911', 'it has stopped')
+  member.stored.clear()
+  member.remoting.route({ T: { a: 2 } })
+  await member.pass(1_000)
+  member.remoting.answers.set(RequestCode.GET_CONSUMER_LIST_BY_GROUP, listed)
+  await member.pass(5_000)
+  for (const pull of member.remoting.pulls) pull.answer({ code: 19, nextBeginOffset: Long.fromNumber(100) })
+  await member.pass(5_000)
+  assert.deepEqual([...member.stored.values()], [100, 100])
+  await member.consumer.shutdown()
+})
+
 describe('a queue that goes to another member', () => {
   it('is handed on no more; its listener may end, and then the offset is stored', async t => {
     const { listener, end } = slowListener()

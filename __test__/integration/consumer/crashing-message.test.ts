@@ -1,0 +1,146 @@
+/** A message that kills each process that gets it, in pull mode. */
+import assert from 'node:assert/strict'
+import { after, before, describe, it } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { MessageExt, Producer, PushConsumerInit } from '../../../ts/index.js'
+import { Admin, PushConsumer } from '../../../ts/index.js'
+import { gateway, numbered, startProducer } from '../../support/clients/clients.js'
+import { KillableRegistry } from '../../support/clients/killable.js'
+import { topicWith } from '../../support/clients/pulling.js'
+import { type LinkedServer, startBehindLink } from '../../support/servers/linked-server.js'
+import { until } from '../../support/until.js'
+
+const GOOD = numbered('good', 20)
+
+/** One process of a service. */
+interface Life {
+  readonly consumer: PushConsumer
+  /** Resolves once it has been killed. */
+  readonly ended: Promise<void>
+  kill(): Promise<void>
+}
+
+type Handler = (body: string, life: Life, signal: AbortSignal) => Promise<unknown>
+
+describe('with retry.attempts', { concurrency: true }, () => {
+  let server: LinkedServer
+  let producer: Producer
+  let admin: Admin
+  before(async () => {
+    server = await startBehindLink({})
+    producer = await startProducer(server.direct)
+    admin = new Admin({ namesrvAddr: server.direct.nameServerAddress })
+    await admin.start()
+  })
+  after(async () => {
+    await Promise.all([producer.shutdown(), admin.shutdown()])
+    await server[Symbol.asyncDispose]()
+  })
+
+  async function live(topic: string, handler: Handler, own: Partial<PushConsumerInit> = {}, orderly = false) {
+    const [registry, end] = [new KillableRegistry(), gateway()]
+    const common = { namesrvAddr: server.direct.nameServerAddress, onError: () => undefined, retry: { attempts: 3 } }
+    const consumer = new PushConsumer({ ...common, consumerGroup: topic, instanceName: topic, ...own }, registry)
+    const life: Life = { consumer, ended: end.passed, kill: () => registry.kill(consumer).then(end.open) }
+    const listener = async ({ body }: MessageExt, { signal }: { signal: AbortSignal }): Promise<void> =>
+      void (await handler(body.toString(), life, signal))
+    if (orderly) consumer.subscribe(topic, '*', listener, { orderly })
+    else consumer.subscribe(topic, '*', listener)
+    await consumer.start()
+    return life
+  }
+
+  async function deadLetters(group: string): Promise<MessageExt[]> {
+    const letters = []
+    if (!(await admin.topics.list({ all: true })).includes(`%DLQ%${group}`)) return []
+    for await (const letter of admin.messages.deadLetters(group)) letters.push(letter)
+    return letters
+  }
+
+  const hang = (signal: AbortSignal) => sleep(600_000, undefined, { signal })
+
+  for (const [name, attempts, orderly, crashes] of [
+    ['Concurrent', 3, false, 3],
+    ['Orderly', 4, true, 4],
+    ['Single', 1, false, 3]
+  ] as const) {
+    it(`only the cause becomes a dead letter, after ${crashes} crashes: ${name}, ${attempts} attempts`, async () => {
+      await topicWith(producer, name, 4, ['bad', ...GOOD])
+      const done = new Set<string>()
+      let count = 0
+      // Good calls are running at each crash, unless the member prevents that.
+      const handler: Handler = async (body, life, signal) => {
+        await sleep(body === 'bad' ? 20 : 100, undefined, { signal })
+        if (body !== 'bad') return done.add(body)
+        count++
+        setImmediate(() => void life.kill())
+        return hang(signal)
+      }
+      for (let start = 0; start < crashes; start++) {
+        await (
+          await live(name, handler, { retry: { attempts } }, orderly)
+        ).ended
+      }
+      await using _last = (await live(name, handler, { retry: { attempts } }, orderly)).consumer
+      await until('the good ones are consumed', () => done.size === GOOD.length || count > crashes)
+      assert.equal(count, crashes)
+      const letters = await until(
+        'there is a dead letter',
+        async () => (await deadLetters(name)).length > 0 && deadLetters(name)
+      )
+      assert.deepEqual(
+        letters.map(({ body }) => body.toString()),
+        ['bad']
+      )
+      assert.match(letters[0]!.failure!.message, new RegExp(`${crashes} processes in a row`))
+    })
+  }
+
+  /** Interrupts a slow call five times, and then expects it to succeed. */
+  async function survives(topic: string, interrupt: (life: Life, isCalled: Promise<void>) => Promise<unknown>) {
+    await topicWith(producer, topic, 1, ['slow'])
+    for (let start = 0; start < 5; start++) {
+      const called = gateway()
+      const life = await live(topic, (_body, _life, signal) => (called.open(), hang(signal)))
+      await interrupt(life, called.passed)
+    }
+    let isDone = false
+    await using _last = (await live(topic, async () => (isDone = true))).consumer
+    await until('it is consumed', async () => isDone || (await deadLetters(topic)).length > 0)
+    assert.deepEqual([isDone, await deadLetters(topic)], [true, []])
+  }
+
+  it('shutdowns during its call make no dead letter', () =>
+    survives('Deployed', async ({ consumer }, isCalled) => {
+      await isCalled
+      await consumer.shutdown()
+    }))
+
+  it('nor does a process that dies soon after each start, whatever it is doing', () =>
+    survives('Looping', async ({ kill, consumer }) => {
+      await until('it has the message', async () => (await consumer.health()).queues.some(queue => queue.heldMessages))
+      // The time is the cause here, not a wait for something.
+      await sleep(1_000)
+      await kill()
+    }))
+
+  it('nor do connections that are reset during an orderly call', async () => {
+    await topicWith(producer, 'Reset', 1, ['slow', 'next'])
+    const [slow, calls] = [gateway(), [] as string[]]
+    const handler: Handler = async body => calls.push(body) && slow.passed
+    await using consumer = (await live('Reset', handler, { namesrvAddr: server.nameServerAddress }, true)).consumer
+    try {
+      await until('the call runs', () => calls.length > 0)
+      for (let resets = 0; resets < 5; resets++) {
+        for (const connection of server.connections()) connection.reset()
+        const held = async () => (await consumer.health()).queues.some(({ heldMessages }) => heldMessages > 0)
+        await until('it has lost the queue', async () => !(await held()))
+        await until('it has the queue again', held)
+      }
+    } finally {
+      slow.open()
+    }
+    await until('it goes on', () => calls.includes('next'))
+    assert.deepEqual(await deadLetters('Reset'), [])
+  })
+})

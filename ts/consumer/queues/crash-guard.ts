@@ -1,0 +1,130 @@
+import { failedMessage } from '../../diagnostics.js'
+import { toError } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import { timers } from '../../timers.js'
+import { retriesUsed } from '../config/attempts.js'
+import type { GroupMember } from '../member/group-member.js'
+import type { Crashes } from '../offsets/store.js'
+import { pause } from './hand-over.js'
+import type { ProcessQueue } from './process-queue.js'
+
+/** The crashes at one offset after which its queue is consumed one message at a time, and its message alone in the member. */
+const ONE_AT_A_TIME = 1
+const ALONE = 2
+/** How long a queue is slowed down after a crash, and the longest wait before a message's last run. */
+const CAUTION_MS = 30_000
+/** How often a message that stays unfinished is looked at. */
+const RECHECK_MS = 1_000
+
+/**
+ * Finds a message that kills its process, and makes it a dead letter. Before a queue's first call, the member commits how
+ * many crashes there will have been at this offset if it dies. Progress or a release voids that count, and each crash makes
+ * the next owner narrow the search. So only a message under which a process has died while nothing else ran is blamed.
+ */
+export class CrashGuard {
+  readonly #member: GroupMember
+  /** The messages that are held back, oldest first. A queue's list is removed once they may all pass. */
+  readonly #held = new WeakMap<ProcessQueue, MessageExt[]>()
+  readonly #seen = new WeakSet<ProcessQueue>()
+  /** The end of the last run that has to be alone. */
+  #turn: Promise<unknown> = Promise.resolve()
+
+  constructor(member: GroupMember) {
+    this.#member = member
+  }
+
+  take(messages: readonly MessageExt[], queue: ProcessQueue): void {
+    const { deserializing, offsets, report } = this.#member
+    const held = this.#held.get(queue)
+    if (held !== undefined) return messages.forEach(message => held.push(message))
+    // Only a broker with generations keeps the counts.
+    if (this.#seen.has(queue) || messages.length === 0 || !offsets.generations.has(queue.messageQueue.key)) {
+      return deserializing.take(messages, queue)
+    }
+    this.#seen.add(queue)
+    const waiting = [...messages]
+    this.#held.set(queue, waiting)
+    void this.#search(queue, waiting)
+      .catch((error: unknown) => report(toError(error), `looking for a crash's cause in ${queue.userQueue.toString()}`))
+      .then(() => {
+        this.#held.delete(queue)
+        if (this.#isWanted(queue)) deserializing.take(waiting, queue)
+      })
+  }
+
+  /** Passes on those of the waiting messages that are under suspicion. */
+  async #search(queue: ProcessQueue, waiting: MessageExt[]): Promise<void> {
+    const crashes = this.#member.offsets.crashesAt?.(queue.messageQueue, queue.minOffset)
+    if (crashes !== undefined && crashes.count >= ALONE) await this.#judge(waiting.shift()!, queue, crashes)
+    const endMs = crashes === undefined ? 0 : timers.now() + CAUTION_MS
+    while (waiting.length > 0 && timers.now() < endMs && this.#isWanted(queue)) {
+      await this.#run(waiting.shift()!, queue, ALONE)
+    }
+    await this.#expect(queue, waiting.length > 0 ? ONE_AT_A_TIME : 0)
+  }
+
+  /** This message was running in the last crash, but others may have been too. */
+  async #judge(message: MessageExt, queue: ProcessQueue, { count, ageMs }: Crashes): Promise<void> {
+    const { config, deserializing, report } = this.#member
+    const limit = Math.max(ALONE + 1, config.maxReconsumeTimes + 1 - retriesUsed(message))
+    if (count >= limit) {
+      const error = crashError(count)
+      report(error, 'moving a message to the dead letters', failedMessage([message]))
+      queue.stats.failed++
+      void deserializing.deadLetter(message, queue, error)
+      return this.#untilFinished(message, queue)
+    }
+    // A process that dies soon after each start for another reason does so during this wait, and the message is not blamed.
+    if (count + 1 >= limit) await pause(Math.min(2 * ageMs, CAUTION_MS))
+    const run = this.#turn.then(() => this.#runAlone(message, queue, count + 1))
+    this.#turn = Promise.allSettled([run])
+    await run
+  }
+
+  async #runAlone(message: MessageExt, queue: ProcessQueue, count: number): Promise<void> {
+    if (!this.#isWanted(queue)) return
+    const release = await this.#member.arrivals.reserveFor!(queue)
+    try {
+      await this.#run(message, queue, count)
+      // Otherwise a crash in the calls that start now would count against it.
+      await this.#expect(queue, 0)
+    } finally {
+      release()
+    }
+  }
+
+  async #run(message: MessageExt, queue: ProcessQueue, count: number): Promise<void> {
+    await this.#expect(queue, count)
+    if (!this.#isWanted(queue)) return
+    this.#member.deserializing.take([message], queue)
+    await this.#untilFinished(message, queue)
+  }
+
+  /** Tells the broker the count that is true if this process dies before the queue's oldest message is finished. */
+  async #expect(queue: ProcessQueue, count: number): Promise<void> {
+    if (!this.#isWanted(queue)) return
+    const { offsets } = this.#member
+    if (queue.messageCount > 0) offsets.update(queue.messageQueue, queue.minOffset, true)
+    await offsets.expectCrashes?.(queue.messageQueue, count)
+  }
+
+  /** An orderly listener without `autoCommit` may leave a message unfinished until it has seen later ones. */
+  async #untilFinished({ queueOffsetNumber }: MessageExt, queue: ProcessQueue): Promise<void> {
+    const endMs = timers.now() + CAUTION_MS
+    const isFinished = (): boolean => queue.messageCount === 0 || queue.minOffset > queueOffsetNumber
+    while (!isFinished() && this.#isWanted(queue) && (queue.isBusy || timers.now() < endMs)) {
+      await queue.nextRemoval(RECHECK_MS)
+    }
+  }
+
+  #isWanted(queue: ProcessQueue): boolean {
+    return !queue.dropped && this.#member.isRunning
+  }
+}
+
+function crashError(count: number): Error {
+  const text =
+    `${count} processes in a row ended without finishing this message, the last while it ran alone; ` +
+    'find the crash in their logs, and then replay it from the dead letters'
+  return Object.assign(new Error(text), { name: 'DeliveryLimitError' })
+}
