@@ -169,6 +169,21 @@ describe('a consumer whose start has failed', () => {
     assert.deepEqual(bodiesOf(got).sort(), ['after', 'before'])
   })
 
+  it('starts once a lite topic that the broker has refused is removed', async () => {
+    await using lite = await setUpLite(server)
+    const consumerGroup = await lite.group({ 'lite.sub.client.quota': '2' })
+    await using consumer = new LiteTopicConsumer({ ...lite.at, consumerGroup, onError() {} })
+    const got: MessageExt[] = []
+    consumer.eachMessage(message => void got.push(message))
+    await lite.send('kept', 'kept')
+    await consumer.subscribe(['kept', 'second', 'third'], { from: 'first' })
+    await assert.rejects(consumer.start(), { code: 'RMQ_BROKER' })
+    await consumer.unsubscribe(['second', 'third'])
+    await consumer.start()
+    await until('the message', () => got.length > 0)
+    assert.deepEqual([bodiesOf(got), consumer.liteTopics], [['kept'], ['kept']])
+  })
+
   it('traces each call once', async () => {
     await storeUnwantedAndWanted('Traced')
     using nameServer = await closedNameServer()

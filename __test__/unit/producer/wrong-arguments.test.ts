@@ -240,11 +240,12 @@ describe('a callback', () => {
 })
 
 describe('a start that fails', () => {
-  it('ends the status, whatever it fails by', async () => {
+  it('leaves the status to the shutdown, whatever it fails by', async () => {
     for (const producerGroup of ['DEFAULT_PRODUCER', 'bad group']) {
       const producer = new Producer({ ...OPTIONS, producerGroup }, registryOf(routed()))
       const status = producer.status()
       await assert.rejects(producer.start(), ConfigError)
+      await producer.shutdown()
       assert.equal((await status.next()).done, true)
     }
   })
