@@ -22,6 +22,8 @@ interface Life {
 
 type Handler = (body: string, life: Life, signal: AbortSignal) => Promise<unknown>
 
+const hang = (signal: AbortSignal) => sleep(600_000, undefined, { signal })
+
 describe('with retry.attempts', { concurrency: true }, () => {
   let server: LinkedServer
   let producer: Producer
@@ -57,8 +59,6 @@ describe('with retry.attempts', { concurrency: true }, () => {
     return letters
   }
 
-  const hang = (signal: AbortSignal) => sleep(600_000, undefined, { signal })
-
   for (const [name, attempts, orderly, crashes] of [
     ['Concurrent', 3, false, 3],
     ['Orderly', 4, true, 4],
@@ -81,7 +81,7 @@ describe('with retry.attempts', { concurrency: true }, () => {
           await live(name, handler, { retry: { attempts } }, orderly)
         ).ended
       }
-      await using _last = (await live(name, handler, { retry: { attempts } }, orderly)).consumer
+      await using last = (await live(name, handler, { retry: { attempts } }, orderly)).consumer
       await until('the good ones are consumed', () => done.size === GOOD.length || count > crashes)
       assert.equal(count, crashes)
       const letters = await until(
@@ -93,6 +93,7 @@ describe('with retry.attempts', { concurrency: true }, () => {
         ['bad']
       )
       assert.match(letters[0]!.failure!.message, new RegExp(`${crashes} processes in a row`))
+      await until('nothing is left', async () => (await last.health()).lag === 0)
     })
   }
 
@@ -105,8 +106,8 @@ describe('with retry.attempts', { concurrency: true }, () => {
       await interrupt(life, called.passed)
     }
     let isDone = false
-    await using _last = (await live(topic, async () => (isDone = true))).consumer
-    await until('it is consumed', async () => isDone || (await deadLetters(topic)).length > 0)
+    await using last = (await live(topic, async () => (isDone = true))).consumer
+    await until('it is finished', async () => (await last.health()).lag === 0)
     assert.deepEqual([isDone, await deadLetters(topic)], [true, []])
   }
 

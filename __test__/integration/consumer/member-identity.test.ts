@@ -60,8 +60,9 @@ describe('a member', { concurrency: true }, () => {
     await using producer = await startProducer(server)
     await topicWith(producer, TOPIC, 4, [])
     const twin = () => startOrderly(server, 'twin', () => undefined, { heartbeatBrokerInterval: 200 })
-    await using _first = await twin()
-    await using _second = await twin()
+    await using first = await twin()
+    await using second = await twin()
+    assert.equal(first.clientId, second.clientId)
     await until('both are listed', async () => (await listed(server)).length === 2)
   })
 

@@ -28,7 +28,7 @@ const NEW_KINDS = {
 const NEW_GROUP = fc.record({
   topic: TOPIC,
   kind: fc.constantFrom(...(Object.keys(NEW_KINDS) as (keyof typeof NEW_KINDS)[])),
-  then: fc.constantFrom('sends', 'subscribes', 'dies')
+  next: fc.constantFrom('sends', 'subscribes', 'dies')
 })
 
 /** Nothing but the step itself may stand in the way of a consumer. */
@@ -55,7 +55,7 @@ async function sendToEveryQueue(world: World, name: string): Promise<void> {
 
 export const LIFE_STEPS = {
   /** A group that starts at the end joins a topic whose first messages are gone. It is not part of the model. */
-  newGroup: step(2, NEW_GROUP, async (world, { topic: name, kind, then }) => {
+  newGroup: step(2, NEW_GROUP, async (world, { topic: name, kind, next }) => {
     const { cluster, model, trace, wait } = world
     await calm(world)
     await sendToEveryQueue(world, name)
@@ -72,20 +72,20 @@ export const LIFE_STEPS = {
       localOffsetStoreDir: join(world.directory, group),
       pullTimeDelayMillsWhenException: 100
     }
+    const note = ({ body }: { body: Buffer }): void => void got.add(idOfBody(body))
     const start = (): Promise<PushConsumer> =>
       world.start(() => {
         const created = new PushConsumer(options, registry)
-        const note = ({ body }: { body: Buffer }): void => void got.add(idOfBody(body))
         if (kind === 'orderly') created.eachMessage(note, { orderly: true })
         else created.eachMessage(note)
-        if (then !== 'subscribes') created.subscribe(name)
+        if (next !== 'subscribes') created.subscribe(name)
         return created
       })
     let consumer = await start()
-    if (then === 'subscribes') consumer.subscribe(name)
-    if (then === 'dies') await registry.kill(consumer)
+    if (next === 'subscribes') consumer.subscribe(name)
+    if (next === 'dies') await registry.kill(consumer)
     const sent = await send(world, 'plain', 2 * topic.queues.length, { topic: name })
-    if (then === 'dies') consumer = await start()
+    if (next === 'dies') consumer = await start()
     await newGroupGets(world, sent, got)
     await wait.during(`the shutdown of ${group}`, consumer.shutdown())
   }),

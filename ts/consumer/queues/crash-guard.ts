@@ -46,7 +46,7 @@ export class CrashGuard {
     this.#held.set(queue, waiting)
     void this.#search(queue, waiting)
       .catch((error: unknown) => report(toError(error), `looking for a crash's cause in ${queue.userQueue.toString()}`))
-      .then(() => {
+      .finally(() => {
         this.#held.delete(queue)
         if (this.#isWanted(queue)) deserializing.take(waiting, queue)
       })
