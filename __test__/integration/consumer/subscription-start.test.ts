@@ -51,7 +51,7 @@ const KINDS: Record<string, Kind> = {
   pop: push({ consumeMode: 'POP' }),
   litePull: pull(false),
   assigned: pull(true),
-  simple({ localOffsetStoreDir: _, ...options }, registry) {
+  simple({ localOffsetStoreDir: _directory, ...options }, registry) {
     const consumer = new SimpleConsumer({ ...options, consumeFromWhere: undefined }, registry)
     return {
       consumer,
