@@ -25,6 +25,9 @@ const NEW_KINDS = {
   pop: { consumeMode: 'POP', invisibleTimeMs: 2000 }
 } as const
 
+/** The longest that the clocks stand still for a new subscription. */
+const STILL_MS = 2_000
+
 const NEW_GROUP = fc.record({
   topic: TOPIC,
   kind: fc.constantFrom(...(Object.keys(NEW_KINDS) as (keyof typeof NEW_KINDS)[])),
@@ -82,9 +85,17 @@ export const LIFE_STEPS = {
         return created
       })
     let consumer = await start()
-    if (next === 'subscribes') consumer.subscribe(name)
     if (next === 'dies') await registry.kill(consumer)
-    const sent = await send(world, 'plain', 2 * topic.queues.length, { topic: name })
+    const sendAll = () => send(world, 'plain', 2 * topic.queues.length, { topic: name })
+    // The broker's clock dates a later subscription. Unlike a real one it moves in jumps, which would misdate it.
+    const subscribeAndSend = async () => {
+      consumer.subscribe(name)
+      const messages = await sendAll()
+      const endMs = performance.now() + STILL_MS
+      while (messages.some(({ id }) => !got.has(id)) && performance.now() < endMs) await sleep(10)
+      return messages
+    }
+    const sent = await (next === 'subscribes' ? cluster.withoutFlow(subscribeAndSend) : sendAll())
     if (next === 'dies') consumer = await start()
     await newGroupGets(world, sent, got)
     await wait.during(`the shutdown of ${group}`, consumer.shutdown())

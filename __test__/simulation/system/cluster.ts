@@ -54,6 +54,11 @@ export abstract class Cluster {
     return this.#moveClocks({ command: 'advance', ms })
   }
 
+  /** Runs a short action while the clocks move only if it advances them. */
+  withoutFlow<T>(action: () => Promise<T>): Promise<T> {
+    return action()
+  }
+
   /** Lets time pass for the connections that `advance` does not affect. */
   async ageConnections(ms: number): Promise<void> {
     await Promise.all(this.machines.map(({ process }) => process.request({ command: 'ageConnections', ms })))

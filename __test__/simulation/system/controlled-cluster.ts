@@ -32,6 +32,7 @@ export abstract class ControlledCluster extends Cluster {
   /** Released with the cluster, because a soak would use up the ports. */
   readonly #reservations: PortReservation[] = []
   #flow: NodeJS.Timeout | undefined
+  #isHeld = false
 
   /** @param directory for the controller's files */
   constructor(
@@ -48,11 +49,17 @@ export abstract class ControlledCluster extends Cluster {
     await super.start()
     let last = Math.floor(performance.now())
     this.#flow = setInterval(() => {
+      if (this.#isHeld) return
       const ms = Math.floor(performance.now()) - last
       last += ms
       // A server that has ended fails the next step too.
       this.advance(ms).catch(() => undefined)
     }, FLOW_MS)
+  }
+
+  override withoutFlow<T>(action: () => Promise<T>): Promise<T> {
+    this.#isHeld = true
+    return action().finally(() => (this.#isHeld = false))
   }
 
   protected async startNameServers(): Promise<void> {
