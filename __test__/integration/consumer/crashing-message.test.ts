@@ -67,11 +67,11 @@ describe('with retry.attempts', { concurrency: true }, () => {
     it(`only the cause becomes a dead letter, after ${crashes} crashes: ${name}, ${attempts} attempts`, async () => {
       await topicWith(producer, name, 4, ['bad', ...GOOD])
       const done = new Set<string>()
-      let count = 0
+      let [count, isFixed] = [0, false]
       // Good calls are running at each crash, unless the member prevents that.
       const handler: Handler = async (body, life, signal) => {
         await sleep(body === 'bad' ? 20 : 100, undefined, { signal })
-        if (body !== 'bad') return done.add(body)
+        if (body !== 'bad' || isFixed) return done.add(body)
         count++
         setImmediate(() => void life.kill())
         return hang(signal)
@@ -94,15 +94,57 @@ describe('with retry.attempts', { concurrency: true }, () => {
       )
       assert.match(letters[0]!.failure!.message, new RegExp(`${crashes} processes in a row`))
       await until('nothing is left', async () => (await last.health()).lag === 0)
+
+      isFixed = true
+      await admin.offsets.reset(name, name, 'begin')
+      await until('the count has ended with the reset', () => done.has('bad'))
     })
   }
 
+  it('a message of another group in the same process is not blamed', async () => {
+    await topicWith(producer, 'Images', 1, ['bad'])
+    await topicWith(producer, 'Mails', 1, ['slow'])
+    let isDone = false
+    const process: Life[] = []
+    const killAll = () => Promise.all(process.splice(0).map(life => life.kill()))
+    for (let crashes = 0; crashes < 3; crashes++) {
+      const called = gateway()
+      const mails = live('Mails', (_body, _life, signal) => sleep(2_500, 0, { signal }).then(() => (isDone = true)))
+      const images = live('Images', (_body, _life, signal) => (called.open(), hang(signal)))
+      process.push(...(await Promise.all([mails, images])))
+      await called.passed
+      await sleep(1_000)
+      await killAll()
+    }
+    await using last = (await live('Mails', async () => (isDone = true))).consumer
+    await until('it is finished', async () => (await last.health()).lag === 0)
+    assert.deepEqual([isDone, await deadLetters('Mails')], [true, []])
+  })
+
+  it('after one crash, a long call holds up its queue only for a while', async () => {
+    await topicWith(producer, 'Long', 1, ['long', 'quick'])
+    const calls: string[] = []
+    const handler: Handler = async (body, _life, signal) => calls.push(body) && body === 'long' && hang(signal)
+    const first = await live('Long', handler)
+    await until('both are called', () => calls.length === 2)
+    await first.kill()
+    await using second = (await live('Long', handler)).consumer
+    await until('both are called again', () => calls.length === 4)
+    assert.equal((await second.health()).healthy, true)
+  })
+
   /** Interrupts a slow call five times, and then expects it to succeed. */
-  async function survives(topic: string, interrupt: (life: Life, isCalled: Promise<void>) => Promise<unknown>) {
+  async function survives(
+    topic: string,
+    interrupt: (life: Life, isCalled: Promise<void>) => Promise<unknown>,
+    work: (signal: AbortSignal) => Promise<unknown> = hang
+  ) {
     await topicWith(producer, topic, 1, ['slow'])
     for (let start = 0; start < 5; start++) {
       const called = gateway()
-      const life = await live(topic, (_body, _life, signal) => (called.open(), hang(signal)))
+      const life = await live(topic, (_body, _life, signal) => (called.open(), work(signal)), {
+        awaitTerminationMillisWhenShutdown: 1_000
+      })
       await interrupt(life, called.passed)
     }
     let isDone = false
@@ -116,6 +158,19 @@ describe('with retry.attempts', { concurrency: true }, () => {
       await isCalled
       await consumer.shutdown()
     }))
+
+  it('nor do shutdowns that end with a kill', () =>
+    survives(
+      'Impatient',
+      async ({ consumer, kill }, isCalled) => {
+        await isCalled
+        void consumer.shutdown()
+        // The grace period of the deployment.
+        await sleep(500)
+        await kill()
+      },
+      () => new Promise(() => undefined)
+    ))
 
   it('nor does a process that dies soon after each start, whatever it is doing', () =>
     survives('Looping', async ({ kill, consumer }) => {

@@ -138,6 +138,7 @@ for (const [name, way] of Object.entries(WAYS)) {
       })
       const stoppedAt = calls.length
       assert.ok(stoppedAt < 50, `${stoppedAt} calls`)
+      assert.equal((await consumer.health()).healthy, false)
       callMs = 0
       await t.enable(true)
       await until('all have come', () => calls.length >= 200)

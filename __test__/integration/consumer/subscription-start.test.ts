@@ -148,7 +148,36 @@ describe('a new group gets what is sent', { concurrency: 4 }, () => {
       await second.consumer.start()
       assert.deepEqual(await untilSentArrive(second, expected), expected)
     })
+
+    if (name === 'assigned') continue
+    it(`after its first member was shut down right after a later subscription: ${name}`, async t => {
+      const topic = `Stopped_${name}`
+      const queues = await oldTopic(server.direct, producer, topic)
+      const [first, second] = [1, 2].map(() => create(optionsOf(topic), new KillableRegistry())) as [Subject, Subject]
+      t.after(() => second.consumer.shutdown())
+      await first.consumer.start()
+      for (const subject of [first, second]) subject.subscribe(topic, queues)
+      await first.consumer.shutdown()
+      await send(topic)
+      await second.consumer.start()
+      await untilSentArrive(second)
+    })
   }
+
+  it('after its first member was killed on an empty topic, whose first messages have expired since', async t => {
+    const topic = 'Empty'
+    const queues = await topicWith(producer, topic, 4, [])
+    const registry = new KillableRegistry()
+    const [first, second] = [push({})(optionsOf(topic), registry), push({})(optionsOf(topic), new KillableRegistry())]
+    t.after(() => second.consumer.shutdown())
+    for (const subject of [first, second]) subject.subscribe(topic, queues)
+    await first.consumer.start()
+    await registry.kill(first.consumer)
+    await oldTopic(server.direct, producer, topic)
+    await send(topic)
+    await second.consumer.start()
+    await untilSentArrive(second)
+  })
 })
 
 it("goes by the broker's clock for a later subscription", async () => {

@@ -20,6 +20,9 @@ import { ListenerWorker } from './worker.js'
 /** A reservation follows a crash, which is too rare to be worth a notification from every call. */
 const RESERVATION_CHECK_MS = 20
 
+/** The queue whose call runs alone. A crash ends all consumers of a process, so they take turns. */
+let loneQueue: HeldMessages | undefined
+
 /** What every listener service needs of its consumer. */
 export interface ListenerServiceOptions<Context> {
   readonly listener: (messages: readonly MessageExt[], context: Context) => unknown
@@ -91,6 +94,10 @@ export abstract class ListenerService<From extends Source, Context extends CallC
     return this.hasWaiting() ? 0 : this.idle.length
   }
 
+  get disabledAt(): ReadonlySet<string> {
+    return this.gate.disabledAt
+  }
+
   get paused(): boolean {
     return this.gate.isPaused
   }
@@ -149,9 +156,14 @@ export abstract class ListenerService<From extends Source, Context extends CallC
   async reserveFor(queue: HeldMessages): Promise<() => void> {
     this.#reservedFor = queue
     const isReady = (): boolean =>
-      this.idle.length === this.workers.length && this.admits(queue) && this.limiter?.available() !== 0
+      loneQueue === undefined &&
+      this.idle.length === this.workers.length &&
+      this.admits(queue) &&
+      this.limiter?.available() !== 0
     while (!isReady() && !queue.dropped && !this.stopped) await pause(RESERVATION_CHECK_MS)
+    loneQueue ??= queue
     return () => {
+      if (loneQueue === queue) loneQueue = undefined
       this.#reservedFor = undefined
       this.#admitAgain()
     }

@@ -106,6 +106,8 @@ export class GroupMember {
   readonly #stats = new Map<string, ConsumeStats>()
   readonly #fetchLimits = new Map<string, FetchLimit>()
   readonly #hooks: ConsumerHooks | undefined
+  /** The later subscriptions whose start is not stored yet. */
+  readonly #subscribing = new Set<Promise<unknown>>()
   /** Unregisters this consumer from the process-wide registry. */
   #unregister: (() => void) | undefined
   /** Whether messages are read. */
@@ -282,17 +284,16 @@ export class GroupMember {
     this.#setSubscription(subscription)
     // A held pop with the old filter would skip what is sent from now on.
     if (isChanged) this.popping?.update()
-    this.#findTopic(topic)
+    const subscribing: Promise<unknown> = this.#findTopic(topic)
       .then(() => this.#checkFilter(subscription))
       .then(() => this.#sendHeartbeat())
       // Held pulls use the old expression, and would skip messages that match the new one.
       .then(() => outdated.forEach(reader => reader.read()))
       .then(() => this.popping?.update())
-      .then(() => {
-        const isShared = this.popping === undefined && this.assignment.isExclusive
-        return isNew && isShared ? this.startOffset.pin(this.queuesOf(topic)) : undefined
-      })
+      .then(() => (isNew && this.assignment.isExclusive ? this.startOffset.pin(this.queuesOf(topic)) : undefined))
       .catch((error: unknown) => this.report(toError(error), `subscribing to ${topic}`))
+      .then(() => this.#subscribing.delete(subscribing))
+    this.#subscribing.add(subscribing)
   }
 
   /** The readable queues of a topic, by its known route. */
@@ -319,6 +320,9 @@ export class GroupMember {
     this.#running = false
     this.#unregister?.()
     this.popping?.stop()
+    // Not after the wait: a deployment that loses patience and kills the process is no message's fault.
+    this.offsets.release?.(this.assignment.offsetKeys)
+    const subscribed = endsWithin(this.config.mqClientApiTimeout, Promise.all(this.#subscribing))
     const deadlineMs = Math.min(this.config.awaitTerminationMillisWhenShutdown, MAX_TIMER_MS)
     const stops = [this.arrivals.stop(deadlineMs, signal), this.deserializing.inFlight.drain(deadlineMs, signal)]
     // Aborted or not, the rest of the shutdown is the same.
@@ -326,6 +330,7 @@ export class GroupMember {
       const text = `the message listener did not finish within ${deadlineMs} ms${this.#unfinishedQueues()}`
       this.report(new TimeoutError(text, deadlineMs), 'shutting down')
     }
+    await subscribed
     await this.#hooks?.close(signal)
     this.closed = true
     await this.popping?.close()

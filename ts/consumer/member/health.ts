@@ -117,7 +117,7 @@ export async function healthOf(
     if (!limits.has(brokerName)) limits.set(brokerName, reachedLimit(member, brokerName, signal))
     return limits.get(brokerName)!
   }
-  const [brokers, queues] = await Promise.all([
+  const [brokers, asRead] = await Promise.all([
     Promise.all(instance.routes.addresses(true).map(address => healthOfBroker(member, address, signal))),
     Promise.all([
       ...assignment.readers.map(reader => healthOfReader(member, reader, signal)),
@@ -129,6 +129,7 @@ export async function healthOf(
     ])
   ])
   if (signal?.aborted === true) throw new AbortedError('checking the health of the consumer', signal)
+  const queues = asRead.map(queue => withDisabledGroup(member, queue))
   const hasError = rebalanceError !== undefined || [...brokers, ...queues].some(({ error }) => error !== undefined)
   return {
     healthy: brokers.length > 0 && isReadable && !hasError,
@@ -160,6 +161,15 @@ async function healthOfBroker(
   } catch (error) {
     return { address, reached: error instanceof BrokerError, error: toError(error) }
   }
+}
+
+/** A fetch that the broker already holds is not refused. */
+function withDisabledGroup({ arrivals, config }: GroupMember, queue: QueueHealth): QueueHealth {
+  const { brokerName } = queue.messageQueue
+  if (queue.error !== undefined || arrivals.disabledAt?.has(brokerName) !== true) return queue
+  const group = config.consumerGroup
+  const text = `group ${group} is disabled on broker ${brokerName}; run rocketmq-native groups update ${group} --enabled`
+  return { ...queue, heldUpBy: 'broker', error: new ClientStateError(text) }
 }
 
 async function healthOfReader(

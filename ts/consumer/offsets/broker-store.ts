@@ -72,7 +72,13 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
       if (this.#expected.get(mq.key)?.offset !== offset) continue
       this.#expected.set(mq.key, { offset, count: this.crashesAt(mq, offset)?.count ?? 0 })
       this.#unconfirmed.add(mq.key)
+      void this.persist(mq)
     }
+  }
+
+  override forgetCrashes({ key }: MessageQueue): void {
+    this.#found.delete(key)
+    this.#expected.delete(key)
   }
 
   override async has(mq: MessageQueue): Promise<boolean> {
@@ -80,8 +86,6 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
   }
 
   override async begin(mq: MessageQueue, offset: number): Promise<void> {
-    // Brokers answer 0 again without having stored it.
-    if (offset === 0) return
     await this.#enqueue(mq, async () =>
       this.#instance.brokerApi.updateConsumerOffset(await this.#addressOf(mq), this.#group, mq, offset, REQUEST)
     )
@@ -100,12 +104,6 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
     return (
       await mapPaced(queues, async ({ mq }) => ((await this.#enqueue(mq, () => this.#write(mq))) ? [] : [mq]))
     ).flat()
-  }
-
-  override forget(mq: MessageQueue): void {
-    super.forget(mq)
-    this.#found.delete(mq.key)
-    this.#expected.delete(mq.key)
   }
 
   override persistAll(queueKeys: ReadonlySet<string>): void {

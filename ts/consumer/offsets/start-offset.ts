@@ -27,6 +27,8 @@ export class StartOffset {
   readonly #subscribedMs = new Map<string, number>()
   /** By queue key, what {@link pin} has found and no reader has used yet. Not every store keeps it. */
   readonly #pinned = new Map<string, number>()
+  /** One at a time for each queue, because a second write could undo the progress made after the first. */
+  readonly #pinning = new Map<string, Promise<void>>()
 
   constructor(instance: ClientInstance, config: MemberConfig, offsets: OffsetStore, retryTopic: string) {
     this.#instance = instance
@@ -49,15 +51,21 @@ export class StartOffset {
   async pin(queues: readonly MessageQueue[]): Promise<void> {
     await mapPaced(
       queues.filter(mq => this.#startsAtEnd(mq)),
-      async mq => {
-        if (await this.#offsets.has(mq)) return
-        const offset = await this.#endOfSubscription(mq)
-        // A reader may have started meanwhile.
-        const ofReader = this.#offsets.readFromMemory(mq)
-        if (ofReader < 0) this.#pinned.set(mq.key, offset)
-        await this.#offsets.begin?.(mq, ofReader < 0 ? offset : ofReader)
+      mq => {
+        const pinning = this.#pinning.get(mq.key) ?? this.#pin(mq).finally(() => this.#pinning.delete(mq.key))
+        this.#pinning.set(mq.key, pinning)
+        return pinning
       }
     )
+  }
+
+  async #pin(mq: MessageQueue): Promise<void> {
+    if (await this.#offsets.has(mq)) return
+    const offset = await this.#endOfSubscription(mq)
+    // A reader may have started meanwhile.
+    const ofReader = this.#offsets.readFromMemory(mq)
+    if (ofReader < 0) this.#pinned.set(mq.key, offset)
+    await this.#offsets.begin?.(mq, ofReader < 0 ? offset : ofReader)
   }
 
   /** Forgets the pinned offsets of all other queues. Their topics may be recreated before this member gets them. */

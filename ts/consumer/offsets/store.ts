@@ -112,6 +112,7 @@ export abstract class OffsetStore {
   forget(mq: MessageQueue): void {
     this.remove(mq)
     this.generations.delete(mq.key)
+    this.forgetCrashes?.(mq)
   }
 
   /** The offsets in memory of the queues of a topic (`#cloneOffsetTable`). */
@@ -155,8 +156,11 @@ export abstract class OffsetStore {
   /** Stores a queue's offset, with the count of crashes that its next owner finds there unless this member releases it. */
   expectCrashes?(mq: MessageQueue, count: number): Promise<void>
 
-  /** This member gives the queues up, so their next write takes back what {@link expectCrashes} has stored. */
+  /** This member gives the queues up, so it takes back what {@link expectCrashes} has stored. */
   release?(queueKeys: Iterable<string>): void
+
+  /** The counts no longer hold for the message at their offset. */
+  forgetCrashes?(mq: MessageQueue): void
 
   /** The connection to a broker has closed. */
   disconnected?(): void

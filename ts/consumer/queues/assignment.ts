@@ -210,7 +210,6 @@ export class Assignment {
     this.#closed = true
     this.#pending.clear()
     const leaving = [...this.#leaving.values()].filter(({ reader }) => reader.processQueue.offsetReleased)
-    this.#context.offsets.release?.(this.offsetKeys)
     await Promise.all([this.#context.offsets.flush(this.offsetKeys), ...leaving.map(({ left }) => left)])
     // A reset may have crossed that write.
     await Promise.all(this.#moves)
@@ -320,8 +319,9 @@ export class Assignment {
     store: boolean,
     previous = this.#readers.get(mq.key) ?? this.#leaving.get(mq.key)?.reader
   ): void {
+    const { offsets } = this.#context
+    offsets.forgetCrashes?.(mq)
     if (store) {
-      const { offsets } = this.#context
       offsets.remove(mq)
       offsets.update(mq, offset, false)
       const write = offsets.persist(mq).finally(() => this.#moves.delete(write))

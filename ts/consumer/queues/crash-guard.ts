@@ -1,5 +1,5 @@
 import { failedMessage } from '../../diagnostics.js'
-import { toError } from '../../errors.js'
+import { ClientStateError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import { retriesUsed } from '../config/attempts.js'
@@ -58,7 +58,11 @@ export class CrashGuard {
     if (crashes !== undefined && crashes.count >= ALONE) await this.#judge(waiting.shift()!, queue, crashes)
     const endMs = crashes === undefined ? 0 : timers.now() + CAUTION_MS
     while (waiting.length > 0 && timers.now() < endMs && this.#isWanted(queue)) {
-      await this.#run(waiting.shift()!, queue, ALONE)
+      const message = waiting.shift()!
+      await this.#start(message, queue, ALONE)
+      await this.#untilFinished(message, queue, () => timers.now() < endMs)
+      // A long call holds up the others no longer, and keeps its count.
+      if (!isFinished(message, queue)) return
     }
     await this.#expect(queue, waiting.length > 0 ? ONE_AT_A_TIME : 0)
   }
@@ -72,8 +76,9 @@ export class CrashGuard {
       report(error, 'moving a message to the dead letters', failedMessage([message]))
       queue.stats.failed++
       void deserializing.deadLetter(message, queue, error)
-      return this.#untilFinished(message, queue)
+      return this.#untilFinished(message, queue, whileBusy(queue))
     }
+    report(suspicion(count), 'holding back other messages', failedMessage([message]))
     // A process that dies soon after each start for another reason does so during this wait, and the message is not blamed.
     if (count + 1 >= limit) await pause(Math.min(2 * ageMs, CAUTION_MS))
     const run = this.#turn.then(() => this.#runAlone(message, queue, count + 1))
@@ -85,7 +90,8 @@ export class CrashGuard {
     if (!this.#isWanted(queue)) return
     const release = await this.#member.arrivals.reserveFor!(queue)
     try {
-      await this.#run(message, queue, count)
+      await this.#start(message, queue, count)
+      await this.#untilFinished(message, queue, whileBusy(queue))
       // Otherwise a crash in the calls that start now would count against it.
       await this.#expect(queue, 0)
     } finally {
@@ -93,11 +99,9 @@ export class CrashGuard {
     }
   }
 
-  async #run(message: MessageExt, queue: ProcessQueue, count: number): Promise<void> {
+  async #start(message: MessageExt, queue: ProcessQueue, count: number): Promise<void> {
     await this.#expect(queue, count)
-    if (!this.#isWanted(queue)) return
-    this.#member.deserializing.take([message], queue)
-    await this.#untilFinished(message, queue)
+    if (this.#isWanted(queue)) this.#member.deserializing.take([message], queue)
   }
 
   /** Tells the broker the count that is true if this process dies before the queue's oldest message is finished. */
@@ -108,18 +112,29 @@ export class CrashGuard {
     await offsets.expectCrashes?.(queue.messageQueue, count)
   }
 
-  /** An orderly listener without `autoCommit` may leave a message unfinished until it has seen later ones. */
-  async #untilFinished({ queueOffsetNumber }: MessageExt, queue: ProcessQueue): Promise<void> {
-    const endMs = timers.now() + CAUTION_MS
-    const isFinished = (): boolean => queue.messageCount === 0 || queue.minOffset > queueOffsetNumber
-    while (!isFinished() && this.#isWanted(queue) && (queue.isBusy || timers.now() < endMs)) {
-      await queue.nextRemoval(RECHECK_MS)
-    }
+  async #untilFinished(message: MessageExt, queue: ProcessQueue, mayWait: () => boolean): Promise<void> {
+    while (!isFinished(message, queue) && this.#isWanted(queue) && mayWait()) await queue.nextRemoval(RECHECK_MS)
   }
 
   #isWanted(queue: ProcessQueue): boolean {
     return !queue.dropped && this.#member.isRunning
   }
+}
+
+function isFinished({ queueOffsetNumber }: MessageExt, queue: ProcessQueue): boolean {
+  return queue.messageCount === 0 || queue.minOffset > queueOffsetNumber
+}
+
+/** An orderly listener without `autoCommit` may leave a message unfinished until it has seen later ones. */
+function whileBusy(queue: ProcessQueue): () => boolean {
+  const endMs = timers.now() + CAUTION_MS
+  return () => queue.isBusy || timers.now() < endMs
+}
+
+function suspicion(count: number): Error {
+  return new ClientStateError(
+    `${count} processes in a row ended without finishing this message, so it runs alone; the others follow after it`
+  )
 }
 
 function crashError(count: number): Error {
