@@ -49,6 +49,8 @@ async function sendAgain(world: World, original: SentMessage): Promise<void> {
   }
   trace.count('duplicate', String(message))
   message.fate = 'cancelled'
+  // An id also outlives a queue that was drained and removed.
+  if (result.messageQueue.queueId >= model.topics.get(topic)!.readQueues) return
   // The response promises what that of the first copy would have.
   const body = await wait.retry('reading the first copy', async () => {
     const { messageQueue, queueOffset } = result
