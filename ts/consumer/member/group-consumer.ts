@@ -1,8 +1,7 @@
 import { checkedSignal } from '../../abort-listeners.js'
-import type { ServiceState } from '../../client/service-state.js'
+import { ServiceState } from '../../client/service-state.js'
 import type { ClientEvent } from '../../diagnostics.js'
 import type { ConsumerHealth } from './health.js'
-import { healthOf } from './health.js'
 import type { GroupConfig, Membership } from './membership.js'
 
 /** The lifecycle of `PushConsumer`, `LitePullConsumer` and `SimpleConsumer`. */
@@ -54,7 +53,10 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
    * @throws AbortedError if the signal fires
    */
   async health(options: { signal?: AbortSignal } = {}): Promise<ConsumerHealth> {
-    return healthOf(this.#membership.member, this.state, checkedSignal(options.signal))
+    const signal = checkedSignal(options.signal)
+    const [{ member }, state] = [this.#membership, this.state]
+    if (member !== undefined && state === ServiceState.RUNNING) return member.health(signal)
+    return { healthy: false, state, brokers: [], missingTopics: [], queues: [], lag: NaN }
   }
 
   /**

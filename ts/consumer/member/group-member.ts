@@ -3,7 +3,6 @@ import type { ClientStatus } from '../../client/client-status.js'
 import type { ConsumeType, ConsumerData, SubscriptionData } from '../../client/heartbeat.js'
 import { ConsumeFromWhere, MessageModel } from '../../client/heartbeat.js'
 import { withoutNamespace } from '../../client/namespace.js'
-import { ServiceState } from '../../client/service-state.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { ClientStateError, TimeoutError, firstOf, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
@@ -22,6 +21,7 @@ import type { ReadingOptions } from './deserializing.js'
 import { Deserializing } from './deserializing.js'
 import { FetchLimit } from '../queues/fetch-limit.js'
 import { endsWithin } from '../queues/in-flight.js'
+import type { ConsumerHealth } from './health.js'
 import { healthOf } from './health.js'
 import type { ConsumerHooks } from './hooks.js'
 import type { HandOver } from '../queues/hand-over.js'
@@ -192,6 +192,11 @@ export class GroupMember {
     return this.#locks === undefined || this.#locks.of(mq)?.holds === true ? 'offset' : 'lock'
   }
 
+  /** See {@link healthOf}. */
+  health(signal?: AbortSignal): Promise<ConsumerHealth> {
+    return healthOf(this, signal)
+  }
+
   /** The statistics of a topic. */
   stats(topic: string): ConsumeStats {
     let stats = this.#stats.get(topic)
@@ -247,7 +252,7 @@ export class GroupMember {
     this.#unregister = registerRunning({
       clientId: this.instance.clientId,
       consumerGroup: withoutNamespace(this.config.namespace, this.config.consumerGroup),
-      health: () => healthOf(this, ServiceState.RUNNING)
+      health: () => this.health()
     })
     const retries = this.clustering ? [buildSubscriptionData(this.retryTopic, SUB_ALL, Date.now())] : []
     const wanted = [...subscriptions, ...retries]

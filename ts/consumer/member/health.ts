@@ -94,17 +94,9 @@ type LimitAt = (brokerName: string) => ReturnType<typeof reachedLimit>
 /**
  * Checks that a member's brokers are reachable, and fetches the progress of each queue.
  *
- * @param state the lifecycle state; no requests are sent unless the consumer is running
  * @throws AbortedError when the signal fires
  */
-export async function healthOf(
-  member: GroupMember | undefined,
-  state: ServiceState,
-  signal?: AbortSignal
-): Promise<ConsumerHealth> {
-  if (member === undefined || state !== ServiceState.RUNNING) {
-    return { healthy: false, state, brokers: [], missingTopics: [], queues: [], lag: NaN }
-  }
+export async function healthOf(member: GroupMember, signal?: AbortSignal): Promise<ConsumerHealth> {
   const { instance, config, subscriptions, assignment, retryTopic, rebalanceError } = member
   const topics = [...subscriptions.current.keys()].filter(topic => topic !== retryTopic)
   const missing = topics.filter(topic => instance.routes.anyBrokerAddress(topic) === undefined)
@@ -133,7 +125,7 @@ export async function healthOf(
   const hasError = rebalanceError !== undefined || [...brokers, ...queues].some(({ error }) => error !== undefined)
   return {
     healthy: brokers.length > 0 && isReadable && !hasError,
-    state,
+    state: ServiceState.RUNNING,
     brokers,
     ...(rebalanceError && { rebalanceError }),
     missingTopics: missing.map(topic => withoutNamespace(config.namespace, topic)),
