@@ -6,6 +6,7 @@ import { Violation } from '../oracle/violation.js'
 import { DEDUPLICATION_WINDOW_MS } from '../system/settings.js'
 import type { World } from '../world.js'
 import { INDEX, pick, step } from './define.js'
+import { repairDisk } from './recovery.js'
 import { SEND_STEPS, track } from './sends.js'
 import { ensureTopic } from './topics.js'
 import { WAITING_STEPS } from './waiting.js'
@@ -51,6 +52,7 @@ async function sendAgain(world: World, original: SentMessage): Promise<void> {
   message.fate = 'cancelled'
   // An id also outlives a queue that was drained and removed.
   if (result.messageQueue.queueId >= model.topics.get(topic)!.readQueues) return
+  if (world.cluster.diskFaults.some(({ operation }) => operation === 'read')) await repairDisk(world)
   // The response promises what that of the first copy would have.
   const body = await wait.retry('reading the first copy', async () => {
     const { messageQueue, queueOffset } = result
