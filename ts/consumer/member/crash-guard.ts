@@ -3,10 +3,10 @@ import { ClientStateError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { timers } from '../../timers.js'
 import { retriesUsed } from '../config/attempts.js'
-import type { GroupMember } from '../member/group-member.js'
+import type { GroupMember } from './group-member.js'
 import type { Crashes } from '../offsets/store.js'
-import { pause } from './hand-over.js'
-import type { ProcessQueue } from './process-queue.js'
+import { pause } from '../queues/hand-over.js'
+import type { ProcessQueue } from '../queues/process-queue.js'
 
 /** The crashes at one offset after which its queue is consumed one message at a time, and its message alone in the member. */
 const ONE_AT_A_TIME = 1
