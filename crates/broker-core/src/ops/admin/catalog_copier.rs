@@ -33,7 +33,9 @@ pub(crate) fn service(core: &Arc<Core>) -> impl FnMut(bool) -> Attempt<Duration>
 
 impl Copier {
     fn round(&mut self, core: &Arc<Core>) -> Attempt<Duration> {
-        let (catalog, began) = (Catalog::of(core), core.clock.uptime());
+        // Before the catalog reads the time by which it judges, so that a pause in this round cannot postpone the next.
+        let began = core.clock.uptime();
+        let catalog = Catalog::of(core);
         let metas = || catalog.sources.iter().chain([core]).map(|core| &*core.meta);
         let generations: Vec<_> = metas().map(generations).collect();
         if generations == self.settled && began < self.settled_until {
@@ -57,7 +59,7 @@ impl Copier {
         }
         if is_settled {
             self.settled = generations;
-            self.settled_until = ended + SETTLED_FOR;
+            self.settled_until = began + SETTLED_FOR;
         }
         Ok(INTERVAL)
     }
