@@ -110,8 +110,8 @@ impl RebalanceLockManager {
         Self { clocks, groups: Mutex::new(groups), renewed_ms: renewed_ms.into(), file: file.loaded(), journal }
     }
 
-    /// Takes or renews the locks. Returns the queues that the client now holds, in the order requested, and whether any is new, and
-    /// so waits for [`settle`](Self::settle).
+    /// Takes or renews the locks. Returns the queues that the client now holds, in the order requested, and whether any
+    /// is new, and so waits for [`settle`](Self::settle).
     pub(crate) fn try_lock_batch(
         &self,
         group: &str,
@@ -169,7 +169,8 @@ impl RebalanceLockManager {
         groups.get_mut(group).into_iter().flat_map(HashMap::values_mut).for_each(|lock| self.notice_if_closed(lock));
     }
 
-    /// For a restored lock that time begins when a client first asks for it, because only then is the broker known to listen.
+    /// For a restored lock that time begins when a client first asks for it, because only then is the broker known to
+    /// listen.
     fn notice_if_closed(&self, lock: &mut LockEntry) {
         if lock.holder.ends_on_close && !lock.holder.renewer.as_ref().is_some_and(Renewer::is_connected) {
             lock.closed_at.get_or_insert_with(|| self.clocks.connections.running_time());
@@ -179,7 +180,10 @@ impl RebalanceLockManager {
     /// `None` if the lock is free.
     fn time_left(&self, lock: &LockEntry, now: Duration) -> Option<Duration> {
         let has_left = lock.closed_at.is_some_and(|at| self.clocks.connections.running_time() > at + RECONNECT_TIME);
-        self.lease_left(lock, now).filter(|_| !has_left)
+        if has_left {
+            return None;
+        }
+        self.lease_left(lock, now)
     }
 
     fn lease_left(&self, lock: &LockEntry, now: Duration) -> Option<Duration> {

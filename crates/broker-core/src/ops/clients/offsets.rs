@@ -113,7 +113,11 @@ fn store(core: &Core, commit: &UpdateConsumerOffsetRequestHeader<'_>) -> Result<
     let generation = commit.generation.filter(|_| core.meta.topics.select(topic).as_ref().is_some_and(is_readable));
     let queue = QueueOf { group, topic, queue_id, generation };
     let is_stored = core.groups.commit(queue, offset)?;
-    if let Some(count) = commit.crashes.filter(|_| is_stored && generation.is_some() && core.meta.is_master()) {
+    if let Some(count) = commit.crashes
+        && is_stored
+        && generation.is_some()
+        && core.meta.is_master()
+    {
         core.groups.crashes.set(queue, offset, count, core.connection_clock().uptime());
     }
     Ok(is_stored)
