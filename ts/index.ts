@@ -7,7 +7,8 @@
  */
 
 // The build makes each export run its module on first use. These cannot wait: no file may be read later, a missing addon
-// has to fail the import, and the fastest real timers have to be captured before an application's tests install fake ones.
+// has to fail the import, and the fastest real timers have to be captured before an application's tests install fake
+// ones.
 /* oxlint-disable import/no-unassigned-import */
 import 'long'
 import './native.js'

@@ -1,8 +1,8 @@
 import { AsyncResource } from 'node:async_hooks'
 
 /**
- * Gives each call an async context of its own, which begins as that of the caller of this function. So what the application
- * sets with `AsyncLocalStorage#enterWith()` reaches no other call.
+ * Gives each call an async context of its own, which begins as that of the caller of this function. So what the
+ * application sets with `AsyncLocalStorage#enterWith()` reaches no other call.
  */
 export function inOwnContext<First, Second = void, Result = unknown>(
   callback: (first: First, second: Second) => Result

@@ -18,7 +18,8 @@ export const SOON = Promise.resolve()
 
 /**
  * A timer on `scheduler.wait()`, the only real one that fake timers leave reachable. To abort such a wait takes
- * `clearTimeout`, which may be fake. So every wait runs to its end, and an open port keeps the process alive in its place.
+ * `clearTimeout`, which may be fake. So every wait runs to its end, and an open port keeps the process alive in its
+ * place.
  */
 class SchedulerTimeout {
   static readonly #referenced = new Set<SchedulerTimeout>()
@@ -66,6 +67,7 @@ interface Timers {
 }
 
 function onScheduler(repeats: boolean): SetTimer {
+  // The cast is safe because callers use only `unref()` and `close()`, which both kinds of timer have.
   return (task, ms, ...args) => new SchedulerTimeout(() => task(...args), ms, repeats) as unknown as NodeJS.Timeout
 }
 
@@ -79,7 +81,10 @@ const SCHEDULER_TIMERS: Timers = {
   setImmediate: inNextTurn
 }
 
-/** The fakes of `node:test` have other names, and Sinon's have a `clock`. To mistake a real timer for one costs only speed. */
+/**
+ * The fakes of `node:test` have other names, and Sinon's have a `clock`. To mistake a real timer for one costs only
+ * speed.
+ */
 const isFake = ([name, timer]: [string, () => void]): boolean => timer.name !== name || 'clock' in timer
 
 /**

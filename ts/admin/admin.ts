@@ -176,8 +176,8 @@ export class Admin {
   }
 
   /**
-   * Resolves the name server addresses. Connections open on the first request. After a failed or aborted start it can be
-   * called again.
+   * Resolves the name server addresses. Connections open on the first request. After a failed or aborted start it can
+   * be called again.
    *
    * @throws ClientStateError if it is starting, running or shut down
    * @throws ConfigError, RouteError if no name server can be found, AbortedError

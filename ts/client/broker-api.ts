@@ -233,7 +233,9 @@ export class BrokerApi {
     return { offset: isMissing ? undefined : offset, generation, crashes }
   }
 
-  /** Whether the group has stored an offset. A broker before 5.0 also says so of a young queue, in which it starts at 0. */
+  /**
+   * Whether the group has stored an offset. A broker before 5.0 also says so of a young queue, in which it starts at 0.
+   */
   async hasOffset(address: string, consumerGroup: string, mq: MessageQueue, options: WaitOptions): Promise<boolean> {
     const fields = { consumerGroup, ...queueFields(mq), setZeroIfNotFound: false }
     return (await this.#queryOffset(address, fields, options)).code === ResponseCode.SUCCESS

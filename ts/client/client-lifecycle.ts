@@ -15,8 +15,8 @@ export interface LifecycleSteps {
   /** Registers with its client instance ({@link ClientLifecycle.enter}). Cleans up on failure. */
   open(signal: AbortSignal | undefined): Promise<void>
   /**
-   * Finishes initialization. If it fails, or the signal fires, the client is closed. It is not cancelled then, so after a
-   * wait it must not touch what the next start has created.
+   * Finishes initialization. If it fails, or the signal fires, the client is closed. It is not cancelled then, so after
+   * a wait it must not touch what the next start has created.
    */
   prepare(signal: AbortSignal | undefined): Promise<void>
   /** Like `prepare`, but the client already accepts calls, so it may call the application. */

@@ -34,8 +34,8 @@ export async function maxOffset(
 }
 
 /**
- * The offset of the first message stored since a moment, or a slightly earlier one. Apache's broker does not tell its time,
- * so there this is only as exact as the two clocks agree.
+ * The offset of the first message stored since a moment, or a slightly earlier one. Apache's broker does not tell its
+ * time, so there this is only as exact as the two clocks agree.
  *
  * @param momentMs a time of `timers.now()`
  */

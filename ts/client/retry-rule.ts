@@ -18,7 +18,10 @@ export function isRetryable(error: RocketMQError, responseCodes: ReadonlySet<num
   return error instanceof BusyError || error instanceof ProtocolError || error instanceof RouteError
 }
 
-/** Whether a connection to a broker or to a name server was lost or refused. Unlike a timeout, that is quick to try again. */
+/**
+ * Whether a connection to a broker or to a name server was lost or refused. Unlike a timeout, that is quick to try
+ * again.
+ */
 export function isConnectionFailure(error: unknown): boolean {
   return (error instanceof RouteError ? error.cause : error) instanceof ConnectionError
 }

@@ -8,8 +8,8 @@ export const FIRST_CONTACT_MS = 1_000
 const PAUSE_MS = 100
 
 /**
- * Repeats a request after a lost connection or a retryable refusal, for `patienceMs` from its first failure and at least
- * once. Then it rejects with the last error. The request has to notice an aborted signal itself.
+ * Repeats a request after a lost connection or a retryable refusal, for `patienceMs` from its first failure and at
+ * least once. Then it rejects with the last error. The request has to notice an aborted signal itself.
  */
 export async function waitOut<T>(patienceMs: number, request: (isRepeat: boolean) => Promise<T>): Promise<T> {
   let deadlineMs: number | undefined

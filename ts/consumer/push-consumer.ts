@@ -310,8 +310,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Stops fetching until {@link resume}. Buffered messages are still delivered, and the member keeps its queues. To stop the
-   * calls too, use {@link pause}.
+   * Stops fetching until {@link resume}. Buffered messages are still delivered, and the member keeps its queues. To
+   * stop the calls too, use {@link pause}.
    *
    * @throws ClientStateError if the consumer is not running
    */
@@ -320,8 +320,9 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /**
-   * Starts no further listener call until {@link resume}, and stops fetching. Running calls go on. In pull mode the member
-   * keeps its queues and its buffered messages. In POP mode it hands its waiting messages back, which uses no attempt.
+   * Starts no further listener call until {@link resume}, and stops fetching. Running calls go on. In pull mode the
+   * member keeps its queues and its buffered messages. In POP mode it hands its waiting messages back, which uses no
+   * attempt.
    *
    * It can be called in any state, so a consumer can start paused.
    *

@@ -38,7 +38,9 @@ export function inflateWithin(records: Buffer, enoughBytes: number): { records: 
   return { records: inflated, isComplete: inflated.length < enoughBytes || countOf(inflated) === countOf(records) }
 }
 
-/** Validates concatenated records, and leaves their bodies compressed. @throws ProtocolError if a record is malformed */
+/**
+ * Validates concatenated records, and leaves their bodies compressed. @throws ProtocolError if a record is malformed
+ */
 export function viewableRecords(records: Buffer): Buffer {
   return decoded(records, 0, undefined)
 }

@@ -126,12 +126,12 @@ export class Producer<Body = MessageBody> {
 
   /**
    * Starts the producer (`impl/producer/DefaultMQProducerImpl.java#start`). Connections are opened on first use.
-   * After a failed or aborted start it can be called again, and hooks and `status()` iterators stay. After `shutdown()`,
-   * create a new producer.
+   * After a failed or aborted start it can be called again, and hooks and `status()` iterators stay. After
+   * `shutdown()`, create a new producer.
    *
    * @param options aborting `signal` fails the start
-   * @throws ClientStateError if it is starting, running or shut down, or another producer of its client instance has the
-   *   same group
+   * @throws ClientStateError if it is starting, running or shut down, or another producer of its client instance has
+   *   the same group
    * @throws ConfigError if the group name is invalid
    * @throws RouteError if no name server is known
    * @throws AbortedError if the signal is aborted first

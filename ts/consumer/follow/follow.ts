@@ -31,7 +31,8 @@ const OPTIONS = { ...CLIENT_OPTIONS, topic: OWN, liteTopic: OWN, filter: OWN, fr
  * messages that expired unread (`MessagesExpiredError`). Readers with the same client options share their connections, and keep the
  * process alive.
  *
- * The loop throws a RouteError if no name server responds at its start, after trying for a second, and a BrokerError if a broker refuses the read.
+ * The loop throws a RouteError if no name server responds at its start, after trying for a second, and a BrokerError if
+ * a broker refuses the read.
  *
  * @throws InvalidArgumentError if a name or the filter is invalid, or `from` is not a cursor of this topic and lite topic
  * @throws ConfigError if an option is unknown or invalid

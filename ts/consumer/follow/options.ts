@@ -11,8 +11,9 @@ export interface FollowTarget {
   /** Tags such as `A || B`, or a `MessageSelector`. Not for a lite topic. @default all messages */
   readonly filter?: string | MessageSelector | undefined
   /**
-   * Where to start: at the `'first'` stored message, at the `'end'` as it is when `follow()` is called, at a store time, or after the
-   * message that had this `cursor`. A `Last-Event-ID` header can be passed as it is, also if it is missing or empty.
+   * Where to start: at the `'first'` stored message, at the `'end'` as it is when `follow()` is called, at a store
+   * time, or after the message that had this `cursor`. A `Last-Event-ID` header can be passed as it is, also if it is
+   * missing or empty.
    * @default 'first'
    */
   readonly from?: 'first' | 'end' | Date | (string & {}) | readonly string[] | null | undefined

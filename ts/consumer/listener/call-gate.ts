@@ -1,6 +1,8 @@
 import { SOON } from '../../timers.js'
 
-/** Whether a consumer's listener may be called: not while it is paused, nor for a broker on which its group is disabled. */
+/**
+ * Whether a consumer's listener may be called: not while it is paused, nor for a broker on which its group is disabled.
+ */
 export class CallGate {
   #isPaused = false
   readonly #disabledAt = new Set<string>()

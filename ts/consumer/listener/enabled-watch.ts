@@ -9,8 +9,8 @@ const CHECK_MS = 1_000
 const AFTER_REFUSAL_MS = 300_000
 
 /**
- * Tells a gate on which brokers the group is disabled, until the signal fires. Refused fetches would show that too late: a
- * member whose workers are busy sends none, and a broker does not end those that it holds.
+ * Tells a gate on which brokers the group is disabled, until the signal fires. Refused fetches would show that too
+ * late: a member whose workers are busy sends none, and a broker does not end those that it holds.
  */
 export function watchEnabled(member: GroupMember, gate: CallGate, signal: AbortSignal): void {
   /** By broker: the time before which it is not asked again. */

@@ -95,8 +95,8 @@ export class Link {
   }
 
   /**
-   * Subscribes to nothing, which a disabled group may not. A request for the settings of a group that has just been deleted
-   * would create an ordinary group.
+   * Subscribes to nothing, which a disabled group may not. A request for the settings of a group that has just been
+   * deleted would create an ordinary group.
    */
   async isGroupEnabled(): Promise<boolean> {
     try {

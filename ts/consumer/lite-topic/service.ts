@@ -87,7 +87,10 @@ export class LiteService extends LaneService<Context> implements Arrivals {
     this.endPause(name)
   }
 
-  /** Leaves the lite topics whose calls may not start to the other members. One that waits for a retry stays until that is due. */
+  /**
+   * Leaves the lite topics whose calls may not start to the other members. One that waits for a retry stays until that
+   * is due.
+   */
   dropHeldBack(): void {
     for (const [name, { messageQueue }] of this.#names) {
       if (!this.gate.admits(messageQueue.brokerName) && !this.awaitsRetry(name)) this.drop(name)

@@ -8,7 +8,10 @@ import type { Crashes } from '../offsets/store.js'
 import { pause } from '../queues/hand-over.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 
-/** The crashes at one offset after which its queue is consumed one message at a time, and its message alone in the member. */
+/**
+ * The crashes at one offset after which its queue is consumed one message at a time, and its message alone in the
+ * member.
+ */
 const ONE_AT_A_TIME = 1
 const ALONE = 2
 /** How long a queue is slowed down after a crash, and the longest wait before a message's last run. */
@@ -17,9 +20,10 @@ const CAUTION_MS = 30_000
 const RECHECK_MS = 1_000
 
 /**
- * Finds a message that kills its process, and makes it a dead letter. Before a queue's first call, the member commits how
- * many crashes there will have been at this offset if it dies. Progress or a release voids that count, and each crash makes
- * the next owner narrow the search. So only a message under which a process has died while nothing else ran is blamed.
+ * Finds a message that kills its process, and makes it a dead letter. Before a queue's first call, the member commits
+ * how many crashes there will have been at this offset if it dies. Progress or a release voids that count, and each
+ * crash makes the next owner narrow the search. So only a message under which a process has died while nothing else ran
+ * is blamed.
  */
 export class CrashGuard {
   readonly #member: GroupMember
@@ -79,7 +83,8 @@ export class CrashGuard {
       return this.#untilFinished(message, queue, whileBusy(queue))
     }
     report(suspicion(count), 'holding back other messages', failedMessage([message]))
-    // A process that dies soon after each start for another reason does so during this wait, and the message is not blamed.
+    // A process that dies soon after each start for another reason does so during this wait, and the message is not
+    // blamed.
     if (count + 1 >= limit) await pause(Math.min(2 * ageMs, CAUTION_MS))
     const run = this.#turn.then(() => this.#runAlone(message, queue, count + 1))
     this.#turn = Promise.allSettled([run])

@@ -63,8 +63,9 @@ export abstract class GroupConsumer<Config extends GroupConfig> {
    * Connects and joins the group. A topic that does not exist yet is read when it appears. A `LitePullConsumer` also
    * completes its first rebalance.
    *
-   * After a failed or aborted start the consumer holds no connection or timer, and `start()` can be called again. It keeps
-   * its subscriptions, assigned queues, listeners, hooks and `status()` iterators. {@link shutdown} ends it for good.
+   * After a failed or aborted start the consumer holds no connection or timer, and `start()` can be called again. It
+   * keeps its subscriptions, assigned queues, listeners, hooks and `status()` iterators. {@link shutdown} ends it for
+   * good.
    *
    * @throws ClientStateError if it is starting, running or shut down, or its client instance already has a consumer of
    *   this group

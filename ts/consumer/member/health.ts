@@ -24,7 +24,9 @@ export interface ConsumerHealth {
   readonly brokers: readonly BrokerHealth[]
   /** Subscribed topics that no known broker has. */
   readonly missingTopics: readonly string[]
-  /** Why the consumer could not work out which queues are its own. It may then leave some unread, and is not `healthy`. */
+  /**
+   * Why the consumer could not work out which queues are its own. It may then leave some unread, and is not `healthy`.
+   */
   readonly rebalanceError?: Error
   /** Subscribed topics of which every delivery in the last minute has failed. It does not affect `healthy`. Absent if there is none. */
   readonly failingTopics?: readonly string[]
@@ -69,9 +71,9 @@ export interface QueueHealth {
   readonly heldMessages: number
   /**
    * Why the queue makes no progress: the consumer is `suspended` or paused, or the queue is, the `broker` does not
-   * serve it, or the `listener` has finished none of its buffered messages for 10 s. For a `LitePullConsumer`, `listener`
-   * means the application. With POP it means that all running calls have taken 10 s, and that they occupy every worker
-   * or have a message of this queue.
+   * serve it, or the `listener` has finished none of its buffered messages for 10 s. For a `LitePullConsumer`,
+   * `listener` means the application. With POP it means that all running calls have taken 10 s, and that they occupy
+   * every worker or have a message of this queue.
    */
   readonly heldUpBy: 'suspended' | 'broker' | 'listener' | undefined
   /**
@@ -80,8 +82,9 @@ export interface QueueHealth {
    */
   readonly limitedBy?: 'rateLimit' | 'groupRateLimit' | 'groupMaxInFlight'
   /**
-   * Set while the queue is this member's and is not read: it waits for the broker's `lock`, or for the `offset` at which to
-   * start. That is normal for a moment. If another client keeps the lock for 10 s, the queue also has an `error`.
+   * Set while the queue is this member's and is not read: it waits for the broker's `lock`, or for the `offset` at
+   * which to start. That is normal for a moment. If another client keeps the lock for 10 s, the queue also has an
+   * `error`.
    */
   readonly waitsFor?: 'lock' | 'offset'
   /** Why the queue cannot be read; set if `heldUpBy` is `'broker'`. */

@@ -182,7 +182,10 @@ export class RemoteBrokerOffsetStore extends OffsetStore {
   }
 }
 
-/** Waits for an earlier write, whose own caller gets its error. Timeouts are shared, or they would add up while a broker hangs. */
+/**
+ * Waits for an earlier write, whose own caller gets its error. Timeouts are shared, or they would add up while a broker
+ * hangs.
+ */
 async function endOf(write: Promise<unknown> | undefined): Promise<void> {
   await write?.catch((error: unknown) => {
     if (error instanceof TimeoutError) throw error

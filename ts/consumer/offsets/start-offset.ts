@@ -11,9 +11,9 @@ import type { OffsetStore } from './store.js'
 const DEFAULT_CONSUME_BACK_MS = 30 * 60 * 1000
 
 /**
- * Finds the start offset of a newly assigned queue (`RebalancePushImpl.java#computePullFromWhereWithException`). Java starts a
- * new group at the end that the queue has by then, and skips what was sent since the subscription. Here the end is that of
- * the subscription.
+ * Finds the start offset of a newly assigned queue (`RebalancePushImpl.java#computePullFromWhereWithException`). Java
+ * starts a new group at the end that the queue has by then, and skips what was sent since the subscription. Here the
+ * end is that of the subscription.
  */
 export class StartOffset {
   /** Whether the consumer's `start()` is still running. The end of a queue is then early enough, and needs no clock. */
@@ -23,7 +23,9 @@ export class StartOffset {
   readonly #offsets: OffsetStore
   readonly #retryTopic: string
   readonly #createdMs = Date.now()
-  /** When each topic was subscribed to, or each queue assigned by the application. By name or key, in `timers.now()`. */
+  /**
+   * When each topic was subscribed to, or each queue assigned by the application. By name or key, in `timers.now()`.
+   */
   readonly #subscribedMs = new Map<string, number>()
   /** By queue key, what {@link pin} has found and no reader has used yet. Not every store keeps it. */
   readonly #pinned = new Map<string, number>()
@@ -43,8 +45,8 @@ export class StartOffset {
   }
 
   /**
-   * Stores where the group starts in those of the queues that have no offset yet. That holds for every member, and also if
-   * this process dies before its first commit.
+   * Stores where the group starts in those of the queues that have no offset yet. That holds for every member, and also
+   * if this process dies before its first commit.
    *
    * @throws the first error of a broker, a connection or the store
    */
@@ -104,8 +106,8 @@ export class StartOffset {
 
   async #endOfSubscription(mq: MessageQueue): Promise<number> {
     const end = await this.#endWhenSubscribed(mq)
-    // Read after the end: another member may have pinned an earlier one meanwhile, and brokers start a new group at the first
-    // message of a young queue.
+    // Read after the end: another member may have pinned an earlier one meanwhile, and brokers start a new group at the
+    // first message of a young queue.
     const stored = end === 0 ? -1 : await this.#offsets.read(mq)
     return stored >= 0 ? stored : end
   }

@@ -56,7 +56,9 @@ export abstract class OffsetStore {
     return (await this.read(mq)) >= 0
   }
 
-  /** Stores the first offset of a queue, which need not be this member's. An application's own store only gets commits. */
+  /**
+   * Stores the first offset of a queue, which need not be this member's. An application's own store only gets commits.
+   */
   begin?(mq: MessageQueue, offset: number): Promise<void>
 
   /**
@@ -153,7 +155,9 @@ export abstract class OffsetStore {
   /** The crashes of the queue's former owners, if they were at this offset. Only this package's broker counts them. */
   crashesAt?(mq: MessageQueue, offset: number): Crashes | undefined
 
-  /** Stores a queue's offset, with the count of crashes that its next owner finds there unless this member releases it. */
+  /**
+   * Stores a queue's offset, with the count of crashes that its next owner finds there unless this member releases it.
+   */
   expectCrashes?(mq: MessageQueue, count: number): Promise<void>
 
   /** This member gives the queues up, so it takes back what {@link expectCrashes} has stored. */

@@ -349,7 +349,9 @@ export class PopReceiver implements Popping {
     return !this.#member.suspended && this.#sink.demand().count > this.#delivering
   }
 
-  /** Inflates the responses that waited, as far as the sink has room for them now. Returns the number of their messages. */
+  /**
+   * Inflates the responses that waited, as far as the sink has room for them now. Returns the number of their messages.
+   */
   #inflateWaiting(): number {
     let count = 0
     while (this.#compressed.length > 0 && this.#hasRoom()) {

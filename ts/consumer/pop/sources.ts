@@ -87,8 +87,8 @@ export class Sources {
   }
 
   /**
-   * Before the first pop of a source. While the consumer starts, that pop gives the group its offsets in time. Later it would
-   * skip what was sent since the subscription. Undefined if there is nothing to wait for.
+   * Before the first pop of a source. While the consumer starts, that pop gives the group its offsets in time. Later it
+   * would skip what was sent since the subscription. Undefined if there is nothing to wait for.
    */
   pinStart(source: Source): Promise<void> | undefined {
     const { startOffset, retryTopic } = this.#member

@@ -62,8 +62,9 @@ export interface Arrivals {
   /** The brokers for which it starts no calls, because the group is disabled there. */
   readonly disabledAt?: ReadonlySet<string>
   /**
-   * Starts calls only for this queue, until the returned function is called. Resolves once no call is running, one could
-   * start and no other consumer of the process has such a turn, or once the queue is dropped. Absent without a listener.
+   * Starts calls only for this queue, until the returned function is called. Resolves once no call is running, one
+   * could start and no other consumer of the process has such a turn, or once the queue is dropped. Absent without a
+   * listener.
    */
   reserveFor?(queue: HeldMessages): Promise<() => void>
   /** Undefined without a listener. */

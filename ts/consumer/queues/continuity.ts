@@ -134,8 +134,8 @@ export class Continuity {
 }
 
 /**
- * Where a reader continues in a changed queue, given the store time of the last message that it has read. It goes by time,
- * because a broker that has lost only the end of its log still has messages that were read.
+ * Where a reader continues in a changed queue, given the store time of the last message that it has read. It goes by
+ * time, because a broker that has lost only the end of its log still has messages that were read.
  *
  * @param probed the queue's first offset, and the message that is now at the place of the last one
  * @param search finds the first offset that was stored at or after `lastMs`

@@ -121,7 +121,10 @@ export class QueueLocks {
     await request
   }
 
-  /** A broker whose connection closed may have restarted and forgotten its locks. Ours frees them unless they are renewed soon. */
+  /**
+   * A broker whose connection closed may have restarted and forgotten its locks. Ours frees them unless they are
+   * renewed soon.
+   */
   disconnected(address: string): void {
     const locks = [...this.#held.values()].filter(lock => lock.address === address && lock.confirmedMs > 0)
     for (const lock of locks) this.#lose(lock)

@@ -22,8 +22,8 @@ struct ConsumerGroupInfo {
     channels: HashMap<u64, ClientChannelInfo>,
     /// By client id, the connection of its latest heartbeat.
     latest: HashMap<String, u64>,
-    /// Connections whose client id has joined again on another one. They stay open, because only a further heartbeat can
-    /// tell a second process with that id from a connection that was dropped silently.
+    /// Connections whose client id has joined again on another one. They stay open, because only a further heartbeat
+    /// can tell a second process with that id from a connection that was dropped silently.
     replaced: HashSet<u64>,
     filters: Filters,
     /// The connections of the members whose heartbeats say that they pop.

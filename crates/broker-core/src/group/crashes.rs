@@ -1,7 +1,9 @@
-//! How many members in a row have died at a queue's offset, so that the next one can look for a message that kills them.
+//! How many members in a row have died at a queue's offset, so that the next one can look for a message that kills
+//! them.
 //!
-//! A member that dies cannot report it. So it commits beforehand the count that will be true if it dies, and takes that back
-//! when it releases the queue. The counts are only in memory: losing them costs further crashes, and never a message.
+//! A member that dies cannot report it. So it commits beforehand the count that will be true if it dies, and takes that
+//! back when it releases the queue. The counts are only in memory: losing them costs further crashes, and never a
+//! message.
 
 use std::collections::HashMap;
 use std::time::Duration;
