@@ -116,16 +116,17 @@ describe('a topic with a size quota', () => {
     await untilCounted({ live: 1, waiting: 1 })
   })
 
-  it('drops stored messages for waiting ones down to a tenth, and refuses only delayed sends', async () => {
+  it('drops no stored message for waiting ones, and refuses only delayed sends', async () => {
     await admin.quotas.set({ topic }, { maxBytes: 11 * UNIT, whenFull: 'dropOldest' })
     for (let sent = 0; sent < 8; sent++) await send()
     for (let sent = 0; sent < 5; sent++) await send({ delayMs: DAY_MS })
-    await untilCounted({ live: 5, waiting: 5 })
+    await untilCounted({ live: 8, waiting: 5 })
     for (let sent = 0; sent < 6; sent++) await send({ delayMs: DAY_MS })
-    await untilCounted({ live: 1, waiting: 11 })
+    await untilCounted({ live: 8, waiting: 11 })
     await assert.rejects(send({ delayMs: DAY_MS }), REFUSED)
     await assert.rejects(send({ delayTimeLevel: 18 }), REFUSED)
-    await send()
+    for (let sent = 0; sent < 4; sent++) await send()
+    await untilCounted({ live: 10, waiting: 11 })
   })
 
   it('accepts sends again when the retention of its messages has ended, and still serves those', async () => {

@@ -87,7 +87,7 @@ impl Sizes {
         if delayed < self.reminders || waiting < self.reminder_bytes {
             return Err(format!("{} reminders of {} bytes were sent: {found}", self.reminders, self.reminder_bytes));
         }
-        if stored > REMINDERS_BYTES.saturating_sub(waiting).max(REMINDERS_BYTES / 10) {
+        if stored > REMINDERS_BYTES {
             return Err(format!("{REMINDERS} is too large: {found}"));
         }
         if waiting < REMINDERS_BYTES {

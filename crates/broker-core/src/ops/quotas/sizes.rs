@@ -21,10 +21,6 @@ use crate::quota::{Account, Effect, Limit};
 /// Each drop writes a file on every replica.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// However much waits, a topic that drops its oldest messages keeps this part of its quota for the others. Otherwise
-/// each message would be dropped as soon as it has arrived, before a consumer could read it.
-const STORED_PART: u64 = 10;
-
 /// Brings the size of a topic up to date, if it has a quota for that. Blocks.
 pub(crate) fn measure(core: &Core, topic: &str) -> Attempt {
     let account = core.meta.quotas.topic(topic).filter(|it| max_bytes(it).is_some());
@@ -82,14 +78,11 @@ fn max_bytes(account: &Account) -> Option<u64> {
     account.meter(Limit::MaxBytes).limit()
 }
 
-/// The size to which a topic's stored messages have to be cut now. Blocks.
+/// The size to which a topic's stored messages have to be cut now. Waiting messages take no part: a reminder for next
+/// month must not push out what consumers have yet to read.
 fn target(core: &Core, account: &Account) -> Option<u64> {
     let (max, bytes) = (max_bytes(account)?, core.ledger.last_count(account.name())?);
-    if !account.drops_oldest() || bytes.total() <= max {
-        return None;
-    }
-    let room = max.saturating_sub(core.ledger.not_due(account.name())).max(max / STORED_PART);
-    (bytes.stored.total() > room).then_some(room)
+    (account.drops_oldest() && bytes.stored.total() > max).then_some(max)
 }
 
 /// A drop cannot be undone, so it waits until the replicas have confirmed the master's role and its quotas.

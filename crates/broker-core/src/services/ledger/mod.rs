@@ -18,9 +18,6 @@ use crate::error::Attempt;
 use crate::pipeline::writer::Writer;
 use waiting::Waiting;
 
-/// A message that is due within this time may reach its topic while that is being counted.
-const IMMINENT_MS: i64 = 1_000;
-
 /// The bytes of a topic's records. A message whose retention has ended is not among them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TopicBytes {
@@ -72,13 +69,6 @@ impl Ledger {
         let bytes = TopicBytes { stored: self.writer.store.topic_size(topic)?, waiting };
         self.counted.lock().insert(topic.to_owned(), bytes);
         Ok(bytes)
-    }
-
-    /// The waiting bytes of a topic that are certainly not among its stored ones, now and for a moment. Blocks.
-    pub(crate) fn not_due(&self, topic: &str) -> u64 {
-        let waiting = self.waiting.lock();
-        let soon_ms = self.writer.clock.now_ms().saturating_add(IMMINENT_MS);
-        waiting.of(topic).map_or(0, |records| records.bytes() - records.bytes_due_by(soon_ms))
     }
 
     /// Frees what is kept for all other topics. Blocks.

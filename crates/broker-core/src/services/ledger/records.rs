@@ -65,17 +65,6 @@ impl Records {
         self.bytes
     }
 
-    /// The bytes of the records that may be delivered by a time.
-    pub(super) fn bytes_due_by(&self, time_ms: i64) -> u64 {
-        let timers = self.by_key.range(timers_until(time_ms)).map(|(_, record)| record);
-        let halves = self.by_key.range(halves()).map(|(_, record)| record);
-        let levels = self.levels().flat_map(|level| {
-            let records = self.by_key.range(level_before(level, i64::MAX)).map(|(_, record)| record);
-            records.take_while(|record| record.due_ms <= time_ms)
-        });
-        timers.chain(halves).chain(levels).map(|record| u64::from(record.bytes)).sum()
-    }
-
     fn levels(&self) -> impl Iterator<Item = i32> {
         let after = |level: &i32| match self.by_key.range(Key::Level { level: *level, offset: i64::MAX }..).next() {
             Some((Key::Level { level, .. }, _)) => Some(*level),
@@ -195,14 +184,14 @@ mod tests {
     }
 
     #[test]
-    fn each_level_has_its_own_due_messages_and_a_half_message_is_always_due() {
+    fn each_level_loses_its_own_delivered_messages() {
         let mut records = Records::default();
         for (level, offset, due_ms) in [(1, 0, 10), (1, 1, 30), (7, 0, 20), (7, 1, 40)] {
             records.add_to_level(level, offset, Record { due_ms, ..record(due_ms, 0) });
         }
         records.add_half(0, record(50, 0));
-        assert_eq!([9, 20, 40].map(|time_ms| records.bytes_due_by(time_ms)), [100, 300, 500]);
+        assert_eq!(records.bytes(), 500);
         records.remove_delivered(0, |level| i64::from(level == 7));
-        assert_eq!(records.bytes_due_by(20), 200);
+        assert_eq!(records.bytes(), 400);
     }
 }
