@@ -94,6 +94,19 @@ describe('a tunnel to a single server', onLinux, () => {
   })
 })
 
+it('a cluster without credentials opens tunnels to the brokers of its peers, and to no other port there', async () => {
+  await using site = await (await Site.plan({ flags: ['--allow-tunnels'] })).start()
+  await using admin = new Admin({ namesrvAddr: site.nameServerAddress.split(';')[0]!, tunnel: true, onError() {} })
+  await admin.start()
+  for (const { address } of site.nodes) await admin.brokers.runtime(address)
+
+  await using stranger = await startServer({
+    nameServers: site.nameServerAddress.split(';'),
+    config: { brokerName: 'stranger' }
+  })
+  await assert.rejects(admin.brokers.runtime(stranger.brokerAddress), /no node of the cluster runs a broker/)
+})
+
 describe('tunnels through a balancer, with TLS and a user', onLinux, () => {
   it('serve every kind of client and the commands, through the loss of a master that is also the entry', async () => {
     const certificate = ['--tls-cert', tlsFixture('server.pem'), '--tls-key', tlsFixture('server.key')]

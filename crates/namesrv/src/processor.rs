@@ -86,6 +86,10 @@ impl Service for NameServerService {
         self.tunnel_destination(target)
     }
 
+    fn has_broker_at(&self, address: &str) -> bool {
+        self.own_brokers.read().iter().any(|broker| broker.advertised == address)
+    }
+
     fn acceptance(&self, change: Acceptance) {
         let event = if matches!(change, Acceptance::Resumed) { Event::Change } else { Event::Problem };
         (self.config.on_event.0)(event(change.to_string()));

@@ -10,7 +10,7 @@ use crate::processor::NameServerService;
 /// A broker in the name server's process.
 #[derive(Debug)]
 pub(crate) struct OwnBroker {
-    advertised: String,
+    pub(crate) advertised: String,
     /// Where this process reaches it, which it may not under the advertised address.
     local: SocketAddr,
 }
@@ -39,25 +39,26 @@ impl NameServerService {
         if let Some(broker) = own_brokers.iter().find(|broker| broker.advertised == target) {
             return Ok(Destination::At(broker.local.to_string()));
         }
-        self.check_member(target)?;
-        Ok(Destination::At(target.to_owned()))
+        self.destination_of_member(target)
     }
 
-    fn check_member(&self, target: &str) -> Result<(), String> {
-        let peers = self.controller.as_ref().map(|controller| controller.peers()).unwrap_or_default();
+    fn destination_of_member(&self, target: &str) -> Result<Destination, String> {
+        let mut peers = self.controller.as_ref().map(|controller| controller.peers()).unwrap_or_default();
         if peers.iter().any(|peer| peer == target) {
-            return Ok(());
+            return Ok(Destination::At(target.to_owned()));
         }
         let is_broker = self.controller.as_ref().is_some_and(|controller| controller.has_replica_at(target))
             || self.tables.read().has_broker_at(target);
         if !is_broker {
             return Err(format!("no running server of its cluster has the address {:?}", excerpt(target).to_string()));
         }
-        // Without credentials anybody can register any address.
-        if self.gate.requires_credentials()
-            || peers.iter().any(|peer| host_of(peer).eq_ignore_ascii_case(host_of(target)))
-        {
-            return Ok(());
+        if self.gate.requires_credentials() {
+            return Ok(Destination::At(target.to_owned()));
+        }
+        // Without credentials anybody can register any address, so only a peer's own word counts.
+        peers.retain(|peer| host_of(peer).eq_ignore_ascii_case(host_of(target)));
+        if !peers.is_empty() {
+            return Ok(Destination::AtBrokerOf(peers));
         }
         Err("that broker is on none of its peers, and has registered without credentials: give all servers \
              namesrvCredentials (ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY)"

@@ -104,6 +104,10 @@ impl<S: Service> Service for Reception<S> {
         self.0.destination(target)
     }
 
+    fn has_broker_at(&self, address: &str) -> bool {
+        self.0.has_broker_at(address)
+    }
+
     fn connected(&self, connection: &Arc<Connection>) {
         if is_admitted(connection) {
             self.0.connected(connection);

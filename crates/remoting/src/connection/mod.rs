@@ -108,6 +108,12 @@ pub trait Service: Send + Sync + 'static {
         Err("this is not the main port of a name server, which is 9876 by default".to_owned())
     }
 
+    /// Whether a broker in this server's process advertises this `host:port`.
+    fn has_broker_at(&self, address: &str) -> bool {
+        let _ = address;
+        false
+    }
+
     /// Called once each time the server starts refusing new connections or resumes accepting them.
     fn acceptance(&self, change: Acceptance) {
         let _ = change;

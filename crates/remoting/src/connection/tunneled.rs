@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use rocketmq_auth::{NodeProofs, Party};
 use rocketmq_codec::excerpt;
 use rocketmq_env::{Descriptor, sleep};
@@ -24,6 +26,8 @@ const IF_CLOSED: &str = "it closed the connection without a response: it is stop
 /// The entry's connection to the target.
 struct Onward {
     socket: TcpStream,
+    /// What the server has said about the target.
+    has_broker: Option<bool>,
     _descriptor: Option<Descriptor>,
 }
 
@@ -80,8 +84,9 @@ impl<S: Service> Opening<'_, S> {
 
     /// As the entry.
     async fn enter(&self, target: Option<&str>) -> io::Result<Option<Onward>> {
-        let address = match self.service.destination(target).map_err(refusal)? {
-            Destination::At(address) => address,
+        let (address, owners) = match self.service.destination(target).map_err(refusal)? {
+            Destination::At(address) => (address, None),
+            Destination::AtBrokerOf(owners) => (target.unwrap_or_default().to_owned(), Some(owners)),
             Destination::Here { advertised } => {
                 Message::Entered { advertised }.write(self.stream).await?;
                 return Ok(None);
@@ -93,14 +98,35 @@ impl<S: Service> Opening<'_, S> {
             slot.admit(Some((Party::Address(client), client))).map_err(refusal)?;
         }
         Message::Entered { advertised: None }.write(self.stream).await?;
+        let connected = async {
+            if let Some(owners) = owners {
+                self.find_owner(&owners, &address).await?;
+            }
+            self.connect(&address, target.unwrap_or(&address)).await
+        };
         let onward = tokio::select! {
-            onward = self.connect(&address, target.unwrap_or(&address)) => onward,
+            onward = connected => onward,
             () = sleep(&self.connection.clock, TARGET_TIMEOUT) => Err(ErrorKind::TimedOut.into()),
         };
         match onward {
             Ok(onward) => Ok(Some(onward)),
             Err(error) => Err(io::Error::new(error.kind(), format!("the entry cannot connect to the server: {error}"))),
         }
+    }
+
+    /// Succeeds as soon as one of the name servers `owners` runs the broker `target`.
+    async fn find_owner(&self, owners: &[String], target: &str) -> io::Result<()> {
+        let mut responses: FuturesUnordered<_> = owners.iter().map(|owner| self.connect(owner, target)).collect();
+        let mut failure = None;
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(Onward { has_broker: Some(false), .. }) => {}
+                // An earlier release does not say, and its brokers have to stay reachable during an upgrade.
+                Ok(_) => return Ok(()),
+                Err(error) => failure = Some(error),
+            }
+        }
+        Err(failure.unwrap_or_else(|| refusal("no node of the cluster runs a broker at that address")))
     }
 
     /// Only the client port of one of our servers responds with a challenge, so no other port gets a byte of the
@@ -110,12 +136,14 @@ impl<S: Service> Opening<'_, S> {
         let descriptor = self.connection.slot().map(|slot| slot.afford(Descriptor::of(&socket)));
         let descriptor = descriptor.transpose().map_err(refusal)?;
         let relay = Message::Relay { target: target.to_owned() };
-        let Message::Challenge { nonce } = relay.begin(&socket, IF_CLOSED).await? else { return Err(unexpected()) };
+        let Message::Challenge { nonce, has_broker } = relay.begin(&socket, IF_CLOSED).await? else {
+            return Err(unexpected());
+        };
         let client = self.connection.peer();
         let proofs = self.admission.node_proofs.prove(&origin_statement(&nonce, target, client));
         Message::Origin { client, proofs }.write(&socket).await?;
         Message::expect_opened(&socket).await?;
-        Ok(Onward { socket, _descriptor: descriptor })
+        Ok(Onward { socket, has_broker, _descriptor: descriptor })
     }
 
     /// As the target.
@@ -126,7 +154,8 @@ impl<S: Service> Opening<'_, S> {
             return Err(refusal(format!("another server has its address; check the DNS record of {}", excerpt(&name))));
         }
         let nonce = NodeProofs::challenge().ok_or_else(|| io::Error::other("the system has no random numbers"))?;
-        Message::Challenge { nonce: nonce.clone() }.write(self.stream).await?;
+        let has_broker = Some(self.service.has_broker_at(target));
+        Message::Challenge { nonce: nonce.clone(), has_broker }.write(self.stream).await?;
         let Message::Origin { client, proofs } = Message::read(self.stream).await? else { return Err(unexpected()) };
         if !self.admission.node_proofs.verify(&origin_statement(&nonce, target, client), &proofs) {
             // Under the entry's address, the client would get what policies allow that node.

@@ -29,6 +29,9 @@ pub(crate) enum Message {
     },
     Challenge {
         nonce: String,
+        /// Whether the target is a broker in this server's process. Earlier releases do not say.
+        #[serde(default)]
+        has_broker: Option<bool>,
     },
     /// The proofs are those of [`origin_statement`].
     Origin {

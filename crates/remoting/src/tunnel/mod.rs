@@ -28,4 +28,6 @@ pub enum Destination {
     },
     /// The entry connects to this `host:port`.
     At(String),
+    /// As [`At`](Self::At), if one of these name servers says that the target is a broker in its own process.
+    AtBrokerOf(Vec<String>),
 }
