@@ -83,7 +83,7 @@ export type ServerTlsOptions = OptionsInput<typeof SERVER_TLS_OPTIONS>
 
 /** Authentication and authorization of a broker. */
 export const AUTH_OPTIONS = {
-  /** A super user that is created unless it exists. Sets `initAuthenticationUser`. @default none */
+  /** A super user, created unless it exists or was deleted. Sets `initAuthenticationUser`. @default none */
   admin: custom<string | undefined, ServerCredentials>(undefined, (key, given) => JSON.stringify(pair(key, given))),
   /** A `plain_acl.yml`, or a directory of them, whose accounts are imported. Sets `plainAclFile`. @default none */
   aclFile: file

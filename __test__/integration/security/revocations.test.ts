@@ -71,10 +71,33 @@ it('a change of users does not wait for a name server that hangs', async () => {
     const askedBefore = asked()
     assert.deepEqual((await admin.access.createUser('shop', { password })).outdatedBrokers, [])
     assert.equal(asked(), askedBefore)
+
+    await using byAddress = new Admin({ namesrvAddr: namesrvAddr.split(';')[1]!, credentials: ADMIN, onError() {} })
+    await byAddress.start()
+    await byAddress.access.deleteUser('shop', { brokers: [server.brokerAddress] })
+    assert.equal(asked(), askedBefore)
   } finally {
     for (const socket of sockets) socket.destroy()
     hanging.close()
   }
+})
+
+it('the administrator in the settings stays deleted after a restart, which says so', async () => {
+  using directory = new TemporaryDirectory()
+  const start = (): Promise<Server> => startServer({ dataDir: directory.path, auth: { admin: ADMIN } })
+  const boss = { accessKey: 'boss', secretKey: password }
+  {
+    await using server = await start()
+    await using admin = new Admin({ namesrvAddr: server.nameServerAddress, credentials: ADMIN })
+    await admin.start()
+    await admin.access.createUser('boss', { password, userType: 'Super' })
+    await admin.access.deleteUser(ADMIN.accessKey)
+  }
+  await using server = await start()
+  await using admin = new Admin({ namesrvAddr: server.nameServerAddress, credentials: boss })
+  await admin.start()
+  assert.ok(!(await admin.access.users()).some(({ username }) => username === ADMIN.accessKey))
+  assert.match(server.warnings.join(), /has been deleted, so the settings do not create it again/)
 })
 
 describe('a revocation in a cluster with cut links', () => {

@@ -14,7 +14,7 @@ use rocketmq_codec::json;
 use rocketmq_env::Fs;
 
 use crate::change::{Change, ChangeError};
-use crate::config::AclConfig;
+use crate::config::{AclConfig, Credentials};
 use crate::error::SecurityError;
 use crate::node_users::NodeUsers;
 use crate::plain_acl;
@@ -121,16 +121,42 @@ impl AccessControl {
                 "this broker has no users: start it with authenticationEnabled=true".to_owned(),
             ));
         }
-        let file = self.file.lock();
+        let mut file = self.file.lock();
         self.updates.fetch_add(1, Ordering::AcqRel);
-        let mut users = Users::clone(&self.shared.load());
+        let before = self.shared.load_full();
+        let mut users = Users::clone(&before);
         let by_super_user = !self.config.authentication_enabled
             || caller.is_some_and(|caller| self.users().reauthenticate(caller).is_ok_and(|caller| caller.is_super));
         let name = change.apply(&mut users, by_super_user)?;
         self.nodes.complete(&mut users);
+        let is_configured = self.config.init_user.as_ref().is_some_and(|it| it.access_key == name);
+        // Any super user may be the administrator in the settings of another node.
+        let was_administrator = before.get(&name).is_some_and(|user| user.is_super || is_configured);
+        if was_administrator && users.get(&name).is_none() {
+            file.imported.insert(name.clone());
+        }
         file.save(&users)?;
         self.publish(users);
         Ok(name)
+    }
+
+    /// Creates the administrator of the settings unless it exists or has been deleted, and returns its name if it was
+    /// created. For a node that begins to keep a cluster's users, whose copy has replaced what it was opened with.
+    /// Blocks.
+    pub fn create_administrator(&self) -> Result<Option<String>, SecurityError> {
+        let file = self.file.lock();
+        let mut users = Users::clone(&self.shared.load());
+        let Some(name) = add_administrator(&mut users, &self.config, &file, &mut Vec::new())? else { return Ok(None) };
+        self.updates.fetch_add(1, Ordering::AcqRel);
+        file.save(&users)?;
+        self.publish(users);
+        Ok(Some(name))
+    }
+
+    /// Whether the settings name an administrator that is no user here.
+    pub fn lacks_administrator(&self) -> bool {
+        let is_missing = |configured: &Credentials| self.shared.load().get(&configured.access_key).is_none();
+        self.config.manages_users() && self.config.init_user.as_ref().is_some_and(is_missing)
     }
 
     fn publish(&self, users: Users) {
@@ -336,16 +362,7 @@ fn completed(
     file: &mut UserFile,
     warnings: &mut Vec<String>,
 ) -> Result<Users, SecurityError> {
-    for configured in Users::administrators(&config.init_user).map_err(SecurityError::Settings)?.iter() {
-        match users.get(&configured.name) {
-            None => users.insert(User::clone(configured)),
-            Some(user) if user.password == configured.password => {}
-            Some(user) => warnings.push(format!(
-                "User:{} keeps its stored password, which differs from the one in the settings",
-                user.name
-            )),
-        }
-    }
+    add_administrator(&mut users, config, file, warnings)?;
     if let Some(accounts) = plain_acl::read_accounts(config, fs, warnings)? {
         import(&accounts, &mut users, file, warnings);
     }
@@ -357,6 +374,32 @@ fn completed(
         ));
     }
     Ok(users)
+}
+
+/// Returns its name if it has added the administrator of the settings.
+fn add_administrator(
+    users: &mut Users,
+    config: &AclConfig,
+    file: &UserFile,
+    warnings: &mut Vec<String>,
+) -> Result<Option<String>, SecurityError> {
+    let administrators = Users::administrators(&config.init_user).map_err(SecurityError::Settings)?;
+    let Some(configured) = administrators.iter().next() else { return Ok(None) };
+    let name = &configured.name;
+    match users.get(name) {
+        Some(user) if user.password == configured.password => {}
+        Some(_) => {
+            warnings.push(format!("User:{name} keeps its stored password, which differs from the one in the settings"));
+        }
+        None if file.imported.contains(name) => warnings.push(format!(
+            "User:{name} has been deleted, so the settings do not create it again: remove it from them, or give it a new name"
+        )),
+        None => {
+            users.insert(User::clone(configured));
+            return Ok(Some(name.clone()));
+        }
+    }
+    Ok(None)
 }
 
 /// Each account is imported once. Later edits of its file have no effect, which the operator has to know.

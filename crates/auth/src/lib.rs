@@ -9,6 +9,7 @@
 mod access_control;
 mod audit;
 mod change;
+mod checks;
 mod config;
 mod differences;
 mod error;
@@ -27,6 +28,7 @@ mod user_file;
 pub use access_control::{AccessControl, digest_of};
 pub use audit::{AuditKind, AuditLine, AuditLog};
 pub use change::{Change, ChangeError};
+pub use checks::Checks;
 pub use config::{AclConfig, ClientAuth, Credentials, PreAuthLimits, SecurityConfig, TlsConfig, TlsFiles, TlsMode};
 pub use error::SecurityError;
 pub use node_proofs::NodeProofs;

@@ -95,7 +95,8 @@ impl StoredUser {
 pub(crate) struct UserFile {
     fs: Arc<dyn Fs>,
     directory: PathBuf,
-    /// Accounts that were imported from a `plain_acl.yml`. Remembered so that a deleted one does not return at the next start.
+    /// The names that no start creates a user for: accounts that were imported from a `plain_acl.yml`, and
+    /// administrators that were deleted. Otherwise a deleted user would return.
     pub(crate) imported: BTreeSet<String>,
     /// A copy from the master applies, but could not be written.
     pub(crate) is_outdated: bool,

@@ -55,8 +55,6 @@ pub struct Core {
     pub(crate) throttle: Arc<Throttle>,
     /// Set when the shutdown begins.
     pub(crate) stopping: AtomicBool,
-    /// Set while its node lacks the users and settings of the cluster.
-    pub(crate) awaits_cluster_state: AtomicBool,
     /// `None` if they are switched off.
     pub(crate) timers: Option<Arc<Mutex<Timers>>>,
     pub(crate) ledger: Ledger,
@@ -100,7 +98,7 @@ impl Core {
     }
 
     /// Becomes a neighbor of `first` and of its neighbors.
-    pub fn join(self: &Arc<Self>, first: &Arc<Core>) {
+    pub(crate) fn join(self: &Arc<Self>, first: &Arc<Core>) {
         for other in [Arc::clone(first)].into_iter().chain(first.neighbors()) {
             other.neighbors.cores.lock().push(Arc::downgrade(self));
             self.neighbors.cores.lock().push(Arc::downgrade(&other));

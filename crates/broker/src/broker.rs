@@ -13,7 +13,7 @@ use rocketmq_broker_core::event::BrokerEvent;
 use rocketmq_broker_core::meta::cluster::TakeOver;
 use rocketmq_broker_core::meta::routes::{RouteRequests, RouteUpdates};
 use rocketmq_broker_core::metrics::tables::unserved_static_topics;
-use rocketmq_broker_core::ops::admin::cluster::{note_take_over, set_awaited};
+use rocketmq_broker_core::ops::admin::cluster::{self, note_take_over};
 use rocketmq_broker_core::ops::offload::changes_made;
 use rocketmq_broker_core::role::Runtime;
 use rocketmq_broker_core::stats::history::Totals;
@@ -145,7 +145,7 @@ impl Broker {
                 )
             }
         };
-        set_awaited(core, config.replication.controller_mode);
+        ClusterState::restrict(core);
         let outgoing = Outgoing::new(outgoing_tls.clone(), acl.inner_credentials.as_ref(), config.wire_compression);
         let certificates = Certificates { admission: Arc::clone(&admission), outgoing: outgoing_tls.clone() };
         let front = Front::new(
@@ -173,8 +173,7 @@ impl Broker {
         let bind_grpc = |port| Listener::bind(SocketAddr::new(config.bind_address, port), loops);
         let grpc_listener = config.grpc_port.map(bind_grpc).transpose()?;
         runtime.start(local_address)?;
-        first.inspect(|first| core.join(first.runtime.core()));
-        state.mirror();
+        first.inspect(|first| cluster::join(core, first.runtime.core()));
         let mut servers = vec![server];
         if let Some(address) = vip_address(local_address) {
             match listen(address) {
@@ -193,7 +192,7 @@ impl Broker {
             GrpcServer::start(listener, grpc, Arc::clone(&admission), loops, &tasks)
         });
         if first.is_none() {
-            tasks.spawn("cluster state", Arc::clone(&state).run(node_client));
+            tasks.spawn("cluster state", Arc::clone(&state).run(node_client, Arc::clone(&client)));
             tasks.spawn("admission", Arc::clone(&state).open_after_patience());
         }
         let registrar = Registrar::new(

@@ -202,6 +202,6 @@ fn fit_replicas(group: &Value) -> impl Iterator<Item = &Value> {
     group["inSyncReplicas"].as_array().into_iter().flatten().filter(|it| it["alive"] == true && it["impaired"] != true)
 }
 
-fn host_at(address: &Value) -> Option<Host> {
+pub(crate) fn host_at(address: &Value) -> Option<Host> {
     Some(address.as_str()?.parse::<SocketAddrV4>().ok()?.ip().octets()[3])
 }

@@ -15,7 +15,7 @@ use crate::disk::Disk;
 use crate::kernel::network::address;
 use crate::kernel::random::{index, millis, number, one_in, pick};
 use crate::kernel::{self, Host};
-use crate::node::Node;
+use crate::node::{Flags, Node};
 use crate::plan::Plan;
 use crate::rolling::restart_in_turn;
 use crate::serving::expect_service;
@@ -56,7 +56,7 @@ const WRONG_CLOCK: &str = "a wrong clock";
 /// Its name, the runs that it suits, and what it does to a node.
 pub(crate) type Kind = (&'static str, fn(Plan) -> bool, fn(&mut Faults<'_>, Host));
 
-const KINDS: [Kind; 29] = [
+const KINDS: [Kind; 30] = [
     ("broken connections", |_| true, break_connections),
     ("a kill", |_| true, |faults, host| faults.cluster.node(host).kill()),
     ("a stop", |_| true, |faults, host| faults.cluster.node(host).stop()),
@@ -73,6 +73,7 @@ const KINDS: [Kind; 29] = [
     ("a full disk", |plan| plan.is_plain() && !plan.expires, fill_disk),
     ("a damaged file", Plan::is_plain, damage_file),
     ("an empty disk", Plan::is_cluster, replace_disk),
+    ("a start without protection", |plan| plan.layout.has_users, start_unprotected),
     ("an isolation", Plan::is_cluster, isolate),
     ("a cut link", Plan::is_cluster, cut_link),
     ("a single link", Plan::is_cluster, leave_one_link),
@@ -197,6 +198,7 @@ impl<'a> Faults<'a> {
         let (mut hosts, gap_ms) = (self.cluster.hosts(), pick(&[1, 1, 4_000]));
         while !hosts.is_empty() {
             let node = self.cluster.node(hosts.remove(index(hosts.len())));
+            node.flags = Flags::USUAL;
             if self.to_restart.remove(&node.host) {
                 node.stop();
             }
@@ -435,6 +437,20 @@ pub(crate) fn replace_disk(faults: &mut Faults<'_>, host: Host) {
         trace!("node {host} is empty");
         node.disk = Disk::new();
     }
+}
+
+/// The node has lost `--auth`, or only the check of permissions. It may be empty too, and is offered the master role.
+fn start_unprotected(faults: &mut Faults<'_>, host: Host) {
+    if one_in(3) {
+        replace_disk(faults, host);
+    }
+    faults.to_restart.insert(host);
+    let node = faults.cluster.node(host);
+    node.kill();
+    node.flags = Flags { authenticates: one_in(3), authorizes: false, ..Flags::USUAL };
+    node.start();
+    kernel::sleep(millis(0..3_000));
+    trace!("hand-over to node {host}: {:?}", faults.cluster.hand_over(host));
 }
 
 fn isolate(faults: &mut Faults<'_>, host: Host) {

@@ -62,6 +62,20 @@ pub(crate) static TAKEOVERS: AtomicU64 = AtomicU64::new(0);
 /// Counts how often a controller has reported a new leader.
 pub(crate) static LEADER_CHANGES: AtomicU64 = AtomicU64::new(0);
 
+/// What an operator may give one node of a cluster with users differently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Flags {
+    pub(crate) authenticates: bool,
+    pub(crate) authorizes: bool,
+    /// The name of the administrator that the settings create.
+    pub(crate) administrator: &'static str,
+}
+
+impl Flags {
+    /// `--auth` and the four variables.
+    pub(crate) const USUAL: Self = Self { authenticates: true, authorizes: true, administrator: ADMIN };
+}
+
 pub(crate) struct Node {
     pub(crate) host: Host,
     /// The set that it belongs to, or of which it is the standby.
@@ -69,6 +83,8 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
     /// The services that its broker reports as stalled.
     pub(crate) stalled: Arc<Mutex<BTreeSet<&'static str>>>,
+    /// Those of its next start.
+    pub(crate) flags: Flags,
     plan: Plan,
     /// With the channel that stands for `SIGTERM`.
     process: Option<(Pid, mpsc::Sender<()>)>,
@@ -77,7 +93,7 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(plan: Plan, set: Set, host: Host) -> Self {
         kernel::step_clock(host, random::number(0..MAX_CLOCK_ERROR.as_millis() as u64) as i64);
-        Self { host, set, disk: Disk::new(), stalled: Arc::default(), plan, process: None }
+        Self { host, set, disk: Disk::new(), stalled: Arc::default(), flags: Flags::USUAL, plan, process: None }
     }
 
     pub(crate) fn is_standby(&self) -> bool {
@@ -241,7 +257,7 @@ impl Node {
             text += "\nasyncLearner=true";
         }
         if self.plan.layout.has_users {
-            text += &security_settings();
+            text += &security_settings(self.flags);
         }
         let mut config = BrokerConfigFile::parse(&text).unwrap().config;
         config.placement = self.placement(group);
@@ -267,14 +283,13 @@ impl Node {
     }
 }
 
-/// What `--auth` and the four variables of a secured cluster set.
-fn security_settings() -> String {
-    let admin = json!({ "accessKey": ADMIN, "secretKey": ADMIN_PASSWORD });
+fn security_settings(Flags { authenticates, authorizes, administrator }: Flags) -> String {
+    let admin = json!({ "accessKey": administrator, "secretKey": ADMIN_PASSWORD });
     let nodes = json!({ "accessKey": "nodes", "secretKey": "the password of the nodes" });
     format!(
         "
-        authenticationEnabled=true
-        authorizationEnabled=true
+        authenticationEnabled={authenticates}
+        authorizationEnabled={authorizes}
         initAuthenticationUser={admin}
         innerClientAuthenticationCredentials={nodes}
         namesrvCredentials={nodes}"

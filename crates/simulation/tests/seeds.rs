@@ -45,6 +45,11 @@ mod scenario {
     }
 
     #[test]
+    fn the_administrator_in_the_settings_is_created_by_a_rolling_restart_and_stays_deleted() {
+        run("configured-administrator");
+    }
+
+    #[test]
     fn a_further_set_stops_after_a_take_over_although_no_controller_confirms_its_own_stop() {
         run("lost-response");
     }

@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from '../../errors.js'
 import { parseFastJson } from '../../route/fast-json.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
+import type { RemotingCommand } from '../../remoting/types.js'
 import { ResponseBody } from '../requests/response-body.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, BrokerChoice, RequestParts } from '../requests/requests.js'
 import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
@@ -170,12 +171,12 @@ export class AccessAdmin {
   }
 
   #change(code: number, request: RequestParts, where: BrokerChoice): Promise<AccessChange> {
-    const send = ({ address }: BrokerAt, more: object = {}): Promise<unknown> =>
+    const send = ({ address }: BrokerAt, more: object = {}): Promise<RemotingCommand> =>
       this.#requests.invoke(address, code, { ...request, fields: { ...request.fields, ...more } }, where)
-    const toMaster = (master: BrokerAt, isRepeat: boolean): Promise<unknown> => {
+    const toMaster = (master: BrokerAt, fields: object, isRepeat: boolean): Promise<RemotingCommand> => {
       // With an old route, a former master would take the change as a slave does, and then lose it.
       const asMaster = master.brokerName !== master.address
-      return send(master, { ...(asMaster && { asMaster }), ...(isRepeat && { isRepeated: true }) })
+      return send(master, { ...fields, ...(asMaster && { asMaster }), ...(isRepeat && { isRepeated: true }) })
     }
     return changeState(this.#requests, { isOfUsers: true, toMaster, toReplica: replica => send(replica) }, where)
   }

@@ -1,5 +1,6 @@
 import { InvalidArgumentError, NotSupportedError, quoted } from '../../errors.js'
 import { RequestCode } from '../../remoting/request-code.js'
+import type { RemotingCommand } from '../../remoting/types.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import type { BrokerAdmin } from '../servers/brokers.js'
 import { checkSettings } from '../requests/properties.js'
@@ -61,10 +62,15 @@ export class ClusterAdmin {
         left.push({ brokerName, address, error: 'it is a standby, and the cluster has no settings of its own yet' })
       else await this.#brokers.updateConfig(address, values as Record<string, string>, options)
     }
-    const request = { body: { settings: { values, broker } } }
-    const toKeeper = (master: BrokerAt): Promise<unknown> =>
-      orIfUnsupported<unknown>(
-        this.#requests.invoke(master.address, RequestCode.CHANGE_CLUSTER_STATE, request, options),
+    const body = { settings: { values, broker } }
+    const toKeeper = (master: BrokerAt, fields: object): Promise<RemotingCommand | void> =>
+      orIfUnsupported<RemotingCommand | void>(
+        this.#requests.invoke(
+          master.address,
+          RequestCode.CHANGE_CLUSTER_STATE,
+          { fields: { ...fields }, body },
+          options
+        ),
         () => setOnOne(master)
       )
     const where = { cluster, signal, brokers: broker === undefined ? undefined : [broker] }
@@ -128,8 +134,10 @@ export class ClusterAdmin {
     const request = entry.startsWith('User:')
       ? { fields: { username: name, set } }
       : { body: { chooseQuota: { subject: name, set } } }
-    const toMaster = (master: BrokerAt): Promise<unknown> =>
-      this.#requests.invoke(master.address, RequestCode.CHANGE_CLUSTER_STATE, request, options)
+    const toMaster = ({ address }: BrokerAt, more: object): Promise<RemotingCommand> => {
+      const fields = { ...request.fields, ...more }
+      return this.#requests.invoke(address, RequestCode.CHANGE_CLUSTER_STATE, { ...request, fields }, options)
+    }
     const where = { signal: options.signal, brokers: [keeper.name] }
     return changeState(this.#requests, { toMaster, toReplica: async () => undefined }, where)
   }

@@ -1,6 +1,7 @@
 import { NotSupportedError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
 import { RequestCode } from '../../remoting/request-code.js'
+import type { RemotingCommand } from '../../remoting/types.js'
 import type { Quota, QuotaSettings, QuotaSubject, QuotaUsage } from './quota-settings.js'
 import {
   decodeLimits,
@@ -86,8 +87,9 @@ export class QuotaAdmin {
   }
 
   #change(subject: QuotaSubject, body: object, options: BrokerChoice): Promise<StateChange> {
-    const request = { fields: { subject: encodeSubject(subject) }, body }
-    const toMaster = (broker: BrokerAt): Promise<unknown> => {
+    const encoded = encodeSubject(subject)
+    const toMaster = (broker: BrokerAt, fields: object = {}): Promise<RemotingCommand> => {
+      const request = { fields: { ...fields, subject: encoded }, body }
       const changed = this.#requests.invoke(broker.address, RequestCode.SET_QUOTA, request, options)
       return orIfUnsupported(changed, () => Promise.reject(noQuotas(broker)))
     }

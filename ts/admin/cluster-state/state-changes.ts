@@ -1,14 +1,19 @@
 /**
  * Brings a change of users, quotas or settings to all chosen brokers. A cluster of this package takes it once, at its
- * keeper. Apache's brokers, separate brokers and earlier releases each have their own state, and get the change one by
- * one.
+ * keeper, which reports who lacks it. Apache's brokers, separate brokers and earlier releases each have their own
+ * state, and get the change one by one.
  */
 import { toError } from '../../errors.js'
+import type { RemotingCommand } from '../../remoting/types.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { whileMasterMoves } from '../requests/moving-master.js'
 import type { AdminRequests, BrokerAt, BrokerChoice } from '../requests/requests.js'
 import { isNativeBroker } from '../servers/runtime-info.js'
-import { type Keeper, type OutdatedBroker, compareWith, keeperOf } from './state-copies.js'
+import { type Keeper, type OutdatedBroker, type Report, compareWith, keeperOf, reportIn } from './state-copies.js'
+
+/** The part of a request's timeout for which the keeper may wait for the other nodes. */
+const REPORT_PART = 0.6
+const UNREACHED = "it is down and does not follow the cluster's state yet, so repeat the change when it runs"
 
 /** The result of a change. It includes `void`, so that a program may go on returning it as a `Promise<void>`. */
 export type StateChange = void & {
@@ -29,8 +34,8 @@ export interface Change {
   readonly isOfUsers?: boolean
   /** With `false`, no keeper stores it, and every replica gets it by itself. */
   readonly isKept?: boolean
-  /** Has to be safe to repeat. */
-  toMaster(master: BrokerAt, isRepeat: boolean): Promise<unknown>
+  /** Has to be safe to repeat. `fields` belong into the header of a request that a keeper may get. */
+  toMaster(master: BrokerAt, fields: object, isRepeat: boolean): Promise<RemotingCommand | void>
   /** For a replica that does not copy the change. It may be a master. */
   toReplica(replica: Replica): Promise<unknown>
 }
@@ -48,6 +53,12 @@ interface Chosen {
   readonly names: readonly string[]
   readonly masters: readonly BrokerAt[]
   readonly registered: readonly Replica[]
+}
+
+/** A master that has confirmed the change. */
+interface Confirmed {
+  readonly master: BrokerAt
+  readonly report: Report | undefined
 }
 
 /** What a broker has said about its keeper. */
@@ -80,37 +91,42 @@ class Delivery {
   ) {}
 
   /** Returns the masters that have confirmed it. @throws the first error if none has */
-  async toMasters(): Promise<BrokerAt[]> {
+  async toMasters(): Promise<Confirmed[]> {
     const { names, masters } = this.chosen
     // A set that is down or cut off must neither delay nor fail a revocation, so only its keeper gets the change.
     const found = names.length > 1 ? await findKeepers(this.requests, masters, names, this.where) : []
     const keepers = found.map(({ keeper }) => keeper).filter(keeper => this.#isKeptBy(keeper))
     const targets = new Set(names.map(name => keepers.find(it => it.brokerNames.includes(name))?.name ?? name))
     const results = await Promise.all([...targets].map(name => this.#noting(name, this.#toMaster(name))))
-    const confirmed = results.filter(master => master !== undefined)
+    const confirmed = results.filter(result => result !== undefined)
     if (confirmed.length === 0) throw this.#failures.values().next().value
     return confirmed
   }
 
-  #toMaster(name: string): Promise<BrokerAt> {
-    return whileMasterMoves(this.requests.limits(this.where), async isRepeat => {
+  #toMaster(name: string): Promise<Confirmed> {
+    const limits = this.requests.limits(this.where)
+    // A replica that hangs must not make a confirmed change time out.
+    const fields = { reportWithinMs: Math.floor(limits.timeoutMs * REPORT_PART) }
+    return whileMasterMoves(limits, async isRepeat => {
       const known = isRepeat ? undefined : this.chosen.masters.find(({ brokerName }) => brokerName === name)
       const master = known ?? (await this.requests.broker(name, this.where))
-      await this.change.toMaster(master, isRepeat)
-      return master
+      return { master, report: reportIn(await this.change.toMaster(master, fields, isRepeat)) }
     })
   }
 
-  /** Waits for the replicas that copy the change from these masters, and sends it to those that do not. */
-  async followUp(confirmed: readonly BrokerAt[]): Promise<void> {
-    const names = confirmed.map(({ brokerName }) => brokerName)
-    const keepers = new Map<string, Keeper>()
+  /** Notes the replicas that have yet to copy the change from these masters, and sends it to those that never do. */
+  async followUp(confirmed: readonly Confirmed[]): Promise<void> {
+    // Masters that have passed the change on give the report of the same keeper.
+    const reports = new Map(confirmed.flatMap(({ report }) => (report ? [[report.brokerNames[0], report]] : [])))
+    const silent = confirmed.filter(({ report }) => report === undefined).map(({ master }) => master)
+    const names = silent.map(({ brokerName }) => brokerName)
     const uncopied: Replica[] = []
-    for (const found of await findKeepers(this.requests, confirmed, names, this.where)) {
-      if (this.#isKeptBy(found.keeper)) keepers.set(found.keeper.name, found.keeper)
-      else uncopied.push(...(await this.#uncopiedSlaves(found)))
+    for (const found of await findKeepers(this.requests, silent, names, this.where)) {
+      const { keeper } = found
+      if (!this.#isKeptBy(keeper)) uncopied.push(...(await this.#uncopiedSlaves(found)))
+      else if (!reports.has(keeper.brokerNames[0])) reports.set(keeper.brokerNames[0], await this.#reportFor(keeper))
     }
-    for (const keeper of keepers.values()) uncopied.push(...(await this.#uncopiedFollowers(keeper)))
+    for (const report of reports.values()) uncopied.push(...this.#uncopiedFollowers(report))
     await Promise.all(uncopied.map(replica => this.#noting(replica.address, this.change.toReplica(replica))))
   }
 
@@ -127,16 +143,26 @@ class Delivery {
     return []
   }
 
-  /** Compares a keeper's brokers with it, and notes those that are outdated. */
-  async #uncopiedFollowers(keeper: Keeper): Promise<Replica[]> {
-    const { registered } = this.chosen
-    const { outdated, foreign, earlier } = await compareWith(this.requests, keeper, registered, this.where)
+  /** For a keeper that has given none. */
+  async #reportFor(keeper: Keeper): Promise<Report> {
+    const { brokerNames, replicas } = keeper
+    const unreached = replicas.filter(({ brokerName, isAlive }) => !isAlive && !brokerNames.includes(brokerName))
+    return { ...(await compareWith(this.requests, keeper, this.chosen.registered, this.where)), brokerNames, unreached }
+  }
+
+  /** Notes those of a keeper's brokers that are outdated. */
+  #uncopiedFollowers({ brokerNames, outdated, foreign, earlier, unreached }: Report): Replica[] {
+    const { names, registered } = this.chosen
     this.#outdated.push(...outdated)
-    if (this.where.brokers === undefined) this.#outdated.push(...unreached(keeper, this.chosen))
+    if (this.where.brokers === undefined) {
+      const missed = unreached.filter(({ brokerName }) => !names.includes(brokerName))
+      this.#outdated.push(...missed.map(replica => unknown(replica, new Error(UNREACHED))))
+    }
     // A master that could not pass the change on gets it from the keeper.
-    for (const name of keeper.brokerNames) this.#failures.delete(name)
+    for (const name of brokerNames) this.#failures.delete(name)
+    const isMaster = ({ address }: BrokerAt): boolean => registered.some(it => it.address === address && it.isMaster)
     const uncopied = this.change.isOfUsers ? foreign : [...foreign, ...earlier]
-    return registered.filter(replica => uncopied.some(({ address }) => address === replica.address))
+    return uncopied.map(replica => ({ ...replica, isMaster: isMaster(replica) }))
   }
 
   /** @throws as {@link changeState} */
@@ -198,12 +224,13 @@ export async function surveyState(
 async function choose(requests: AdminRequests, where: BrokerChoice, isOfAllClusters = false): Promise<Chosen> {
   const { brokers, cluster } = where
   const named = brokers === undefined ? undefined : await requests.chosen(where)
-  const needsNoNameServer = named?.every(({ brokerName, address }) => brokerName === address)
+  if (named?.every(({ brokerName, address }) => brokerName === address))
+    return { names: named.map(({ brokerName }) => brokerName), masters: named, registered: [] }
   const listing =
     named !== undefined || (isOfAllClusters && cluster === undefined)
       ? requests.allBrokers(where)
       : requests.cluster(where)
-  const all = needsNoNameServer ? await listing.catch(() => []) : await listing
+  const all = await listing
   const registered = all.flatMap(({ brokerName, brokerAddrs }) =>
     Array.from(brokerAddrs, ([id, address]) => ({ brokerName, address, isMaster: id === MASTER_ID }))
   )
@@ -233,16 +260,6 @@ function findKeepers(
       )
     }
   })
-}
-
-/**
- * The replicas of brokers that keep their own state and are down, such as a set of an earlier release. Only the
- * controllers know them.
- */
-function unreached(keeper: Keeper, { names }: Chosen): OutdatedBroker[] {
-  const error = new Error("it is down and does not follow the cluster's state yet, so repeat the change when it runs")
-  const missed = keeper.replicas.filter(({ brokerName }) => ![...keeper.brokerNames, ...names].includes(brokerName))
-  return missed.filter(({ isAlive }) => !isAlive).map(replica => unknown(replica, error))
 }
 
 /** Undefined if the broker does not tell. */

@@ -58,6 +58,34 @@ export interface Comparison {
   readonly earlier: readonly BrokerAt[]
 }
 
+/** What the keeper says about a change that it has confirmed. */
+export interface Report extends Comparison {
+  /** The names of the brokers that have its state, its own included. */
+  readonly brokerNames: readonly string[]
+  /** The replicas that are down, of brokers that keep their own state. */
+  readonly unreached: readonly BrokerAt[]
+}
+
+/** The report in the response to a change. Apache's brokers and those before 0.7.0 give none. */
+export function reportIn(response: RemotingCommand | void): Report | undefined {
+  if (response === undefined || response.body.length === 0) return undefined
+  const report = ResponseBody.parse('the report on a change', response.body)
+  const lines = report.objects('replicas')
+  const withStanding = (standing: string): ResponseBody[] => lines.filter(line => line.text('standing') === standing)
+  const unknown = withStanding('unknown').map(line => ({ ...brokerIn(line), error: line.text('error') }))
+  return {
+    brokerNames: report.texts('groups'),
+    outdated: [...withStanding('outdated').map(brokerIn), ...unknown],
+    foreign: withStanding('foreign').map(brokerIn),
+    earlier: withStanding('earlier').map(brokerIn),
+    unreached: withStanding('unreached').map(brokerIn)
+  }
+}
+
+function brokerIn(replica: ResponseBody): BrokerAt {
+  return { brokerName: replica.text('brokerName'), address: replica.text('address') }
+}
+
 /** The keeper that a broker reaches; undefined for Apache's brokers and those of the first releases. */
 export async function keeperOf(
   requests: AdminRequests,
@@ -75,11 +103,7 @@ export async function keeperOf(
     return { name, isOfEarlierRelease: true, brokerNames, sets: {}, replicas: [], differences: [], digests }
   }
   const members = ResponseBody.parse('the members of the cluster', body)
-  const replicas = members.objects('replicas').map(each => ({
-    brokerName: each.text('brokerName'),
-    address: each.text('address'),
-    isAlive: each.flag('isAlive')
-  }))
+  const replicas = members.objects('replicas').map(each => ({ ...brokerIn(each), isAlive: each.flag('isAlive') }))
   const differences = members.objects('differences').map(each => ({ entry: each.text('entry'), set: each.text('set') }))
   const [brokerNames, sets] = [members.texts('groups'), members.textEntries('sets')]
   return { name, isOfEarlierRelease: false, brokerNames, sets, replicas, differences, digests }

@@ -39,6 +39,7 @@ pub(super) const KEYS: &[(&str, Setter)] = &[
     ("plainAclFile", set!(acl.plain_acl_file, path)),
     ("namesrvCredentials", set!(name_server_credentials, credentials)),
     ("allowTunnels", set!(allows_tunnels, flag)),
+    ("allowUnsecured", set!(allows_unsecured, flag)),
     ("tls.config.file", set!(tls.config_file, path)),
     ("tls.server.mode", set!(tls.mode, tls_mode)),
     ("tls.server.need.client.auth", set!(tls.client_auth, client_auth)),

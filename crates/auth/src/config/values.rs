@@ -20,6 +20,8 @@ pub struct SecurityConfig {
     pub name_server_credentials: Option<Credentials>,
     /// `allowTunnels`, not Apache's: the name server connects clients to the other servers of its cluster.
     pub allows_tunnels: bool,
+    /// `allowUnsecured`, not Apache's: the node may check less than its cluster has so far.
+    pub allows_unsecured: bool,
     /// Not a key: the broker registers with a name server in its own process, which has the same TLS settings.
     pub has_own_name_server: bool,
     pub(super) given: BTreeSet<&'static str>,
@@ -58,7 +60,7 @@ pub struct AclConfig {
     pub authentication_whitelist: Vec<i32>,
     /// `authorizationWhitelist`: request codes that need no permission.
     pub authorization_whitelist: Vec<i32>,
-    /// `initAuthenticationUser`: a super user that is created if it does not exist.
+    /// `initAuthenticationUser`: a super user that is created unless it exists or has been deleted.
     pub init_user: Option<Credentials>,
     /// `innerClientAuthenticationCredentials`: a super user that exists in the settings only, and signs the broker's own
     /// requests.

@@ -1,15 +1,17 @@
 //! `config/clusterState.json`: what belongs to the whole cluster, besides users and quotas. One replica group, the
-//! keeper, changes it. Every other broker has a copy.
+//! keeper, changes it. Every other node has a copy, which each of its replica groups writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use parking_lot::{Mutex, MutexGuard};
+use rocketmq_auth::Checks;
 use rocketmq_codec::json;
 use serde::{Deserialize, Serialize};
 
 use super::live_config::LiveConfig;
+use super::node_wide::NodeWide;
 use super::quotas::QuotaTable;
 use crate::config::BrokerConfig;
 use crate::error::BrokerError;
@@ -112,14 +114,26 @@ pub(crate) struct ClusterCopy {
     /// The latest master that this node has followed. A master that was replaced must not undo a revocation, also after
     /// a restart.
     pub(crate) origin: Origin,
+    /// What the cluster is known to demand of its clients.
+    pub(crate) checks: Checks,
     /// Counts the changes and copies of the record and the quotas since the start, also those that changed nothing.
     #[serde(skip)]
     pub(crate) updates: u64,
 }
 
+/// A node's copy, and whether it may serve clients with it.
+#[derive(Debug, Default)]
+pub(crate) struct NodeCopy {
+    copy: Mutex<ClusterCopy>,
+    /// Set while the node lacks the users and settings of the cluster.
+    pub(crate) is_awaited: AtomicBool,
+    /// Set while the node checks less than the cluster.
+    pub(crate) lacks_checks: AtomicBool,
+}
+
 #[derive(Debug)]
 pub(crate) struct ClusterTable {
-    copy: Mutex<ClusterCopy>,
+    pub(crate) node: NodeWide<NodeCopy>,
     file: TableFile,
     settings: Arc<LiveConfig>,
     /// How many changes of the cluster's settings have changed routes that the name servers do not have yet.
@@ -128,8 +142,9 @@ pub(crate) struct ClusterTable {
 
 impl ClusterTable {
     pub(super) fn load(file: TableFile, settings: Arc<LiveConfig>) -> Result<Self, BrokerError> {
+        let copy = Mutex::new(file.file().load()?.unwrap_or_default());
         Ok(Self {
-            copy: Mutex::new(file.file().load()?.unwrap_or_default()),
+            node: NodeWide::new(NodeCopy { copy, ..NodeCopy::default() }),
             file: file.loaded(),
             settings,
             unrouted: Arc::default(),
@@ -139,7 +154,7 @@ impl ClusterTable {
     /// Quotas and the cluster's settings change only under this lock. Call [`changed`](Self::changed) after a change of
     /// the copy.
     pub(crate) fn lock(&self) -> MutexGuard<'_, ClusterCopy> {
-        self.copy.lock()
+        self.node.copy.lock()
     }
 
     pub(crate) fn changed(&self) {

@@ -17,6 +17,7 @@ pub(crate) mod last_backup;
 pub mod lite;
 pub(crate) mod live_config;
 pub(crate) mod locks;
+mod node_wide;
 pub mod offsets;
 pub(crate) mod order_info;
 pub mod progress;

@@ -8,7 +8,7 @@ use rocketmq_codec::body::{ReplicaIdentity, ReplicasInfo};
 use super::in_sync::{check_slave, check_standby, is_standby};
 use super::sends::{NOT_MASTER, TOO_FEW_REPLICAS, send_obstacle};
 use crate::context::Core;
-use crate::ops::admin::cluster::check_not_awaited;
+use crate::ops::admin::cluster::check_admitted;
 use crate::replicas::membership::NOT_A_MEMBER;
 use crate::stats::page::{Kind, Page};
 
@@ -82,7 +82,7 @@ impl ClusterView {
         if core.writer.replicas.drain.is_on() {
             return Err("it is being drained; restart it, or run `drain --cancel`".to_owned());
         }
-        check_not_awaited(core).map_err(|refusal| refusal.remark)?;
+        check_admitted(core).map_err(|refusal| refusal.remark)?;
         if is_standby(core) {
             return check_standby(core);
         }

@@ -6,7 +6,7 @@ use rocketmq_log::with_causes;
 
 use crate::config::OwnController;
 use crate::context::Core;
-use crate::ops::admin::cluster::check_not_awaited;
+use crate::ops::admin::cluster::check_admitted;
 use crate::replicas::Assignment;
 use crate::replicas::membership::Condition;
 
@@ -20,7 +20,7 @@ const MAX_STANDBY_LAG: Duration = Duration::from_secs(5);
 /// # Errors
 /// The reason why not.
 pub fn check_in_sync(core: &Core) -> Result<(), String> {
-    check_not_awaited(core).map_err(|refusal| refusal.remark)?;
+    check_admitted(core).map_err(|refusal| refusal.remark)?;
     if is_standby(core) {
         return check_standby(core);
     }

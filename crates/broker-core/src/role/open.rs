@@ -176,7 +176,6 @@ fn assemble(
         writer,
         throttle: Arc::new(Throttle::new(Arc::clone(&clocks.connections), Arc::clone(&waiters))),
         waiters,
-        awaits_cluster_state: false.into(),
         stopping: AtomicBool::new(false),
         timers,
         ledger,

@@ -139,6 +139,8 @@ fn apply(writer: &Writer, change: Change, named: &mut Named) -> Result<(), Refus
             meta.creators.put(Kind::Schedule, &name, creator);
             meta.schedules.put(&name, schedule);
         }
+        // The node's quotas come with its first replica group. This log may be behind that one.
+        Change::Quota { .. } if meta.config().is_further_group() => {}
         Change::Quota { subject, entry } => meta.quotas.put(&subject, entry),
         Change::Version { item, version, value } => {
             apply(writer, *value, named)?;

@@ -165,7 +165,9 @@ impl Runtime {
         meta.versions.replace(tables.versions);
         tables.schedules.into_iter().for_each(|schedules| meta.schedules.replace(schedules));
         if let Some((quotas, creators)) = tables.quotas {
-            meta.quotas.replace(quotas);
+            if !meta.config().is_further_group() {
+                meta.quotas.replace(quotas);
+            }
             meta.creators.replace(creators);
         }
         let Some(position) = tables.position else { return Ok(()) };

@@ -12,9 +12,9 @@ use rocketmq_codec::{Command, Refusal, excerpt, response_code};
 use rocketmq_remoting::reply::{Handled, Written, field, json_body, succeed_with_json};
 use serde::Serialize;
 
+use super::change_report::respond_with_report;
 use super::context::{Call, Front};
-use super::deferred::respond_when_written;
-use super::keeper_relay::{after_mirroring, pass_on};
+use super::keeper_relay::pass_on;
 
 #[derive(Serialize)]
 struct Found {
@@ -38,7 +38,7 @@ pub(super) fn dropped_topic(core: &Core, request: &Command<'_>) -> Result<Option
 }
 
 pub(super) fn set_quota(call: Call<'_>) -> Handled {
-    let Call { front, core, connection, request, user, .. } = call;
+    let Call { front, core, request, user, .. } = call;
     let (subject, broker) = (subject(request)?, core.config().broker_name.clone());
     let is_own = |user: &User| subject == Subject::Default || subject == Subject::User(user.name().to_owned());
     let caller = call.caller();
@@ -53,14 +53,14 @@ pub(super) fn set_quota(call: Call<'_>) -> Handled {
         Some(cause) => Err(invalid(format!("broker {broker} cannot set the quota of {subject}: {cause}"))),
         None => Ok(()),
     };
-    let then = once_in_force(core, subject.clone(), respond_when_written(connection, request));
     if !front.state.is_keeper() {
         let text =
             format!("{caller} changed the quota of {subject}: {}", excerpt(&String::from_utf8_lossy(request.body)));
-        return pass_on(&call, line(text), then);
+        let (line, core) = (line(text), Arc::clone(core));
+        return pass_on(&call, line, move |then| once_in_force(&core, subject, then));
     }
     let _held = front.state.hold_own_state()?;
-    let then = after_mirroring(&call, then);
+    let then = once_in_force(core, subject.clone(), respond_with_report(&call));
     let quota = ops::admin::quotas::set(front.state.first(), (&subject, &json_body(request)?), allow, then)?;
     front.audit.record(AuditKind::Change, || line(format!("{caller} set the quota of {subject}: {quota}")));
     Ok(())

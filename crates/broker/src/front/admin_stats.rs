@@ -63,6 +63,7 @@ pub(super) fn query_topic_consume_by_who(Call { core, request, out, .. }: Call<'
 pub(super) fn get_broker_runtime_info(Call { front, core, request, out, .. }: Call<'_>) -> Handled {
     let mut table = runtime_info(core)?;
     table.insert("stateKeeper".to_owned(), front.state.keeper());
+    table.extend(front.state.check_fields().map(|(key, value)| (key.to_owned(), value)));
     if let Some((file, seconds)) = front.certificates.expiries().into_iter().min_by_key(|(_, seconds)| *seconds) {
         table.insert("certificateFile".to_owned(), file);
         table.insert("certificateExpiryTimestamp".to_owned(), (seconds * 1_000).to_string());

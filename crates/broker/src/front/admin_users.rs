@@ -1,5 +1,7 @@
 //! Users and policies: 3001 to 3010 and 21052 (`broker/processor/AdminBrokerProcessor.java`).
 
+use std::convert::identity;
+
 use rocketmq_auth::{AccessControl, AuditKind, Change, ChangeError, User};
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::admin::users::UserChange;
@@ -8,8 +10,8 @@ use rocketmq_codec::{Cause, Command, Refusal, json, response_code};
 use rocketmq_remoting::reply::{Handled, field, json_body, succeed_with_body, succeed_with_json};
 use serde::Serialize;
 
+use super::change_report::respond_with_report;
 use super::context::Call;
-use super::deferred::respond_when_written;
 use super::keeper_relay::{BY_SUPER_USER, pass_on};
 use super::state_copies;
 use crate::cluster::state::{ClusterState, PART};
@@ -111,20 +113,20 @@ fn user_info(request: &Command<'_>) -> Result<UserInfo, Refusal> {
 /// Apache's: with `asMaster` the caller takes this broker for the master, and with `isRepeated` it has sent the change
 /// before.
 pub(super) fn apply(call: &Call<'_>, change: Change) -> Handled {
-    let Call { front, core, connection, request, user, .. } = *call;
+    let Call { front, core, request, user, .. } = *call;
     let (state, caller) = (&*front.state, call.caller());
     let resource = format!("User:{}", change.user_name());
     let line = caller.line(resource.clone(), format!("{caller} {change}"));
-    let respond = respond_when_written(connection, request);
     let is_passed_on = request.ext.get(BY_SUPER_USER).is_some();
     let needs_master = core.config().has_neighbors() || is_passed_on || request.ext.get("asMaster") == Some("true");
     if !state.is_keeper() && (core.is_master() || core.config().has_neighbors()) {
-        return pass_on(call, line, respond);
+        return pass_on(call, line, identity);
     }
     let accepted = UserChange::begin(state.first(), needs_master)?;
     let may_be_repeated = state.has_other_masters() || request.ext.get("isRepeated") == Some("true");
     let user = if request.ext.get(BY_SUPER_USER) == Some("false") { None } else { user.map(|user| &**user) };
     let _held = state.hold_own_state()?;
+    let respond = respond_with_report(call);
     match state.access.apply(&change, user) {
         Ok(name) => {
             state.relayed.applied(&change, state.first().connection_clock().uptime());

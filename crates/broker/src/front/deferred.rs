@@ -19,7 +19,11 @@ pub(super) fn respond_when_written(connection: &Arc<Connection>, request: &Comma
 
 /// As [`respond_when_written`], with a body.
 pub(super) fn respond_with_when_written(connection: &Arc<Connection>, request: &Command<'_>, body: Vec<u8>) -> Written {
-    let responder = Responder::of(connection, request);
+    respond_to(Responder::of(connection, request), body)
+}
+
+/// As [`respond_with_when_written`], after the request has gone.
+pub(super) fn respond_to(responder: Responder, body: Vec<u8>) -> Written {
     Box::new(move |written| match written {
         Ok(()) => responder
             .send(&responder.frame(response_code::SUCCESS, None, |frame| frame.begin_body().extend_from_slice(&body))),

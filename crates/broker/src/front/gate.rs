@@ -2,7 +2,7 @@
 
 use rocketmq_auth::AuditKind;
 use rocketmq_broker_core::ops::access::authorize;
-use rocketmq_broker_core::ops::admin::cluster::check_not_awaited;
+use rocketmq_broker_core::ops::admin::cluster::{check_admitted, check_protected};
 use rocketmq_broker_core::ops::verdict::check_role;
 use rocketmq_codec::response_code::SERVICE_NOT_AVAILABLE;
 use rocketmq_codec::{Command, Refusal, Signer, request_code};
@@ -22,7 +22,13 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
     // Controllers do not sign it, and nothing in it is trusted.
     let is_hint =
         || request.code == request_code::NOTIFY_BROKER_ROLE_CHANGED && core.config().replication.controller_mode;
+    let needs_admission = row.is_none_or(|row| row.needs_cluster_state);
     if !config.authentication_enabled || is_hint() {
+        if row.is_some_and(|row| row.is_between_nodes) {
+            check_protected(core)?;
+        } else if needs_admission && !is_hint() {
+            check_admitted(core)?;
+        }
         return match forwarding {
             Some(forwarding) => forward(call, forwarding),
             None if leaves_event_loop(&mut call, row) => Ok(()),
@@ -37,11 +43,11 @@ pub(super) fn admit(mut call: Call<'_>, row: Option<&Row>, forwarding: Option<Fo
         is_local_send && has_session_proof(connection, request, key) || key.verify(request)
     });
     // Before a refusal of the user, which the cluster may have.
-    if let Err(awaited) = check_not_awaited(core)
-        && row.is_none_or(|row| row.needs_cluster_state)
+    if let Err(not_admitted) = check_admitted(core)
+        && needs_admission
         && !user.as_ref().is_ok_and(|user| user.is_node())
     {
-        return Err(awaited);
+        return Err(not_admitted);
     }
     match &user {
         Ok(user) => connection.authenticated_as(user.name()),

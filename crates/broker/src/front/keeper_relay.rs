@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use rocketmq_auth::{AuditKind, AuditLine};
-use rocketmq_broker_core::ops::offload::follow_up;
 use rocketmq_codec::{Refusal, response_code};
 use rocketmq_remoting::reply::{Handled, Responder, Written};
 use rocketmq_remoting::task::spawn;
 
+use super::change_report::REPORT_WITHIN_MS;
 use super::context::Call;
-use super::deferred::respond_when_written;
+use super::deferred::respond_to;
 
 /// In a change that another node has passed on: whether its caller is a super user. It can only lower the rights of the
 /// signer.
 pub(super) const BY_SUPER_USER: &str = "bySuperUser";
 /// The header fields of the changes.
-const FIELDS: [&str; 6] = ["username", "subject", "policyType", "resource", "set", "isRepeated"];
+const FIELDS: [&str; 7] = ["username", "subject", "policyType", "resource", "set", "isRepeated", REPORT_WITHIN_MS];
 
 /// Whether a super user has asked for the change, or nobody has to be one.
 pub(super) fn is_by_super_user(call: &Call<'_>) -> bool {
@@ -24,10 +24,14 @@ pub(super) fn is_by_super_user(call: &Call<'_>) -> bool {
         || is_signed_by_one && call.request.ext.get(BY_SUPER_USER) != Some("false")
 }
 
-/// Passes a change, which this node has authorized, on to the keeper's master, and responds with its refusal. After a
-/// success it writes `line` to the audit log, because the master's own names only this node, and calls `then` once the
-/// change applies here.
-pub(super) fn pass_on(call: &Call<'_>, line: AuditLine, then: Written) -> Handled {
+/// Passes a change, which this node has authorized, on to the keeper's master, and responds as that does. After a
+/// success it writes `line` to the audit log, because the master's own names only this node. Once the change applies
+/// here, `delay` gets the response, and may make it wait for more.
+pub(super) fn pass_on(
+    call: &Call<'_>,
+    line: AuditLine,
+    delay: impl FnOnce(Written) -> Written + Send + 'static,
+) -> Handled {
     let Call { front, connection, request, .. } = *call;
     if request.ext.get(BY_SUPER_USER).is_some() {
         return Err(front.state.first().not_master());
@@ -45,7 +49,7 @@ pub(super) fn pass_on(call: &Call<'_>, line: AuditLine, then: Written) -> Handle
             Ok(response) if response.code == response_code::SUCCESS => {
                 audit.record(AuditKind::Change, || line);
                 state.catch_up().await;
-                then(Ok(()));
+                delay(respond_to(responder, response.body))(Ok(()));
             }
             Ok(refusal) => responder.send(&responder.frame(refusal.code, refusal.remark.as_deref(), |frame| {
                 refusal.ext.iter().for_each(|(key, value)| frame.ext_str(key, value));
@@ -61,25 +65,4 @@ pub(super) fn pass_on(call: &Call<'_>, line: AuditLine, then: Written) -> Handle
         drop(slot);
     });
     Ok(())
-}
-
-/// Responds to a change that this node has made as the keeper, once its other replica groups have it too.
-pub(super) fn respond_when_mirrored(call: &Call<'_>) -> Written {
-    after_mirroring(call, respond_when_written(call.connection, call.request))
-}
-
-pub(super) fn after_mirroring(call: &Call<'_>, then: Written) -> Written {
-    let state = Arc::clone(&call.front.state);
-    Box::new(move |outcome| {
-        let first = Arc::clone(state.first());
-        if first.neighbors().is_empty() {
-            return then(outcome);
-        }
-        // This thread writes the tables or serves the replicas, and sends wait for both.
-        let mirror = move |_: &_| {
-            state.mirror();
-            Ok(())
-        };
-        follow_up(&first, mirror, Box::new(move |mirrored| then(outcome.and(mirrored))));
-    })
 }

@@ -12,6 +12,7 @@ mod admin_users;
 mod backup;
 mod blocking;
 mod call_consumer;
+mod change_report;
 mod channel;
 mod client_calls;
 mod clients;

@@ -87,6 +87,7 @@ pub(super) fn exchange_broker_ha_info(call: Call<'_>) -> Handled {
         frame.ext_bool("keepsClusterState", front.state.is_keeper());
         frame.ext_bool("acceptsForwarded", true);
         frame.ext_bool("authenticationEnabled", access.config().authentication_enabled);
+        front.state.check_fields().iter().for_each(|(key, value)| frame.ext_str(key, value));
         frame.begin_body().extend_from_slice(&body);
     })
 }

@@ -46,8 +46,10 @@ pub(super) struct Row {
     pub(super) needs_master: bool,
     /// Whether a replica without a role refuses it: it reads messages or offsets, and a client acts on what is missing.
     pub(super) needs_role: bool,
-    /// Whether a node that waits for the cluster's state refuses it.
+    /// Whether a node refuses it while it waits for the cluster's state, or checks less than the cluster.
     pub(super) needs_cluster_state: bool,
+    /// Whether nodes send it to one that waits for the state. Without users, that cannot tell them from clients.
+    pub(super) is_between_nodes: bool,
     /// Whether a slave passes it on to its master. Without one it refuses those that need it, and serves the others.
     pub(super) is_forwarded: bool,
     /// Without one it is served on its event loop.
@@ -65,6 +67,7 @@ impl Row {
             needs_master: class != Class::Control,
             needs_role: class == Class::Data,
             needs_cluster_state: true,
+            is_between_nodes: false,
             is_forwarded: matches!(class, Class::Send | Class::Data),
             place: (class == Class::Change).then_some(CHANGES),
         }
@@ -81,6 +84,10 @@ impl Row {
     /// It tells an operator why a node waits for the cluster's state.
     fn before_cluster_state(self) -> Self {
         Self { needs_cluster_state: false, ..self }
+    }
+
+    fn between_nodes(self) -> Self {
+        Self { is_between_nodes: true, ..self }
     }
 
     fn forwarded(self) -> Self {
@@ -294,7 +301,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         CONTROLLER_SUPERSEDE => row(Control, UPDATE, &[Cluster], replication::supersede),
         READ_BACKUP => row(Control, UPDATE, &[Cluster], super::backup::read_backup).on(COPIES),
         EXCHANGE_BROKER_HA_INFO => {
-            row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info).on(replica_part)
+            row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info).on(replica_part).between_nodes()
         }
         GET_TIMER_CHECK_POINT => row(Control, GET, &[Cluster], replication::get_timer_check_point),
         GET_BROKER_EPOCH_CACHE => row(Control, GET, &[Cluster], replication::get_broker_epoch_cache),
@@ -327,7 +334,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         AUTH_DELETE_USER => row(Control, UPDATE, &[Cluster], admin_users::delete_user).on(USERS),
         CHECK_PASSWORD => row(Control, UPDATE, &[Cluster], admin_users::check_password),
         AUTH_GET_USER => row(Control, GET, &[Cluster], admin_users::get_user),
-        AUTH_LIST_USER => row(Control, GET, &[Cluster], admin_users::list_users).on(user_list),
+        AUTH_LIST_USER => row(Control, GET, &[Cluster], admin_users::list_users).on(user_list).between_nodes(),
         AUTH_CREATE_ACL | AUTH_UPDATE_ACL => row(Control, UPDATE, &[Cluster], admin_users::put_acl).on(USERS),
         AUTH_DELETE_ACL => row(Control, UPDATE, &[Cluster], admin_users::delete_acl).on(USERS),
         AUTH_GET_ACL => row(Control, GET, &[Cluster], admin_users::get_acl).on(QUERIES),

@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request};
+use rocketmq_broker_core::ops::admin::cluster::check_admitted;
 use rocketmq_codec::language_code;
 
 use super::client::ClientKey;
@@ -138,8 +139,8 @@ fn admit(
 ) -> Outcome<Call> {
     let header = |name| header(&headers, name);
     let (core, config) = (&grpc.core, grpc.access.config());
+    check_admitted(core)?;
     let identity = if config.authentication_enabled {
-        rocketmq_broker_core::ops::admin::cluster::check_not_awaited(core)?;
         let (access_key, signature) = credentials(header("authorization").unwrap_or_default());
         let signed = header("x-mq-date-time").unwrap_or_default().as_bytes();
         let users = grpc.access.users();

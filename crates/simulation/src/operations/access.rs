@@ -1,4 +1,5 @@
-//! Revocations: a confirmed one holds on every node that can reach the cluster, and is never undone there.
+//! Revocations: a confirmed one holds on every node that can reach the cluster, and is never undone there. No node
+//! serves a stranger, whatever its flags.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddrV4;
@@ -12,8 +13,8 @@ use rocketmq_codec::request_code::{
 use rocketmq_codec::response_code::{NO_PERMISSION, TOPIC_NOT_EXIST};
 use serde_json::{Value, json};
 
-use crate::client::{Attempt, Client, Fields, until};
-use crate::cluster::Cluster;
+use crate::client::{Attempt, Client, Connection, Fields, Frame, until};
+use crate::cluster::{Cluster, host_at};
 use crate::faults::CLIENT_HOST;
 use crate::kernel::{self, Host, random};
 use crate::layout::Group;
@@ -65,20 +66,32 @@ impl User {
         until(|| self.change(client, AUTH_CREATE_ACL, &policy));
     }
 
-    fn revoke(self, client: &mut Client) -> Attempt {
+    /// Returns the hosts that have the revocation according to the keeper's report.
+    fn revoke(self, client: &mut Client) -> Attempt<Vec<Host>> {
         trace!("revokes {}: {:?}", self.name(), self.revocation());
-        match self.revocation() {
+        let response = match self.revocation() {
             Revocation::Deletion => self.change(client, AUTH_DELETE_USER, &json!({})),
             Revocation::Disabling => self.change(client, AUTH_UPDATE_USER, &json!({ "userStatus": "disable" })),
             Revocation::PolicyRemoval => self.change(client, AUTH_DELETE_ACL, &json!({})),
             Revocation::PasswordChange => self.change(client, AUTH_UPDATE_USER, &json!({ "password": NEW_PASSWORD })),
+        }?;
+        if response.0.body.is_empty() {
+            return Ok(Vec::new());
         }
+        let report = response.json();
+        let current = report["replicas"].as_array().unwrap().iter().filter(|line| line["standing"] == "current");
+        Ok(current.map(|line| host_at(&line["address"]).unwrap()).collect())
     }
 
-    fn change(self, client: &mut Client, code: i32, body: &Value) -> Attempt {
+    fn change(self, client: &mut Client, code: i32, body: &Value) -> Attempt<Frame> {
         let name = self.name();
-        let fields: &Fields<'_> = &[("username", &name), ("subject", &format!("User:{name}")), ("asMaster", &true)];
-        client.call(code, fields, body.to_string().as_bytes()).map(drop)
+        let fields: &Fields<'_> = &[
+            ("username", &name),
+            ("subject", &format!("User:{name}")),
+            ("asMaster", &true),
+            ("reportWithinMs", &random::pick(&[0, 50, 1_000])),
+        ];
+        client.call(code, fields, body.to_string().as_bytes())
     }
 }
 
@@ -121,11 +134,9 @@ impl Access {
 
     pub(super) fn revoke(&self, client: &mut Client) -> Attempt {
         let user = self.state.lock().to_revoke.pop_front().ok_or("all users are revoked")?;
-        if let Err(cause) = user.revoke(client) {
-            self.state.lock().to_revoke.push_back(user);
-            return Err(cause);
-        }
-        trace!("the revocation of {} is confirmed", user.name());
+        let current = user.revoke(client).inspect_err(|_| self.state.lock().to_revoke.push_back(user))?;
+        trace!("the revocation of {} is confirmed, and the nodes {current:?} have it", user.name());
+        current.into_iter().for_each(|host| self.oblige(host, &[user]));
         self.state.lock().revoked.push(user);
         Ok(())
     }
@@ -230,6 +241,8 @@ impl Access {
             // A node that does not respond must not spare the others.
             let this = self.clone();
             kernel::spawn(CLIENT_HOST, "revoked", move || _ = this.try_as(user, host));
+            let broker = random::pick(&self.plan.layout.groups_of(set)).address_on(host);
+            kernel::spawn(CLIENT_HOST, "stranger", move || demand_refusal_of_stranger(broker));
         }
     }
 
@@ -269,6 +282,11 @@ impl Access {
 fn is_admitted(client: &mut Client) -> Attempt<bool> {
     let response = client.ask(GET_TOPIC_CONFIG, &[("topic", &TOPIC)], &[NO_PERMISSION, TOPIC_NOT_EXIST])?;
     Ok(response.0.code != NO_PERMISSION)
+}
+
+fn demand_refusal_of_stranger(broker: SocketAddrV4) {
+    let response = Connection::open(broker).call(GET_TOPIC_CONFIG, &[("topic", &TOPIC)], &[], &[TOPIC_NOT_EXIST]);
+    assert!(response.is_err(), "{broker} serves a client without a user");
 }
 
 fn send(client: &mut Client) -> Attempt {

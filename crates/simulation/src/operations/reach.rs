@@ -22,7 +22,8 @@ impl Reach {
         let mut reach = Self { keeper: cluster.master()?, epoch, running: BTreeMap::new(), name_servers: Vec::new() };
         for node in &cluster.nodes {
             let Some(pid) = node.pid() else { continue };
-            if kernel::is_frozen(pid) {
+            // A node without users passes nothing on.
+            if kernel::is_frozen(pid) || !node.flags.authenticates {
                 continue;
             }
             reach.running.insert(node.host, pid);

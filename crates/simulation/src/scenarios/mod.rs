@@ -1,6 +1,7 @@
 //! Scripted runs, each of which stages a fault that was once found. A scenario has a fixed layout and fixed steps, so
 //! it tests the same thing with any seed and after any change of the product.
 
+mod configured_administrator;
 mod lost_response;
 mod paused_majority;
 mod read_only_routes;
@@ -13,7 +14,8 @@ use crate::layout::Layout;
 use crate::plan::Plan;
 
 /// Each has a test in `tests/seeds.rs`.
-const SCENARIOS: [(&str, fn()); 6] = [
+const SCENARIOS: [(&str, fn()); 7] = [
+    ("configured-administrator", configured_administrator::run),
     ("lost-response", lost_response::run),
     ("paused-majority", paused_majority::run),
     ("read-only-routes", read_only_routes::run),

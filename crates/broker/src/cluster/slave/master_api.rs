@@ -56,6 +56,7 @@ impl MasterApi {
         api.has_change_log = parsed(&info, "hasChangeLog") == Some(true);
         api.has_archive = parsed(&info, "hasArchive") == Some(true);
         api.authenticates = parsed(&info, "authenticationEnabled") == Some(true);
+        node.state.learn_checks(&info, api.authenticates);
         api.keeps_cluster_state = parsed(&info, "keepsClusterState");
         api.accepts_forwarded = parsed(&info, "acceptsForwarded") == Some(true);
         Ok(api)

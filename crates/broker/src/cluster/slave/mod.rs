@@ -10,6 +10,7 @@ mod tables;
 
 use std::time::Duration;
 
+use rocketmq_broker_core::ops::admin::cluster::check_protected;
 use rocketmq_broker_core::role::gate::{Gate, Verdict};
 use rocketmq_log::with_causes;
 use tokio::sync::watch;
@@ -55,9 +56,8 @@ async fn copy(node: &Node, id: i64, address: Option<&str>, retry: &mut Retry<'_>
         Some(address) => Some(MasterApi::connect(node, address, id).await.inspect_err(|_| node.master.lost())?),
         None => None,
     };
-    if api.as_ref().is_some_and(|api| api.authenticates) {
-        node.state.check_may_get_users(&node.core)?;
-    }
+    // It could miss revocations, and as a member of the in-sync set it would count as one that can take over.
+    check_protected(node.runtime.core()).map_err(|refusal| refusal.remark)?;
     node.master.reached(address.filter(|_| api.as_ref().is_some_and(|api| api.accepts_forwarded)));
     let ha_address = node.config.master_address.first().or(api.as_ref().map(|api| &api.ha_address)).ok_or(NO_MASTER)?;
     let snapshot = Snapshot::fetch(node, api.as_ref()).await?;

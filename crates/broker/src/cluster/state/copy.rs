@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rocketmq_auth::{AuditKind, AuditLine, SecurityError, digest_of};
-use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::ops::access::enforce_revocations;
 use rocketmq_broker_core::ops::admin::cluster::{self, SharedState};
 use rocketmq_broker_core::ops::offload::Lane;
-use rocketmq_broker_core::role::CoreParts;
 use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
@@ -50,6 +48,7 @@ impl ClusterState {
             return Err(format!("it has the cluster's state from a replaced master of {}", origin.group).into());
         }
         if part == DIGESTS {
+            self.learn_checks(&response, response.ext_field(USERS_DIGEST).is_some());
             cluster::set_origin(&self.core, origin);
         }
         Ok(response)
@@ -62,9 +61,6 @@ impl ClusterState {
         if self.is_in_further_set() && !is_member(digests) {
             return Err("the keeper does not know this set".into());
         }
-        if digests.ext_field(USERS_DIGEST).is_some() {
-            self.check_may_get_users(&self.parts)?;
-        }
         if !self.has_users(digests.ext_field(USERS_DIGEST)).await? {
             self.copy_pages(source, None).await?;
         }
@@ -75,7 +71,6 @@ impl ClusterState {
             self.saved().await?;
         }
         self.fetched();
-        self.mirror_in_lane().await;
         Ok(())
     }
 
@@ -156,51 +151,6 @@ impl ClusterState {
         // The link may have ended meanwhile.
         cluster::when_saved(&self.core, Box::new(move |outcome| drop(done.send(outcome))));
         Ok(saved.await??)
-    }
-
-    /// As [`mirror`](Self::mirror), for an event loop.
-    pub(super) async fn mirror_in_lane(self: &Arc<Self>) {
-        let others = self.core.neighbors();
-        if others.is_empty() || self.mirrored.try_lock().is_some_and(|mirrored| *mirrored == self.versions(&others)) {
-            return;
-        }
-        if let Err(cause) = self.in_lane(Lane::Replication, Self::mirror).await {
-            tracing::warn!(%cause, "the other replica groups of this node get the cluster's state in the next round");
-        }
-    }
-
-    /// Gives the node's other replica groups the state of the first.
-    pub(crate) fn mirror(&self) {
-        if self.is_awaited() {
-            return;
-        }
-        let others = self.core.neighbors();
-        let mut mirrored = self.mirrored.lock();
-        if others.is_empty() || *mirrored == self.versions(&others) {
-            return;
-        }
-        let version = cluster::version(&self.core);
-        let state = SharedState::of(&self.core);
-        for other in &others {
-            cluster::adopt(other, state.clone(), None);
-            cluster::set_awaited(other, false);
-        }
-        // A change of the first group during the copy is left to the next call.
-        *mirrored = others.iter().map(|core| cluster::version(core)).chain([version]).collect();
-    }
-
-    fn versions(&self, others: &[Arc<Core>]) -> Vec<u64> {
-        others.iter().chain([&self.core]).map(|core| cluster::version(core)).collect()
-    }
-
-    /// Keeps a replica without authentication out of a cluster with users, whose messages it would give to anybody. One
-    /// that has been in the cluster goes on, so that authentication can be turned on node by node.
-    pub(in crate::cluster) fn check_may_get_users(&self, replica: &CoreParts) -> Attempt {
-        let is_new = replica.epochs.as_ref().is_some_and(|file| file.up_to(i64::MAX).is_empty());
-        if is_new && !self.access.config().authentication_enabled {
-            return Err("the cluster has users, but this node would let anybody in; start it with --auth".into());
-        }
-        Ok(())
     }
 
     pub(super) fn authenticates(&self) -> bool {

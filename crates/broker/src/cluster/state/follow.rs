@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use rocketmq_broker_core::meta::cluster::Origin;
-use rocketmq_broker_core::ops::admin::cluster::is_routed;
+use rocketmq_broker_core::ops::admin::cluster::{self, is_routed};
 use rocketmq_broker_core::role::slave::Named;
 use rocketmq_env::sleep;
 use rocketmq_remoting::{Client, OwnedCommand};
@@ -48,20 +48,20 @@ impl Drop for Link<'_> {
 
 impl ClusterState {
     /// Follows until it is dropped. A failure is no stall: the node goes on with the state that it has.
-    pub(crate) async fn run(self: Arc<Self>, client: Arc<Client>) {
-        tokio::join!(self.follow(&client), self.list_relays(&client));
+    /// `controllers` signs for the controllers.
+    pub(crate) async fn run(self: Arc<Self>, client: Arc<Client>, controllers: Arc<Client>) {
+        tokio::join!(self.follow(&client), self.list_relays(&client), self.raise_checks(&client, &controllers));
     }
 
     async fn follow(self: &Arc<Self>, client: &Client) {
         loop {
-            let interval = if self.is_awaited() { SHORT_INTERVAL } else { INTERVAL };
+            let interval = if cluster::is_awaited(&self.core) { SHORT_INTERVAL } else { INTERVAL };
             tokio::select! {
                 () = self.wake.notified() => {}
                 () = sleep(self.core.connection_clock(), interval) => {}
             }
             let number = self.rounds_started.fetch_add(1, Ordering::AcqRel) + 1;
             let outcome = self.round(client).await;
-            self.mirror_in_lane().await;
             match outcome {
                 Ok(()) => self.last_successful_round.store(number, Ordering::Release),
                 Err(cause) => tracing::trace!(%cause, "the cluster's state was not fetched"),
@@ -141,18 +141,29 @@ impl ClusterState {
     /// Whether this node may take the state from this master. It never takes it from one that is known to be replaced.
     /// A master that was replaced while it could not reach the controllers finds its successor here.
     pub(super) fn accepts(&self, origin: &Origin, is_member: bool, path: Path) -> bool {
-        if origin.cluster != self.cluster() && path == Path::Any || origin.epoch < self.followed_epoch(&origin.group) {
+        let is_searched = path == Path::Any;
+        let is_of_other_cluster = origin.cluster != self.cluster();
+        let is_replaced = origin.epoch < self.followed_epoch(&origin.group);
+        if is_replaced || (is_searched && is_of_other_cluster) {
             return false;
         }
-        if origin.group != self.own_group() && (path == Path::Any || is_member) {
+        let is_of_other_set = origin.group != self.own_group() && (is_searched || is_member);
+        if is_of_other_set {
             let named_epoch = self.named.lock().as_ref().map_or(0, |named| named.epoch);
             let is_follower = self.may_be_in_further_set() && (is_member || self.is_in_further_set());
             return is_follower && origin.epoch >= named_epoch;
         }
+        if self.is_in_further_set() {
+            return false;
+        }
+        if !is_searched {
+            return true;
+        }
         // A store that has copied nothing yet may turn out to be of another history, and then keeps its state.
         let has_history = self.own_epoch() > 0 || self.link.lock().is_some();
-        let is_current = origin.epoch >= self.own_epoch() + i32::from(self.core.is_master());
-        !self.is_in_further_set() && (path == Path::OwnMaster || has_history && is_current)
+        // A master takes the state only from its successor.
+        let min_epoch = self.own_epoch() + i32::from(self.core.is_master());
+        has_history && origin.epoch >= min_epoch
     }
 
     /// To be held by a slave of the first replica group while its log is known to be a copy of its master's.
@@ -171,8 +182,7 @@ impl ClusterState {
     ) -> Attempt {
         let source = Source { client, address, path: Path::OwnMaster };
         match changes {
-            // A quota comes with its record. The node's other replica groups get it in the next round, because sends
-            // wait for this call.
+            // A quota comes with its record.
             Some(Named { users, has_shared_state: false }) => self.copy_users(&source, users).await,
             _ => self.copy(&source, &self.request(&source, DIGESTS, &[]).await?).await,
         }
@@ -203,10 +213,8 @@ impl ClusterState {
         }
     }
 
-    /// Gives this node's brokers the state, and waits for a moment until clients can get the routes that follow from
-    /// it.
-    pub(super) async fn spread(self: &Arc<Self>) {
-        self.mirror_in_lane().await;
+    /// Waits for a moment until clients can get the routes that follow from the state.
+    pub(super) async fn wait_for_routes(&self) {
         let clock = self.core.connection_clock();
         let deadline = clock.uptime() + ROUTE_PATIENCE;
         while !self.core.neighbors().iter().chain([&self.core]).all(|core| is_routed(core)) && clock.uptime() < deadline
@@ -218,6 +226,5 @@ impl ClusterState {
     /// Lets a change that the keeper has confirmed apply on this node, if it can within a moment.
     pub(crate) async fn catch_up(self: &Arc<Self>) {
         self.wait_for_round(0, || std::future::ready(self.is_keeper())).await;
-        self.mirror_in_lane().await;
     }
 }

@@ -15,8 +15,7 @@ use tokio::sync::RwLockReadGuard;
 
 use super::ClusterState;
 use super::copy::{Path, Source};
-use super::protocol::{COMPARE, DIGEST_TIMEOUT, DIGESTS, PART, SET, ask, is_member, origin_of, timeout_of};
-use super::serve::KEEPER;
+use super::protocol::{COMPARE, DIGEST_TIMEOUT, DIGESTS, KEEPER, PART, SET, ask, is_member, origin_of, timeout_of};
 use crate::cluster::calls::{Attempt, replicas_at, successful};
 use crate::fields::Fields;
 

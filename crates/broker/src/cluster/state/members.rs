@@ -20,9 +20,9 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(300);
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Member {
-    broker_name: String,
-    address: String,
-    is_alive: bool,
+    pub(super) broker_name: String,
+    pub(super) address: String,
+    pub(super) is_alive: bool,
 }
 
 #[derive(Serialize)]
@@ -35,11 +35,11 @@ struct Difference {
 #[derive(Serialize)]
 pub(super) struct Members {
     /// The names of all replica groups that follow, and the keeper's.
-    groups: Vec<String>,
+    pub(super) groups: Vec<String>,
     /// The name of its set, for each group of a further set.
     sets: BTreeMap<String, String>,
     /// Also those of groups that do not follow, as a set of an earlier release.
-    replicas: Vec<Member>,
+    pub(super) replicas: Vec<Member>,
     differences: Vec<Difference>,
 }
 
@@ -59,17 +59,23 @@ impl ClusterState {
             groups.extend(set.groups);
             differences.extend(set.quotas.keys().map(|subject| difference(format!("Quota:{subject}"), &name)));
         }
+        if let Some(replicas) = self.ask_for_replicas(client).await {
+            *self.members.lock() = replicas;
+        }
+        Members { groups, sets: set_of_group, replicas: self.members.lock().clone(), differences }
+    }
+
+    /// The replicas of all groups, if a controller leads.
+    pub(super) async fn ask_for_replicas(&self, client: &Client) -> Option<Vec<Member>> {
         let controllers = self.core.config().replication.controllers.clone();
         let mut responses: FuturesUnordered<_> =
             controllers.iter().map(|address| all_groups_at(client, address, CONTROLLER_TIMEOUT)).collect();
         while let Some(response) = responses.next().await {
             if let Some(known) = response {
-                *self.members.lock() = known.into_values().flat_map(members_of).collect();
-                break;
+                return Some(known.into_values().flat_map(members_of).collect());
             }
         }
-        drop(responses);
-        Members { groups, sets: set_of_group, replicas: self.members.lock().clone(), differences }
+        None
     }
 }
 

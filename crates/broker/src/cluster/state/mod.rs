@@ -1,11 +1,12 @@
 //! The state of the cluster: users, policies, quotas, settings and take-overs.
 //!
 //! The master of one replica group, the keeper, changes it. That is the first group of the first set of nodes. Every
-//! other node fetches it from there, whether it is a slave, a standby or a node of a further set, and its other replica
-//! groups mirror its first. Nodes pass requests on to the keeper's master and never respond from their own copy, so
+//! other node fetches it from there, whether it is a slave, a standby or a node of a further set, and its replica
+//! groups share the copy. Nodes pass requests on to the keeper's master and never respond from their own copy, so
 //! that master's epoch orders all responses.
 
 mod admission;
+mod checks;
 mod copy;
 mod follow;
 mod join;
@@ -13,6 +14,7 @@ mod members;
 mod protocol;
 mod relayed;
 mod relays;
+mod report;
 mod serve;
 
 use std::sync::atomic::AtomicU64;
@@ -79,8 +81,6 @@ pub(crate) struct ClusterState {
     last_successful_round: AtomicU64,
     /// The digest of the shared state, and the version that it is of.
     digest: Mutex<Option<(u64, String)>>,
-    /// The versions of this node's brokers when they were last equal. Locked while they are made so.
-    mirrored: Mutex<Vec<u64>>,
     members: Mutex<Vec<members::Member>>,
     pub(crate) relayed: relayed::RelayedChanges,
 }
@@ -114,7 +114,6 @@ impl ClusterState {
             rounds_started: AtomicU64::new(0),
             last_successful_round: AtomicU64::new(0),
             digest: Mutex::default(),
-            mirrored: Mutex::default(),
             members: Mutex::default(),
             relayed: relayed::RelayedChanges::new(),
         })
@@ -239,5 +238,10 @@ impl ClusterState {
 
     fn own_address(&self) -> String {
         self.core.advertised().address()
+    }
+
+    /// Those of all brokers of this node.
+    fn own_addresses(&self) -> Vec<String> {
+        self.core.neighbors().iter().chain([&self.core]).map(|core| core.advertised().address()).collect()
     }
 }

@@ -27,6 +27,10 @@ pub(super) const SHARED_DIGEST: &str = "sharedDigest";
 pub(super) const SET: &str = "set";
 /// In a response, whether that is a further set which follows the keeper.
 pub(super) const IS_MEMBER: &str = "isMember";
+/// In the response to [`COMPARE`], whether the node has that state.
+pub(super) const IS_CURRENT: &str = "isCurrent";
+/// In the response to [`COMPARE`], the replica group whose state the node has.
+pub(super) const KEEPER: &str = "keeper";
 /// A server that does not know [`PART`] lists the users whose names contain this.
 const NO_USER: (&str, &str) = ("filter", "\t");
 
@@ -44,8 +48,18 @@ pub(super) async fn ask(
     fields: &[(&str, &str)],
     timeout: Duration,
 ) -> Attempt<OwnedCommand> {
+    successful(AUTH_LIST_USER, send(client, address, fields, timeout).await?)
+}
+
+/// As [`ask`], but a refusal is a response too.
+pub(super) async fn send(
+    client: &Client,
+    address: &str,
+    fields: &[(&str, &str)],
+    timeout: Duration,
+) -> Attempt<OwnedCommand> {
     let fields = [&[NO_USER], fields].concat();
-    successful(AUTH_LIST_USER, client.invoke(address, AUTH_LIST_USER, &Fields(&fields), &[], timeout).await?)
+    Ok(client.invoke(address, AUTH_LIST_USER, &Fields(&fields), &[], timeout).await?)
 }
 
 /// The master that a response comes from; `None` if the server does not know these requests.

@@ -9,12 +9,11 @@ use rocketmq_remoting::{Client, OwnedCommand};
 
 use super::ClusterState;
 use super::protocol::{
-    COMPARE, DIGESTS, IS_MEMBER, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask, timeout_of,
+    COMPARE, DIGESTS, IS_CURRENT, IS_MEMBER, KEEPER, PAGE, PART, SET, SHARED, SHARED_DIGEST, USERS_DIGEST, ask,
+    timeout_of,
 };
 use crate::cluster::calls::{Attempt, parsed};
 
-/// In the response to [`COMPARE`], the replica group whose state the node has.
-pub(super) const KEEPER: &str = "keeper";
 /// In a request for the digests: the body is to have the [members](super::members).
 const WITH_MEMBERS: &str = "withMembers";
 
@@ -26,7 +25,7 @@ pub(crate) struct Response {
 }
 
 impl Response {
-    fn add(&mut self, key: &str, value: impl ToString) {
+    pub(super) fn add(&mut self, key: &str, value: impl ToString) {
         self.fields.push((key.to_owned(), value.to_string()));
     }
 }
@@ -59,6 +58,7 @@ impl ClusterState {
         response.add("cluster", self.cluster());
         response.add("group", self.own_group());
         response.add("epoch", self.own_epoch());
+        self.check_fields().into_iter().for_each(|(key, value)| response.add(key, value));
         let set = request.ext_field(SET).unwrap_or_default();
         response.add(IS_MEMBER, cluster::with_record(&self.core, |record| record.sets.contains_key(set)));
         match part {
@@ -80,7 +80,7 @@ impl ClusterState {
         self.is_keeper() && self.followed_epoch(&self.own_group()) <= self.own_epoch()
     }
 
-    async fn add_digests(self: &Arc<Self>, response: &mut Response, user: Option<Arc<User>>) -> Attempt {
+    pub(super) async fn add_digests(self: &Arc<Self>, response: &mut Response, user: Option<Arc<User>>) -> Attempt {
         response.add(SHARED_DIGEST, self.in_lane(Lane::Replication, Self::shared_digest).await?);
         let Some(user) = user else { return Ok(()) };
         if self.authenticates() {
@@ -134,9 +134,10 @@ impl ClusterState {
         };
         let mut response = Response::default();
         let ignores_users = request.ext_field(USERS_DIGEST).is_some() && !self.access.config().authentication_enabled;
-        response.add("isCurrent", self.wait_for_round(epoch, has_state).await && !ignores_users);
+        response.add(IS_CURRENT, self.wait_for_round(epoch, has_state).await && !ignores_users);
         response.add(KEEPER, self.keeper());
-        self.spread().await;
+        self.check_fields().into_iter().for_each(|(key, value)| response.add(key, value));
+        self.wait_for_routes().await;
         response
     }
 }

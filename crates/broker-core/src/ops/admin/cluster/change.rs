@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rocketmq_codec::Refusal;
 use serde::{Deserialize, Serialize};
 
-use super::when_saved;
+use super::{replace_record, when_saved};
 use crate::context::Core;
 use crate::limits;
 use crate::meta::cluster::{ClusterRecord, ClusterSetting, FurtherSet, TakeOver};
@@ -91,10 +91,7 @@ pub(in crate::ops::admin) fn edit<T>(
     let mut record = copy.record.clone();
     let result = change(&mut record)?;
     copy.updates += 1;
-    if copy.record != record {
-        settings::follow(core, &copy.record, &record);
-        copy.record = record;
-        core.meta.cluster.changed();
+    if replace_record(core, &mut copy, record) {
         core.meta.journal.note(|| Key::Cluster);
     }
     Ok(result)

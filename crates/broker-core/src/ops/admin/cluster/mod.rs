@@ -1,20 +1,21 @@
 //! The core's part in the state of the cluster: its [record](ClusterRecord) and the quotas. The keeper
 //! [changes](change) them, and all other brokers [adopt] them.
 
+mod admission;
 mod change;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use rocketmq_codec::{Refusal, response_code};
 use serde::{Deserialize, Serialize};
 
 use super::settings;
 use crate::context::Core;
-use crate::meta::cluster::{ClusterRecord, Origin, TakeOver};
+use crate::meta::cluster::{ClusterCopy, ClusterRecord, Origin, TakeOver};
 use crate::meta::quotas::QuotaTable;
 use crate::persist::Written;
+pub use admission::{check_admitted, check_protected, checks, is_awaited, require_checks, set_awaited, set_checks};
 pub(super) use change::edit;
 pub use change::{ClusterChange, change};
 
@@ -73,7 +74,7 @@ pub fn set_origin(core: &Core, origin: Origin) {
     let mut copy = core.meta.cluster.lock();
     if copy.origin != origin {
         copy.origin = origin;
-        core.meta.cluster.changed();
+        write_copies(core);
     }
 }
 
@@ -82,10 +83,41 @@ pub fn note_take_over(core: &Core, take_over: &TakeOver) {
     let mut copy = core.meta.cluster.lock();
     copy.record.add_take_over(take_over.clone());
     copy.updates += 1;
-    core.meta.cluster.changed();
+    write_copies(core);
 }
 
-/// Makes the keeper's state this broker's. A state that was requested at an earlier [`version`] may be older than what
+/// Makes `core` a neighbor of `first`, the first replica group of its node, and of that one's neighbors. From now on it
+/// has their state.
+pub fn join(core: &Arc<Core>, first: &Arc<Core>) {
+    // Held throughout, so that no change passes it by.
+    let copy = first.meta.cluster.lock();
+    let loaded = with_record(core, ClusterRecord::clone);
+    settings::follow(core, &loaded, &copy.record);
+    core.meta.quotas.join(&first.meta.quotas);
+    core.meta.cluster.node.join(&first.meta.cluster.node);
+    core.meta.cluster.changed();
+    core.join(first);
+}
+
+/// Has each replica group of the node write its file.
+fn write_copies(core: &Core) {
+    core.meta.cluster.changed();
+    core.neighbors().iter().for_each(|other| other.meta.cluster.changed());
+}
+
+/// Returns whether the record differed. Each replica group of the node applies its settings.
+fn replace_record(core: &Core, copy: &mut ClusterCopy, record: ClusterRecord) -> bool {
+    if copy.record == record {
+        return false;
+    }
+    settings::follow(core, &copy.record, &record);
+    core.neighbors().iter().for_each(|other| settings::follow(other, &copy.record, &record));
+    copy.record = record;
+    write_copies(core);
+    true
+}
+
+/// Makes the keeper's state this node's. A state that was requested at an earlier [`version`] may be older than what
 /// has come since, and is not adopted. Returns whether it was.
 pub fn adopt(core: &Core, SharedState { record, quotas }: SharedState, requested_at: Option<u64>) -> bool {
     let mut copy = core.meta.cluster.lock();
@@ -94,11 +126,7 @@ pub fn adopt(core: &Core, SharedState { record, quotas }: SharedState, requested
     }
     copy.updates += 1;
     core.meta.quotas.replace(quotas);
-    if copy.record != record {
-        settings::follow(core, &copy.record, &record);
-        copy.record = record;
-        core.meta.cluster.changed();
-    }
+    replace_record(core, &mut copy, record);
     true
 }
 
@@ -121,22 +149,4 @@ fn after_success(then: Written, wait: impl FnOnce(Written) + Send + 'static) -> 
 /// broker.
 pub fn is_routed(core: &Core) -> bool {
     core.meta.cluster.unrouted.load(Ordering::Acquire) == 0
-}
-
-/// Sets whether this broker waits for the cluster's state before it serves clients.
-pub fn set_awaited(core: &Core, is_awaited: bool) {
-    core.awaits_cluster_state.store(is_awaited, Ordering::Release);
-}
-
-/// Refuses a client while this broker waits for the cluster's state.
-#[inline]
-pub fn check_not_awaited(core: &Core) -> Result<(), Refusal> {
-    if !core.awaits_cluster_state.load(Ordering::Acquire) {
-        return Ok(());
-    }
-    let remark = format!(
-        "broker {} does not have the cluster's users and settings yet; it gets them once it reaches the first set's first master",
-        core.config().broker_name
-    );
-    Err(Refusal::new(response_code::SERVICE_NOT_AVAILABLE, remark))
 }

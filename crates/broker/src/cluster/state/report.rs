@@ -1,0 +1,138 @@
+//! The keeper's report on a change: how each replica stands with it.
+//!
+//! The caller could not always find that out. It may have changed its own password, or may not reach the slaves.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use rocketmq_codec::response_code;
+use rocketmq_remoting::Client;
+use serde::Serialize;
+
+use super::ClusterState;
+use super::members::Member;
+use super::protocol::{COMPARE, IS_CURRENT, KEEPER, PART, send};
+use super::serve::Response;
+use crate::cluster::calls::{Attempt, parsed, replicas_at};
+
+/// For a replica that its controller takes for dead, so that it does not hold up every change.
+const DEAD_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase", tag = "standing")]
+enum Standing {
+    Current,
+    /// It has the users, but its release follows nothing else.
+    Earlier,
+    /// Apache's broker, which copies nothing.
+    Foreign,
+    Outdated,
+    Unknown {
+        error: String,
+    },
+    /// It is down, and its broker does not follow the keeper.
+    Unreached,
+}
+
+#[derive(Serialize)]
+struct Line {
+    #[serde(flatten)]
+    replica: Member,
+    #[serde(flatten)]
+    standing: Standing,
+}
+
+#[derive(Serialize)]
+struct Report {
+    /// The names of the replica groups that follow the keeper, and its own.
+    groups: Vec<String>,
+    replicas: Vec<Line>,
+}
+
+impl ClusterState {
+    /// Has all replicas fetch the state, waits for them until the uptime `deadline`, and returns the report as JSON.
+    ///
+    /// # Errors
+    /// A replica does not accept this node, so the caller has to ask it.
+    pub(crate) async fn report(self: &Arc<Self>, controllers: &Client, deadline: Duration) -> Attempt<Vec<u8>> {
+        let (client, members) = (self.client()?, self.members(controllers).await);
+        let mut replicas = members.replicas;
+        if replicas.is_empty() && self.core.config().replication.is_enabled() {
+            replicas = self.registered_replicas(&client).await?;
+        }
+        // A replaced machine leaves a dead replica at the address of a live one.
+        replicas.sort_by_key(|replica| replica.is_alive);
+        let by_address: BTreeMap<_, _> = replicas.into_iter().map(|it| (it.address.clone(), it)).collect();
+        let (followers, separate): (Vec<_>, Vec<_>) =
+            by_address.into_values().partition(|replica| members.groups.contains(&replica.broker_name));
+
+        let mut digests = Response::default();
+        digests.add("epoch", self.own_epoch());
+        self.add_digests(&mut digests, self.access.own_user().cloned().map(Arc::new)).await?;
+        let digests = digests.fields.iter().map(|(key, value)| (&**key, &**value));
+        let fields: Vec<_> = digests.chain([(PART, COMPARE)]).collect();
+        let standings = join_all(followers.iter().map(|it| self.standing_of(it, &client, &fields, deadline)));
+        let (standings, ()) = tokio::join!(standings, self.wait_for_routes());
+
+        let mut replicas = Vec::new();
+        for (replica, standing) in followers.into_iter().zip(standings) {
+            replicas.push(Line { replica, standing: standing? });
+        }
+        let unreached = separate.into_iter().filter(|replica| !replica.is_alive);
+        replicas.extend(unreached.map(|replica| Line { replica, standing: Standing::Unreached }));
+        Ok(serde_json::to_vec(&Report { groups: members.groups, replicas })?)
+    }
+
+    /// With fixed roles no controller knows the replicas.
+    async fn registered_replicas(&self, client: &Client) -> Attempt<Vec<Member>> {
+        let config = Arc::clone(&self.core.config());
+        if config.replication.controller_mode {
+            return Err("no controller has named the replicas".into());
+        }
+        let groups = [self.own_group()];
+        let mut lists: FuturesUnordered<_> =
+            config.namesrv_addrs.iter().map(|address| replicas_at(client, address, &groups)).collect();
+        while let Some(list) = lists.next().await {
+            if let Some(addresses) = list {
+                let member = |address| Member { broker_name: self.own_group(), address, is_alive: true };
+                return Ok(addresses.into_iter().map(member).collect());
+            }
+        }
+        Err("no name server has named the replicas".into())
+    }
+
+    async fn standing_of(
+        &self,
+        replica: &Member,
+        client: &Client,
+        fields: &[(&str, &str)],
+        deadline: Duration,
+    ) -> Attempt<Standing> {
+        if self.own_addresses().contains(&replica.address) {
+            return Ok(Standing::Current);
+        }
+        let left = deadline.saturating_sub(self.core.connection_clock().uptime());
+        let timeout = if replica.is_alive { left } else { left.min(DEAD_TIMEOUT) };
+        let response = match send(client, &replica.address, fields, timeout).await {
+            Ok(response) => response,
+            Err(cause) => return Ok(Standing::Unknown { error: format!("the keeper does not reach it: {cause}") }),
+        };
+        match response.code {
+            response_code::SUCCESS => {}
+            response_code::SERVICE_NOT_AVAILABLE => {
+                return Ok(Standing::Unknown { error: response.remark.unwrap_or_default() });
+            }
+            code => return Err(format!("{} has refused this node with code {code}", replica.address).into()),
+        }
+        Ok(match parsed(&response, IS_CURRENT) {
+            None => Standing::Foreign,
+            Some(false) => Standing::Outdated,
+            Some(true) if response.ext_field(KEEPER).is_none() => Standing::Earlier,
+            Some(true) => Standing::Current,
+        })
+    }
+}
