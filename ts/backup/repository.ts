@@ -15,6 +15,9 @@ export const AHEAD_BYTES = 36 * 1024 * 1024
 /** A file does not have the bytes that were written. */
 export class DamagedFile extends Error {}
 
+/** A snapshot was written with a key that is not among those given. */
+export class OtherKey extends Error {}
+
 /** Whether an error says something about one file, and nothing about the others. */
 export function isFileFault(error: unknown): error is DamagedFile | MissingFile {
   return error instanceof DamagedFile || error instanceof MissingFile
@@ -167,7 +170,7 @@ export class Repository implements Disposable {
       return await joined(this.cipher.decrypt([stored].values()))
     } catch (cause) {
       const remedy = 'use the key that it was written with'
-      throw new Error(`the key in ${this.cipher.origin} does not open ${path}; ${remedy}`, { cause })
+      throw new OtherKey(`the key in ${this.cipher.origin} does not open ${path}; ${remedy}`, { cause })
     }
   }
 }

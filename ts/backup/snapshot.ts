@@ -37,6 +37,8 @@ export interface BrokerBackup {
   readonly store?: string | undefined
   /** The stems of the last snapshots of other stores whose log this one continues. */
   readonly continues?: readonly string[] | undefined
+  /** The stems of the last snapshots of other series that the operator has given up for this one. */
+  readonly replaces?: readonly string[] | undefined
   /** The time of its state by the broker's clock, which a store that is restored from it remembers. */
   readonly stateMs?: number | undefined
   /** How many messages its topics had. */
@@ -58,6 +60,14 @@ export interface Snapshot {
   readonly brokers: readonly BrokerBackup[]
   /** The name servers' `kvConfig.json`, if there are ordered topics. */
   readonly nameServer?: object | undefined
+  /** Present only if some snapshots could not be read when this one was taken. */
+  readonly laterFiles?: LaterFiles | undefined
+}
+
+/** The names of files that were written after some snapshots, which therefore cannot need them. */
+export interface LaterFiles {
+  readonly after: readonly string[]
+  readonly files: readonly string[]
 }
 
 /** What the name of a file says. */
