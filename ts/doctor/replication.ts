@@ -125,11 +125,11 @@ function judge({ brokerName, master, replicas, noMasterCause, awaitsFirstCopy }:
     )
   if (master?.alive !== true) {
     const eligible = replicas.filter(each => each.eligible).map(({ address }) => address)
+    const what = replicas.some(({ alive }) => alive)
+      ? `broker ${brokerName} has no in-sync replica that could be elected`
+      : `no replica of broker ${brokerName} runs, so its messages cannot be read`
     return [
-      fault(
-        `broker ${brokerName} has no in-sync replica that could be elected`,
-        noMasterCause ?? `start ${eligible.join(' or ') || 'a replica'}`
-      ),
+      fault(what, noMasterCause ?? `start ${eligible.join(' or ') || 'a replica'}`),
       ...missing.filter(({ alive }) => !alive).map(describe)
     ]
   }

@@ -41,6 +41,25 @@ export async function surveyControllers(
 }
 
 /**
+ * The names of the replica groups that the leader knows, or without one, those that any controller knows. It is empty
+ * for Apache's controllers and those of earlier releases, which cannot list their groups.
+ */
+export async function groupNames(
+  requests: AdminRequests,
+  addresses: readonly string[],
+  options: AdminCallOptions
+): Promise<string[]> {
+  const responses = addresses.map(address => controllerAt(requests, address, options))
+  // A frozen controller must not delay this.
+  const claims = responses.map(async response => {
+    const status = await response
+    return status?.state === 'leader' && status.hasQuorum ? [status] : Promise.reject()
+  })
+  const statuses = await Promise.any(claims).catch(() => Promise.all(responses))
+  return [...new Set(statuses.flatMap(status => status?.brokerNames ?? []))]
+}
+
+/**
  * A controller's problem, for a cluster that has a leader. The controller itself cannot tell joining, or being cut off, from the loss of
  * a majority, so it advises a recovery, which would give up the other nodes' data.
  */

@@ -11,7 +11,7 @@ import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { MASTER_ID } from '../../route/topic-route-data.js'
 import { pause, timers } from '../../timers.js'
-import { surveyControllers } from './controllers.js'
+import { groupNames, surveyControllers } from './controllers.js'
 import { type DrainOptions, type DrainResult, drain } from './drain.js'
 import type { ControllerStatus, ReplicaGroup } from './failover-state.js'
 import { NameServerAdmin } from '../servers/name-servers.js'
@@ -119,13 +119,19 @@ export class ReplicaAdmin {
     await this.#requests.invoke(address, RequestCode.DRAIN_NODE, { fields: { cancel: true } }, options)
   }
 
-  /** The replica groups that the controller manages. A group is left out if none of its brokers is registered with a name server. */
+  /**
+   * The replica groups that the controller manages, also those whose replicas are all down. Apache's controller cannot
+   * list its groups, so there a group is left out if none of its brokers is registered with a name server.
+   */
   async list(options: ControllerCallOptions = {}): Promise<ReplicaGroup[]> {
-    const brokers = await this.#requests.allBrokers(options)
-    return this.groups(
-      brokers.map(({ brokerName }) => brokerName),
-      options
-    )
+    const names = await this.#groupNames(options)
+    return this.groups(names.length > 0 ? names : await this.#registeredNames(options), options)
+  }
+
+  /** The replica groups that the name servers have forgotten, because all their replicas are down. @internal */
+  async unregistered(options: ControllerCallOptions = {}): Promise<string[]> {
+    const [names, registered] = await Promise.all([this.#groupNames(options), this.#registeredNames(options)])
+    return names.filter(name => !registered.includes(name))
   }
 
   /** The replica group with this broker name. @throws RouteError if the controller does not know the name */
@@ -221,6 +227,14 @@ export class ReplicaAdmin {
       { fields: { clusterName, brokerName, brokerControllerIdsToClean: id } },
       options
     )
+  }
+
+  #groupNames(options: ControllerCallOptions): Promise<string[]> {
+    return groupNames(this.#requests, options.controllers ?? this.#requests.nameServers, options)
+  }
+
+  async #registeredNames(options: AdminCallOptions): Promise<string[]> {
+    return (await this.#requests.allBrokers(options)).map(({ brokerName }) => brokerName)
   }
 
   /** Sends a request to the leader, and waits out an election among the controllers. */
