@@ -1,5 +1,5 @@
 /** What a repository has: its files, and a summary of each snapshot. */
-import { type Repository, isFileFault } from './repository.js'
+import { OtherKey, type Repository, isFileFault } from './repository.js'
 import { type Copy, Series, inferredStore, isInferredFrom } from './series.js'
 import {
   BROKERS,
@@ -25,10 +25,13 @@ export interface ListedSnapshot {
   readonly copies: readonly Copy[]
 }
 
-/** A snapshot that cannot be read, with the reason. */
+/** A snapshot that cannot be read. */
 export interface UnreadableSnapshot {
   readonly file: BackupFile
+  readonly stem: string
   readonly fault: string
+  /** Otherwise it is damaged. */
+  readonly hasOtherKey: boolean
 }
 
 /** Whether all files that it lists are there, with their sizes. */
@@ -46,7 +49,7 @@ export class Catalog {
 
   private constructor(readonly repository: Repository) {}
 
-  /** @throws Error if the key does not fit */
+  /** @throws Error if the key opens none of the snapshots, because it is then the wrong one */
   static async load(repository: Repository): Promise<Catalog> {
     const catalog = new Catalog(repository)
     // A snapshot is written after its files, so in this order one that is being added never looks incomplete.
@@ -59,16 +62,18 @@ export class Catalog {
       for (const [index, outcome] of outcomes.entries()) {
         const file = batch[index]!
         if (outcome.status === 'fulfilled') catalog.add(file, outcome.value)
-        else if (isFileFault(outcome.reason)) catalog.unreadable.push({ file, fault: outcome.reason.message })
-        else throw outcome.reason
+        else catalog.unreadable.push(asUnreadable(file, outcome.reason))
       }
     }
+    const locked = catalog.unreadable.findLast(({ hasOtherKey }) => hasOtherKey)
+    if (locked !== undefined && catalog.snapshots.length === 0)
+      throw new OtherKey(`${locked.fault}. If that key is lost, use another directory or prefix for new backups`)
     return catalog
   }
 
   /** The number of the next snapshot. */
   get nextNumber(): number {
-    const numbers = [...this.snapshots, ...this.unreadable].map(({ file }) => Number.parseInt(stemOf(file.name)))
+    const numbers = [...this.snapshots, ...this.unreadable].map(({ stem }) => Number.parseInt(stem))
     return numbers.reduce((highest, number) => Math.max(highest, number), 0) + 1
   }
 
@@ -94,7 +99,7 @@ export class Catalog {
   }
 
   #copyOf(snapshot: string, broker: BrokerBackup): Copy {
-    const { brokerName, time, groups, continues = [], stateMs, messages, log } = broker
+    const { brokerName, time, groups, continues = [], replaces = [], stateMs, messages, log } = broker
     const files = filesOf([broker])
     return {
       snapshot,
@@ -103,6 +108,7 @@ export class Catalog {
       store: broker.store ?? this.#inferStore(broker),
       groups,
       continues,
+      replaces,
       stateMs,
       messages,
       bytes: bytesOf(files),
@@ -116,6 +122,13 @@ export class Catalog {
     const earlier = new Series(this.copiesOf(broker.brokerName)).lasts.findLast(copy => isInferredFrom(copy, broker))
     return earlier?.store ?? inferredStore(broker.state.name)
   }
+}
+
+/** @throws the error, unless it concerns only this snapshot */
+function asUnreadable(file: BackupFile, error: unknown): UnreadableSnapshot {
+  const hasOtherKey = error instanceof OtherKey
+  if (!hasOtherKey && !isFileFault(error)) throw error
+  return { file, stem: stemOf(file.name), fault: error.message, hasOtherKey }
 }
 
 /**

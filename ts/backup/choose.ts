@@ -1,13 +1,20 @@
 /** Finds the snapshot that a user means. */
-import { counted } from '../format.js'
+import { counted, localTime } from '../format.js'
 import { type Catalog, type ListedSnapshot, isComplete } from './catalog.js'
+import type { Copy } from './series.js'
+
+/** Times from `fromMs` up to and including `toMs`. */
+export interface Period {
+  readonly fromMs: number
+  readonly toMs: number
+}
 
 /** What a user has asked for. */
 export interface Wish {
   /** The number, the store, or the beginning of the name or of the time in it. Without it, the newest is meant. */
   readonly text: string | undefined
-  /** The time that `text` stands for, if it is one. It counts if no snapshot is called so. */
-  readonly timeMs: number | undefined
+  /** The times that `text` stands for, if any. Names are in UTC, so such a text is never compared with them. */
+  readonly period: Period | undefined
   /** The one broker whose snapshots count. */
   readonly brokerName: string | undefined
 }
@@ -16,45 +23,48 @@ export interface Wish {
 export interface Choice {
   readonly chosen: ListedSnapshot
   readonly skipped: readonly ListedSnapshot[]
-  /** The brokers that also have snapshots of another store. */
+  /** The brokers that have another store whose snapshots may be the right ones. */
   readonly ambiguous: readonly string[]
 }
 
-/** The snapshots that fit a wish, complete or not, oldest first. @throws Error if there is none */
-export function matching(catalog: Catalog, { text, timeMs }: Wish): ListedSnapshot[] {
+/**
+ * The snapshots that fit a wish, complete or not, oldest first.
+ *
+ * @throws Error if there is none, or if the newest that fits needs another key
+ */
+export function matching(catalog: Catalog, wish: Wish): ListedSnapshot[] {
   const { snapshots, unreadable, repository } = catalog
-  if (snapshots.length === 0) {
-    const advice = unreadable[0]?.fault ?? 'run "backup" until it ends'
-    throw new Error(`${repository.location} has no complete backup: ${advice}`)
-  }
-  if (text === undefined) return snapshots
-  const allSeries = catalog.series()
-  const tests: ((snapshot: ListedSnapshot) => boolean)[] = [
-    ({ stem }) => /^\d+$/.test(text) && Number.parseInt(stem) === Number(text),
-    ({ stem }) => isCalled(stem, text),
-    ({ copies }) => copies.some(({ brokerName, store }) => allSeries.get(brokerName)!.of(store) === text),
-    ({ time }) => timeMs !== undefined && Date.parse(time) <= timeMs
-  ]
-  const found = tests.map(test => snapshots.filter(test)).find(({ length }) => length > 0)
-  if (found !== undefined) return found
-  const what = timeMs === undefined ? text : `from ${text} or before`
+  if (snapshots.length === 0) throw new Error(`${repository.location} has no complete backup: ${whyEmpty(catalog)}`)
+  const locked = unreadable.filter(({ hasOtherKey }) => hasOtherKey)
+  const candidates = [...snapshots, ...locked.map(each => ({ ...each, time: timeInName(each.stem), copies: [] }))]
+  const found = fitting(catalog, candidates, wish)
+  const readable = snapshots.filter(snapshot => found.has(snapshot.stem))
+  const newest = locked.findLast(({ stem }) => found.has(stem) && readable.every(each => each.stem < stem))
+  if (newest !== undefined) throw new Error(`${newest.fault}, or choose another snapshot with --snapshot`)
+  if (readable.length > 0) return readable
+  const [oldest, latest] = [snapshots[0]!, snapshots.at(-1)!].map(describe)
   throw new Error(
-    `${repository.location} has no snapshot ${what}; the oldest is ${snapshots[0]!.stem}, and the latest is ` +
-      `${snapshots.at(-1)!.stem}. "snapshots" lists them`
+    `${repository.location} has no snapshot ${describeWish(wish)}; the oldest is ${oldest}, and the latest is ` +
+      `${latest}. "snapshots" lists them`
   )
 }
 
-/** The newest complete snapshot that fits. @throws Error if there is none */
+/** The newest complete snapshot that fits. @throws as {@link matching}, and if none is complete */
 export function chooseSnapshot(catalog: Catalog, wish: Wish): Choice {
   const candidates = matching(catalog, wish)
   const chosen = candidates.findLast(snapshot => isCompleteFor(snapshot, wish))
   if (chosen === undefined) throw incompleteError(catalog, candidates.at(-1)!, wish)
   const allSeries = catalog.series()
-  const brokerNames = wantedCopies(chosen, wish).map(({ brokerName }) => brokerName)
+  const hasRival = ({ brokerName, store }: Copy): boolean => {
+    const series = allSeries.get(brokerName)!
+    return series.rivals.some(rival => rival.store !== series.of(store))
+  }
   return {
     chosen,
     skipped: candidates.slice(candidates.indexOf(chosen) + 1),
-    ambiguous: brokerNames.filter(name => allSeries.get(name)!.heads.length > 1)
+    ambiguous: wantedCopies(chosen, wish)
+      .filter(hasRival)
+      .map(({ brokerName }) => brokerName)
   }
 }
 
@@ -62,6 +72,44 @@ export function chooseSnapshot(catalog: Catalog, wish: Wish): Choice {
 export function describeLack({ copies }: ListedSnapshot): string {
   const lacking = copies.reduce((sum, copy) => sum + copy.lacking, 0)
   return `${counted(lacking, 'file')} of it ${lacking === 1 ? 'is' : 'are'} missing or cut short`
+}
+
+/** The stems of the candidates that fit the first reading of the wish that any fits. */
+function fitting(catalog: Catalog, candidates: readonly ListedSnapshot[], { text, period }: Wish): Set<string> {
+  if (text === undefined) return new Set(candidates.map(({ stem }) => stem))
+  const allSeries = catalog.series()
+  const tests: ((snapshot: ListedSnapshot) => boolean)[] = [
+    ({ stem }) => /^\d+$/.test(text) && Number.parseInt(stem) === Number(text),
+    ({ copies }) => copies.some(({ brokerName, store }) => allSeries.get(brokerName)!.of(store) === text),
+    ({ stem, time }) => (period === undefined ? isCalled(stem, text) : isWithin(period, Date.parse(time)))
+  ]
+  const found = tests.map(test => candidates.filter(test)).find(({ length }) => length > 0) ?? []
+  return new Set(found.map(({ stem }) => stem))
+}
+
+function isWithin({ fromMs, toMs }: Period, timeMs: number): boolean {
+  return fromMs <= timeMs && timeMs <= toMs
+}
+
+/** In ISO 8601. */
+function timeInName(stem: string): string {
+  return stem.replace(/^\d+-(.+T\d\d)-(\d\d)-(\d\d)-/, '$1:$2:$3.')
+}
+
+/** It never advises a backup, which on the day of a restore may be one of the emptied server. */
+function whyEmpty({ unreadable, files }: Catalog): string {
+  if (unreadable.length > 0) return unreadable[0]!.fault
+  if (files.size > 0) return 'it has files but no snapshot, so the first backup or a copy to this place has not ended'
+  return 'it does not exist, or no backup was written to it; check its name, and that its disk is mounted'
+}
+
+function describe({ stem, time }: ListedSnapshot): string {
+  return `number ${Number.parseInt(stem)} of ${localTime(Date.parse(time))}`
+}
+
+function describeWish({ text, period }: Wish): string {
+  if (period === undefined) return `${text}`
+  return period.fromMs === -Infinity ? `from ${text} or before` : `of ${text} in local time`
 }
 
 /** A number counts only whole, so that 2026-12-3 is not the beginning of 2026-12-31. */

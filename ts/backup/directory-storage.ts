@@ -71,7 +71,7 @@ export class DirectoryStorage implements Storage {
     } catch (cause) {
       // A full disk should not stay full of it.
       await rm(partial, { force: true })
-      const remedy = 'the earlier snapshots are intact, and the next run continues here'
+      const remedy = 'the earlier snapshots are intact; once that is fixed, the next run continues here'
       throw new Error(`${this.root} cannot be written: ${toError(cause).message}; ${remedy}`, { cause })
     }
   }

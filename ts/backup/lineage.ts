@@ -2,7 +2,8 @@
 import { randomUUID } from 'node:crypto'
 import { agrees } from './log-match.js'
 import type { Repository } from './repository.js'
-import { type Copy, type Series, branchOf, inferredStore, isInferred, logIdOf } from './series.js'
+import { type Copy, Series, branchOf, inferredStore, isInferred, logIdOf } from './series.js'
+import type { BrokerBackup, LogFile } from './snapshot.js'
 import type { Source } from './source.js'
 
 /** The id of a store, and the last copy of each store in its series, its own included. */
@@ -29,13 +30,55 @@ export async function findLineage(source: Source, repository: Repository, series
 
 /** Whether the master's log continues a copy. */
 export async function isContinued(source: Source, repository: Repository, copy: Copy): Promise<boolean> {
-  const { store, lastFile, stateMs } = copy
+  const { store, stateMs } = copy
   const { summary } = source
-  if (lastFile !== undefined && lastFile.start >= summary.logStart) return agrees(source, repository, lastFile, 'any')
-  // No record can be compared: the copy has none, or this log has grown so far beyond it that retention has deleted
-  // them.
+  if (isComparable(source, copy)) return agrees(source, repository, copy.lastFile, 'any')
   if (isInferred(store) || summary.store === undefined) return true
   return logIdOf(store) === summary.store || summary.lastBackupMs === stateMs
+}
+
+/**
+ * The last snapshots of the other series that the operator has given up: by a restore, or by forgetting their stores.
+ * Each snapshot repeats them, because the first one is pruned some day.
+ *
+ * @param copies all that this broker has so far
+ */
+export async function findReplaced(
+  source: Source,
+  repository: Repository,
+  copies: readonly Copy[],
+  { store, continues = [] }: Pick<BrokerBackup, 'store' | 'continues'>,
+  forgottenStores: readonly string[]
+): Promise<string[]> {
+  const { heads, lasts } = new Series(copies)
+  const isOwn = (copy: Copy): boolean => copy.store === store || continues.includes(copy.snapshot)
+  const others = heads.filter(head => !isOwn(head))
+  if (others.length === 0) return []
+  const isRestored = await wasRestored(source, repository, copies)
+  const earlier = new Set(lasts.filter(isOwn).flatMap(({ replaces }) => replaces))
+  return others
+    .filter(head => isRestored || earlier.has(head.snapshot) || forgottenStores.includes(head.store))
+    .map(({ snapshot }) => snapshot)
+}
+
+/**
+ * Whether the master has a new store that was restored from one of these copies. That takes an operator's choice, which
+ * an emptied server or an older disk image does not.
+ */
+async function wasRestored(source: Source, repository: Repository, copies: readonly Copy[]): Promise<boolean> {
+  const { store: logId, lastBackupMs } = source.summary
+  if (logId === undefined || typeof lastBackupMs !== 'number') return false
+  if (copies.some(({ store }) => logIdOf(store) === logId)) return false
+  if (copies.some(({ stateMs }) => stateMs === lastBackupMs)) return true
+  // A backup to another place has changed that time since, or the copy is of format 1, which lacks it.
+  for (const copy of copies.toReversed())
+    if (isComparable(source, copy) && (await agrees(source, repository, copy.lastFile, 'any'))) return true
+  return false
+}
+
+/** It is not if the copy has no record, or if the log has grown so far beyond it that retention has deleted them. */
+function isComparable({ summary }: Source, copy: Copy): copy is Copy & { readonly lastFile: LogFile } {
+  return copy.lastFile !== undefined && copy.lastFile.start >= summary.logStart
 }
 
 function newStore(logId: string | undefined, isTaken: boolean): string {

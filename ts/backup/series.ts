@@ -18,9 +18,10 @@ export interface Copy {
   readonly brokerName: string
   readonly time: string
   readonly store: string
-  /** See {@link BrokerBackup}, also for the next three. */
+  /** See {@link BrokerBackup}, also for the next four. */
   readonly groups: readonly string[]
   readonly continues: readonly string[]
+  readonly replaces: readonly string[]
   readonly stateMs: number | undefined
   readonly messages: number | undefined
   readonly bytes: number
@@ -84,6 +85,12 @@ export class Series {
   /** The last copy of each series, oldest first. */
   get heads(): Copy[] {
     return this.lasts.filter(({ store }) => !this.#successors.has(store))
+  }
+
+  /** The heads that no other store has replaced. A restore may choose by itself only if there is one. */
+  get rivals(): Copy[] {
+    const replaced = new Set(this.lasts.flatMap(({ replaces }) => replaces))
+    return this.heads.filter(({ snapshot }) => !replaced.has(snapshot))
   }
 
   /** The series that a store belongs to. */

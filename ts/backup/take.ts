@@ -2,14 +2,15 @@
 import type { Admin } from '../admin/admin.js'
 import { parseProperties } from '../admin/requests/properties.js'
 import { ORDER_TOPIC_CONFIG } from '../admin/topics/topics.js'
-import { type BrokerChoice, hasResponseCode } from '../admin/requests/requests.js'
+import { AdminRequests, type BrokerAt, type BrokerChoice, hasResponseCode } from '../admin/requests/requests.js'
 import { ResponseBody } from '../admin/requests/response-body.js'
 import { ConnectionError, RouteError, TimeoutError, toError } from '../errors.js'
 import { RequestCode, ResponseCode } from '../remoting/request-code.js'
 import { pause } from '../timers.js'
 import { copyBroker } from './broker-copy.js'
 import type { Catalog, ListedSnapshot } from './catalog.js'
-import { isContinued } from './lineage.js'
+import { findReplaced, isContinued } from './lineage.js'
+import { laterFiles } from './prune.js'
 import { Series, logIdOf } from './series.js'
 import type { BrokerBackup, Snapshot } from './snapshot.js'
 import { OutdatedState, Source } from './source.js'
@@ -18,6 +19,8 @@ import { Uploads } from './uploads.js'
 /** With the pauses between them, enough for a failover or a restart. */
 const MAX_ATTEMPTS = 20
 const RETRY_PAUSE_MS = 1_000
+/** A page of 4 MiB may come from a cold disk. Other requests keep the usual timeout, because a node may hang. */
+const PAGE_TIMEOUT_MS = 30_000
 
 /** What to copy, and the callbacks for progress and warnings. */
 export interface BackupOptions extends BrokerChoice {
@@ -28,6 +31,8 @@ export interface BackupOptions extends BrokerChoice {
   readonly onWarning: (text: string) => void
   /** Brokers of earlier snapshots that are gone for good. */
   readonly forgotten: readonly string[]
+  /** Other series whose snapshots are to be removed. */
+  readonly forgottenStores: readonly string[]
 }
 
 /** A backup that is complete. */
@@ -42,20 +47,27 @@ export interface TakenBackup {
 export async function takeBackup(admin: Admin, catalog: Catalog, options: BackupOptions): Promise<TakenBackup> {
   let newBytes = 0
   let hasBegun = false
+  let masters: readonly BrokerAt[] = []
+  const earlierFiles = new Set(catalog.files.keys())
   for (let attempt = 1; ; attempt++) {
     try {
-      const sources = await openSources(admin, options)
+      masters = await findMasters(admin, options)
+      const sources = await openSources(admin, masters)
       hasBegun = true
       // Older snapshots are removed by this time, so one clock that is ahead must not set it.
       const time = new Date(Math.min(Date.now(), ...sources.map(({ summary }) => summary.timeMs))).toISOString()
       const copied = await copyBrokers(sources, catalog, options, bytes => (newBytes += bytes))
       const brokers = [...copied.map(broker => ({ time, ...broker })), ...(await notCopied(catalog, sources, options))]
-      const snapshot = { time, brokers, nameServer: await nameServerState(admin) }
+      const nameServer = await nameServerState(admin)
+      const snapshot = { time, brokers, nameServer, laterFiles: await laterFiles(catalog, earlierFiles) }
       const file = await catalog.repository.addSnapshot(catalog.nextNumber, snapshot)
       await Promise.all(sources.map(source => reportComplete(source, options)))
       return { listed: catalog.add(file, snapshot), snapshot, newBytes }
     } catch (error) {
-      if (!hasBegun || attempt === MAX_ATTEMPTS || !mayPass(error)) throw error
+      if (attempt === MAX_ATTEMPTS || !mayPass(error)) throw error
+      // A master that has never responded may be down for good, so only its successor is worth another attempt.
+      hasBegun ||= await hasAnyMoved(admin, masters)
+      if (!hasBegun) throw error
       options.onWarning(`going on from a new state: ${toError(error).message}`)
       await pause(RETRY_PAUSE_MS)
     }
@@ -85,8 +97,10 @@ async function copyBrokers(
   const brokers: Omit<BrokerBackup, 'time'>[] = []
   for (const [index, source] of sources.entries()) {
     const context = { source, repository: catalog.repository, uploads, onProgress, onWarning: options.onWarning }
-    const series = new Series(catalog.copiesOf(source.summary.brokerName))
-    brokers.push(await copyBroker(context, objects[index]!, series, options.password))
+    const copies = catalog.copiesOf(source.summary.brokerName)
+    const broker = await copyBroker(context, objects[index]!, new Series(copies), options.password)
+    const replaces = await findReplaced(source, catalog.repository, copies, broker, options.forgottenStores)
+    brokers.push({ ...broker, replaces })
   }
   await uploads.finish()
   return brokers
@@ -104,21 +118,24 @@ async function reportComplete(source: Source, { onWarning }: BackupOptions): Pro
 async function notCopied(
   catalog: Catalog,
   sources: readonly Source[],
-  { forgotten, onWarning }: BackupOptions
+  { forgotten, forgottenStores, onWarning }: BackupOptions
 ): Promise<BrokerBackup[]> {
   const done = new Set([...forgotten, ...sources.map(({ summary }) => summary.brokerName)])
   const others = catalog.snapshots.at(-1)?.copies.filter(({ brokerName }) => !done.has(brokerName)) ?? []
   const brokers: BrokerBackup[] = []
   for (const newest of others) {
     const { brokerName } = newest
+    if (forgottenStores.includes(newest.store)) continue
     // A store keeps its id when its broker gets another name, as a standby may when it takes over.
     const renamed = sources.find(({ summary }) => summary.store === logIdOf(newest.store))
     if (renamed !== undefined && (await isContinued(renamed, catalog.repository, newest))) continue
-    const complete = catalog.copiesOf(brokerName).findLast(({ lacking }) => lacking === 0)
+    const copies = catalog.copiesOf(brokerName)
+    const series = new Series(copies)
+    const complete = copies.findLast(({ store, lacking }) => lacking === 0 && series.of(store) === newest.store)
     if (complete === undefined) onWarning(`broker ${brokerName} was not copied, and has no complete earlier backup`)
     // Even an incomplete copy stays listed, so that its remaining files are not pruned.
     const copy = complete ?? newest
-    const { file } = catalog.snapshots.find(({ copies }) => copies.includes(copy))!
+    const { file } = catalog.snapshots.find(listed => listed.copies.includes(copy))!
     const snapshot = await catalog.repository.readSnapshot(file)
     brokers.push({ ...snapshot.brokers.find(broker => broker.brokerName === brokerName)!, store: copy.store })
   }
@@ -132,21 +149,27 @@ function mayPass(error: unknown): boolean {
   )
 }
 
-/** All states are read at once, so that the replica groups are of the same moment. */
-async function openSources(admin: Admin, choice: BrokerChoice): Promise<Source[]> {
-  const masters = await admin.requests.chosen(choice)
-  if (choice.brokers === undefined) await checkNoneIsDown(admin)
-  const sources = await Promise.all(masters.map(master => Source.open(admin.requests, master)))
-  return sources.toSorted((a, b) => a.summary.brokerName.localeCompare(b.summary.brokerName))
+/** A backup that lacks a replica group must not pass for a whole one. */
+async function findMasters(admin: Admin, choice: BrokerChoice): Promise<BrokerAt[]> {
+  const [down] = choice.brokers === undefined ? await admin.replicas.unregistered() : []
+  if (down !== undefined)
+    throw new RouteError(
+      `no replica of broker ${down} runs; start one, or name the other brokers with --broker. If it is gone for ` +
+        'good, remove its replicas with "replicas remove"'
+    )
+  return admin.requests.chosen(choice)
 }
 
-/** Name servers forget a broker whose replicas are all down, and a backup without it must not pass for a whole one. */
-async function checkNoneIsDown(admin: Admin): Promise<void> {
-  const [registered, controllers] = await Promise.all([admin.brokers.list(), admin.replicas.controllers()])
-  const known = controllers.flatMap(({ brokerNames = [] }) => brokerNames)
-  const missing = known.find(name => !registered.some(({ brokerName }) => brokerName === name))
-  if (missing !== undefined)
-    throw new RouteError(`no replica of broker ${missing} runs; start one, or name the other brokers with --broker`)
+async function hasAnyMoved({ requests }: Admin, masters: readonly BrokerAt[]): Promise<boolean> {
+  const now = await Promise.all(masters.map(master => requests.broker(master.brokerName, {}).catch(() => master)))
+  return now.some(({ address }, index) => address !== masters[index]!.address)
+}
+
+/** All states are read at once, so that the replica groups are of the same moment. */
+async function openSources({ requests }: Admin, masters: readonly BrokerAt[]): Promise<Source[]> {
+  const forPages = new AdminRequests(() => requests.instance, PAGE_TIMEOUT_MS, requests.report)
+  const sources = await Promise.all(masters.map(master => Source.open(forPages, master)))
+  return sources.toSorted((a, b) => a.summary.brokerName.localeCompare(b.summary.brokerName))
 }
 
 /** Name servers do not replicate, so a replaced one lacks what the others have. */

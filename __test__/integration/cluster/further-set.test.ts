@@ -1,7 +1,7 @@
 /** Three more nodes join a secured cluster as further brokers. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { succeeds } from '../../support/cli.js'
+import { Cli, succeeds } from '../../support/cli.js'
 import { TestConsumer, startProducer } from '../../support/clients/clients.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { SECURED, env } from '../../support/servers/secured-site.js'
@@ -59,4 +59,14 @@ it('a further set of nodes takes its share under load, through the addresses tha
     const error = await succeeds(['backup', second.path('backup'), ...flags], env).catch(String)
     return typeof error === 'string' && error.includes('no replica of broker set2 runs')
   })
+  await until('doctor reports that as a fault', async () => {
+    const doctor = new Cli(['doctor', ...flags], env)
+    return (await doctor.exited()) === 1 && doctor.stdout.includes('no replica of broker set2 runs')
+  })
+  assert.match((await succeeds(['replicas', ...flags], env)).stdout, /^set2 /m)
+
+  const { replicas } = await first.admin.replicas.get('set2')
+  for (const { id } of replicas) await succeeds(['replicas', 'remove', 'set2', String(id), '--yes', ...flags], env)
+  await succeeds(['backup', second.path('backup'), ...flags], env)
+  assert.doesNotMatch((await succeeds(['replicas', ...flags], env)).stdout, /set2/)
 })

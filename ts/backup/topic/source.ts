@@ -8,7 +8,7 @@ import { MessageSysFlag } from '../../message/sys-flag.js'
 import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../../message/topics.js'
 import { type NativeBackedUpTopic, type NativeObjectLayout, findBackedUpTopic, readObjectLayout } from '../../native.js'
 import { noteGarbage } from '../garbage.js'
-import { AHEAD_BYTES, type Repository } from '../repository.js'
+import { AHEAD_BYTES, type Repository, isFileFault } from '../repository.js'
 import { type BackupFile, type BrokerBackup, bytesOf, objectsOf, stemOf, wasDamaged } from '../snapshot.js'
 import { ByteReader } from './byte-reader.js'
 import { DelayedCount } from './delayed.js'
@@ -36,6 +36,24 @@ interface Share {
   /** The files of each object, oldest first. */
   readonly objects: readonly (readonly BackupFile[])[]
   readonly log: readonly BackupFile[]
+}
+
+/** The names of the brokers that had a topic. One whose state is missing or damaged may have had it, so it counts. */
+export async function brokersWith(
+  repository: Repository,
+  brokers: readonly BrokerBackup[],
+  topic: string
+): Promise<string[]> {
+  const names: string[] = []
+  for (const { brokerName, state } of brokers) {
+    try {
+      if (findBackedUpTopic(await repository.readWhole(state), topic) === null) continue
+    } catch (error) {
+      if (!isFileFault(error)) throw error
+    }
+    names.push(brokerName)
+  }
+  return names
 }
 
 /** A topic in a snapshot. */

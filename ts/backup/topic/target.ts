@@ -23,35 +23,47 @@ export interface QueueRange {
   readonly max: Long
 }
 
+/** A topic as a snapshot has it. */
+export interface TopicModel {
+  /** Its settings on each broker. */
+  readonly configs: readonly TopicConfig[]
+  /** Its brokers, unless it was on all of them. */
+  readonly brokers: readonly string[] | undefined
+}
+
 /**
- * Creates a topic that does not exist, and waits for its route.
+ * Creates a topic that does not exist, and waits for its route. It gets the brokers of its model if the cluster has
+ * them all, and otherwise every broker.
  *
- * @param models the settings of the topic on each broker of the snapshot
- * @returns whether this call has created it
+ * @returns the names of its brokers, if this call has created it
  */
 export async function createIfMissing(
   admin: Admin,
   topic: string,
-  models: readonly TopicConfig[],
+  { configs: models, brokers: wanted }: TopicModel,
   cluster: string | undefined
-): Promise<boolean> {
-  if ((await findRoute(admin, topic)) !== undefined) return false
+): Promise<readonly string[] | undefined> {
+  if ((await findRoute(admin, topic)) !== undefined) return undefined
+  const registered = (await admin.requests.cluster({ cluster })).map(({ brokerName }) => brokerName)
+  // A broker that is only down makes the creation fail, so that the topic does not move because of an outage.
+  const known = wanted === undefined ? registered : [...registered, ...(await admin.replicas.unregistered())]
+  const brokers = wanted?.every(name => known.includes(name)) === true ? wanted : undefined
   const writeQueueNums = Math.max(1, ...models.map(model => model.writeQueueNums))
   const readQueueNums = Math.max(writeQueueNums, ...models.map(model => model.readQueueNums))
   const { order, attributes } = models[0]!
   let isCreated = true
   try {
-    await admin.topics.create(topic, { readQueueNums, writeQueueNums, order, attributes }, { cluster })
+    await admin.topics.create(topic, { readQueueNums, writeQueueNums, order, attributes }, { cluster, brokers })
   } catch (error) {
     // Another restore or a producer was faster.
     if (!(error instanceof InvalidArgumentError && error.reason === 'exists')) throw error
     isCreated = false
   }
-  const brokerCount = (await admin.requests.cluster({ cluster })).length
+  const names = brokers ?? registered
   const deadlineMs = timers.now() + admin.requests.limits({}).timeoutMs
-  while (timers.now() < deadlineMs && ((await findRoute(admin, topic))?.queueDatas.length ?? 0) < brokerCount)
+  while (timers.now() < deadlineMs && ((await findRoute(admin, topic))?.queueDatas.length ?? 0) < names.length)
     await pause(POLL_MS)
-  return isCreated
+  return isCreated ? names : undefined
 }
 
 function findRoute(admin: Admin, topic: string): Promise<TopicRouteData | undefined> {

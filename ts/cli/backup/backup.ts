@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import type { Catalog, ListedSnapshot } from '../../backup/catalog.js'
+import type { Pruned } from '../../backup/prune.js'
 import type { Repository } from '../../backup/repository.js'
 import type { Copy } from '../../backup/series.js'
 import { counted, size } from '../../format.js'
@@ -9,17 +10,19 @@ import { type ConnectionFlags, connectionOf } from '../connection.js'
 import type { Terminal } from '../terminal.js'
 import { type KeyFlags, openLocation, withLocation } from './location.js'
 import { printWarning, withProgress } from './progress.js'
-import { namesOf, shownTime, warnOfOlder } from './report.js'
+import { describeUnreadable, namesOf, shownTime, warnOfOlder } from './report.js'
 
 interface BackupFlags extends ConnectionFlags, BrokerFlags, KeyFlags {
-  /** In milliseconds. */
-  readonly keep?: number
+  /** As it was typed, because its unit matters. */
+  readonly keep?: string
   readonly forget?: readonly string[]
   readonly forgetStore?: readonly string[]
+  readonly forgetIncomplete?: true
 }
 
-/** A page of 4 MiB may come from a cold disk, over a slow link. */
-const REQUEST_TIMEOUT_MS = 30_000
+/** Below this, a number with `m` is more likely to mean months, as it does for restic. */
+const MIN_KEEP_MINUTES = 60
+const DAYS_OF_A_MONTH = 31
 
 const BACKUP_NOTES = `
 Copies messages, topics, groups, offsets, schedules and users while the brokers
@@ -41,9 +44,10 @@ Example:
 /** `rocketmq-native backup` */
 export function backupCommand(terminal: Terminal): Command {
   return withLocation(onBrokers(changeCommand('backup', 'copy a running broker or cluster to a directory or S3')))
-    .option('--keep <duration>', "then remove this store's older backups, such as 14d (default: none)", duration)
-    .option('--forget <brokers...>', 'brokers of earlier backups that are gone for good')
+    .option('--keep <duration>', "then remove this store's older backups, such as 14d (default: none)", checkedDuration)
+    .option('--forget <brokers...>', 'brokers that are gone for good, and that new snapshots leave out')
     .option('--forget-store <ids...>', 'then remove all snapshots of these other stores')
+    .option('--forget-incomplete', 'then remove all snapshots that lack a file')
     .addHelpText('after', BACKUP_NOTES)
     .action(async (location: string, flags: BackupFlags) => {
       using repository = await openLocation(terminal, location, flags)
@@ -64,69 +68,97 @@ export function backupKeyCommand(terminal: Terminal): Command {
     })
 }
 
+function checkedDuration(text: string): string {
+  duration(text)
+  return text
+}
+
 async function backUp(terminal: Terminal, repository: Repository, flags: BackupFlags): Promise<void> {
   const { Catalog } = await import('../../backup/catalog.js')
   const { takeBackup } = await import('../../backup/take.js')
+  const { prune } = await import('../../backup/prune.js')
+  const { cluster, broker: brokers, forget: forgotten = [], forgetStore: forgottenStores = [] } = flags
   const catalog = await Catalog.load(repository)
-  for (const { fault } of catalog.unreadable) printWarning(terminal, fault)
+  for (const snapshot of catalog.unreadable) printWarning(terminal, describeUnreadable(snapshot))
   const password = connectionOf(flags, terminal.env).credentials?.secretKey
-  const choice = { cluster: flags.cluster, brokers: flags.broker, forgotten: flags.forget ?? [], password }
+  const choice = { cluster, brokers, forgotten, forgottenStores, password }
   const { listed, snapshot, newBytes } = await withProgress(terminal, ({ update, warn }) => {
     const options = { ...choice, onProgress: update, onWarning: warn }
-    return withAdmin(terminal, flags, admin => takeBackup(admin, catalog, options), REQUEST_TIMEOUT_MS)
+    return withAdmin(terminal, flags, admin => takeBackup(admin, catalog, options))
   })
   const copied = listed.copies.filter(({ time }) => time === listed.time)
   const bytes = copied.reduce((sum, copy) => sum + copy.bytes, 0)
   terminal.printError(`backed up ${namesOf(copied)}: ${size(bytes)}, with ${size(newBytes)} of new messages`)
   warnOfOlder(terminal, snapshot, '; if it is gone for good, pass --forget with its name')
   terminal.print(listed.stem)
-  const forgottenStores = flags.forgetStore ?? []
-  const otherStores = warnOfOtherStores(terminal, catalog, listed, forgottenStores)
-  for (const store of forgottenStores.filter(each => !otherStores.includes(each)))
-    printWarning(terminal, `--forget-store ${store} removes nothing, because no other store has that id`)
-  if (flags.keep === undefined && forgottenStores.length === 0) return
-  const { prune } = await import('../../backup/prune.js')
-  const beforeMs = Date.parse(listed.time) - (flags.keep ?? Infinity)
-  const removed = await prune(catalog, { taken: listed, beforeMs, forgottenStores })
-  if (removed.size > 0) terminal.printError(`removed ${counted(removed.size, 'older snapshot')}`)
-  warnOfRemaining(terminal, catalog, removed, forgottenStores)
+  for (const { brokerName } of copied.filter(copy => forgotten.includes(copy.brokerName)))
+    printWarning(terminal, `--forget ${brokerName} has no effect, because that broker runs`)
+  reportOtherStores(terminal, catalog, listed, forgottenStores)
+
+  const keepMs = keepMsOf(terminal, flags)
+  const forgetsIncomplete = flags.forgetIncomplete === true
+  if (keepMs === undefined && forgottenStores.length === 0 && !forgetsIncomplete) return
+  const beforeMs = Date.parse(listed.time) - (keepMs ?? Infinity)
+  const pruning = { taken: listed, laterFiles: snapshot.laterFiles, beforeMs, forgottenStores, forgetsIncomplete }
+  reportPruned(terminal, await prune(catalog, pruning))
 }
 
-function warnOfRemaining(
-  terminal: Terminal,
-  catalog: Catalog,
-  removed: ReadonlySet<ListedSnapshot>,
-  stores: readonly string[]
-): void {
-  const allSeries = catalog.series()
-  const isForgotten = ({ brokerName, store }: Copy): boolean => stores.includes(allSeries.get(brokerName)!.of(store))
-  const remaining = catalog.snapshots.filter(snapshot => !removed.has(snapshot) && snapshot.copies.some(isForgotten))
-  if (remaining.length === 0) return
+/** `undefined` if no snapshot is removed for its age. */
+function keepMsOf(terminal: Terminal, { keep }: BackupFlags): number | undefined {
+  if (keep === undefined) return undefined
+  const minutes = keep.endsWith('m') ? Number.parseInt(keep) : 0
+  if (minutes === 0 || minutes >= MIN_KEEP_MINUTES) return duration(keep)
   printWarning(
     terminal,
-    `--forget-store has left ${counted(remaining.length, 'snapshot')} for the sake of the other brokers in there. Pass ` +
-      'it until --keep has removed their history too, and name all stores that are to go'
+    `--keep ${keep} removes nothing, because m means minutes and not months. Write --keep ` +
+      `${minutes * DAYS_OF_A_MONTH}d for ${counted(minutes, 'month')}, or --keep ${minutes * 60}s for ` +
+      counted(minutes, 'minute')
   )
+  return undefined
 }
 
-/** Every run warns, because the broker may have lost its data without anybody noticing. @returns their ids */
-function warnOfOtherStores(
+function reportPruned(terminal: Terminal, { removed, spared, sparedStores, unforgotten }: Pruned): void {
+  if (removed > 0) terminal.printError(`removed ${counted(removed, 'older snapshot')}`)
+  if (spared > 0)
+    terminal.printErrorWrapped(
+      `--keep has left ${counted(spared, 'older snapshot')} of stores that this backup does not continue. Once you ` +
+        `no longer need those, pass --forget-store ${sparedStores.join(' ')}`
+    )
+  if (unforgotten > 0)
+    printWarning(
+      terminal,
+      `--forget-store has left ${counted(unforgotten, 'snapshot')} for the sake of the other brokers in there. Pass ` +
+        'it until --keep has removed their history too, and name all stores that are to go'
+    )
+}
+
+/** Every run warns of a rival, because the broker may have lost its data without anybody noticing. */
+function reportOtherStores(
   terminal: Terminal,
   catalog: Catalog,
   taken: ListedSnapshot,
   forgotten: readonly string[]
-): string[] {
+): void {
   const allSeries = catalog.series()
-  const others = taken.copies.flatMap(({ brokerName, store }) => {
-    const series = allSeries.get(brokerName)!
-    return series.heads.filter(head => head.store !== series.of(store))
-  })
-  for (const { brokerName, store, time } of others.filter(head => !forgotten.includes(head.store)))
-    printWarning(
-      terminal,
-      `broker ${brokerName} had another store on ${shownTime(time)}, and its log does not continue that one's, so ` +
-        `this backup is of another series. If it has lost its data, restore with --snapshot ${store}. --keep leaves ` +
-        `those snapshots; to remove them, pass --forget-store ${store}`
-    )
-  return others.map(({ store }) => store)
+  const isOwn = (head: Copy): boolean => taken.copies.includes(head)
+  const others = [...allSeries.values()].flatMap(({ heads }) => heads).filter(head => !isOwn(head))
+  for (const store of forgotten.filter(each => !others.some(head => head.store === each)))
+    printWarning(terminal, `--forget-store ${store} removes nothing, because no other store has that id`)
+  for (const own of taken.copies) {
+    const { brokerName } = own
+    const { rivals } = allSeries.get(brokerName)!
+    const isFirst = catalog.copiesOf(brokerName).find(({ store }) => store === own.store) === own
+    for (const head of others.filter(each => each.brokerName === brokerName && !forgotten.includes(each.store))) {
+      const had = `broker ${brokerName} had another store on ${shownTime(head.time)}`
+      const removal = `--keep leaves that store's snapshots; to remove them, pass --forget-store ${head.store}`
+      if (rivals.includes(head))
+        printWarning(
+          terminal,
+          `${had}, and its log does not continue that one's, so this backup is of another series. If it has lost ` +
+            `its data, restore with --snapshot ${head.store}. ${removal}`
+        )
+      else if (isFirst)
+        terminal.printErrorWrapped(`${had}, and was restored since, so "restore" now takes the new one. ${removal}`)
+    }
+  }
 }

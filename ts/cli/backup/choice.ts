@@ -1,10 +1,11 @@
 /** Turns `--snapshot` into a snapshot, and says what the user should know about it. */
 import { InvalidArgumentError } from 'commander'
 import type { Catalog, ListedSnapshot } from '../../backup/catalog.js'
-import type { Wish } from '../../backup/choose.js'
+import type { Period, Wish } from '../../backup/choose.js'
 import { time } from '../arguments.js'
 import type { Terminal } from '../terminal.js'
 import { printWarning } from './progress.js'
+import { describeUnreadable } from './report.js'
 import { rowsOf, snapshotTable } from './snapshots.js'
 
 /** The flags that choose a snapshot. */
@@ -16,22 +17,26 @@ export interface ChoiceFlags {
 /** How long the last unit of a typed time is, by how the text ends. A snapshot of 14:30:25 is one of 14:30. */
 const UNITS_MS: readonly (readonly [RegExp, number])[] = [
   [/(?:^|[T #])\d?\d:\d\d:\d\d(?:Z| ?[+-]\d\d:?\d\d| UTC)?$|^\d{14}$/, 1_000],
-  [/(?:^|[T #])\d?\d:\d\d(?:Z| ?[+-]\d\d:?\d\d| UTC)?$/, 60_000],
-  [/^\d{4}-\d\d?-\d\d?$/, 86_400_000]
+  [/(?:^|[T #])\d?\d:\d\d(?:Z| ?[+-]\d\d:?\d\d| UTC)?$/, 60_000]
 ]
+
+/** A year, a month, a day or an hour. */
+const CALENDAR_PERIOD = /^(\d{4})(?:-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d?))?)?)?$/
+/** For a day that does not exist, or an hour that summer time skips. */
+const NEVER: Period = { fromMs: Infinity, toMs: -Infinity }
 
 export function wishOf({ snapshot, broker }: ChoiceFlags): Wish {
   const text = snapshot?.trim()
-  if (text === undefined || text === '') return { text: undefined, timeMs: undefined, brokerName: broker }
-  return { text, timeMs: endOfTime(text), brokerName: broker }
+  if (text === undefined || text === '') return { text: undefined, period: undefined, brokerName: broker }
+  return { text, period: calendarPeriod(text) ?? upToTime(text), brokerName: broker }
 }
 
 /** The newest complete snapshot that fits. @throws Error if there is none, or if its store would be a guess */
 export async function chooseListed(terminal: Terminal, catalog: Catalog, flags: ChoiceFlags): Promise<ListedSnapshot> {
   const { chooseSnapshot, describeLack } = await import('../../backup/choose.js')
   const wish = wishOf(flags)
-  for (const { fault } of catalog.unreadable) printWarning(terminal, `${fault}, so that snapshot does not count`)
   const { chosen, skipped, ambiguous } = chooseSnapshot(catalog, wish)
+  for (const snapshot of catalog.unreadable) printWarning(terminal, describeUnreadable(snapshot))
   if (ambiguous.length > 0) {
     const cause = `broker ${ambiguous.join(', ')} has snapshots of several stores`
     const isNamed = wish.text !== undefined
@@ -53,11 +58,27 @@ function printLastOfEachStore(terminal: Terminal, catalog: Catalog, brokerNames:
   for (const line of snapshotTable(shown, terminal.stderr.columns || Infinity)) terminal.printError(line)
 }
 
-/** The last millisecond of a time; `undefined` if the text is none. */
-function endOfTime(text: string): number | undefined {
+/** In local time, as the snapshots are listed; `undefined` if the text is none. */
+function calendarPeriod(text: string): Period | undefined {
+  const match = CALENDAR_PERIOD.exec(text)
+  if (match === null) return undefined
+  const parts = match.slice(1).filter(Boolean).map(Number)
+  const start = startOf(parts)
+  const actual = [start.getFullYear(), start.getMonth() + 1, start.getDate(), start.getHours()]
+  if (parts.some((part, index) => part !== actual[index])) return NEVER
+  const next = startOf([...parts.slice(0, -1), parts.at(-1)! + 1])
+  return { fromMs: start.getTime(), toMs: next.getTime() - 1 }
+}
+
+function startOf([year = 0, month = 1, day = 1, hour = 0]: readonly number[]): Date {
+  return new Date(year, month - 1, day, hour)
+}
+
+/** All times up to the last millisecond of this one; `undefined` if the text is none. */
+function upToTime(text: string): Period | undefined {
   const unitMs = UNITS_MS.find(([ending]) => ending.test(text))?.[1] ?? 1
   try {
-    return time(text) + unitMs - 1
+    return { fromMs: -Infinity, toMs: time(text) + unitMs - 1 }
   } catch (error) {
     if (error instanceof InvalidArgumentError) return undefined
     throw error

@@ -15,6 +15,8 @@ export interface KeyFlags {
 
 const KEY_VARIABLE = 'ROCKETMQ_BACKUP_KEY'
 const MAX_KEY_FILE_BYTES = 64 * 1024
+/** Such as `gs://bucket`, `s3:bucket` or `user@host:/path`, but neither `C:\path` nor a time such as `10:30`. */
+const REMOTE_PLACE = /^[\w.@+-]{2,}:(?!(?<=\d\d:)\d\d)/
 
 /** Adds the argument that names the backups, and the flag for their key. */
 export function withLocation(command: Command): Command {
@@ -30,12 +32,13 @@ export async function openLocation(terminal: Terminal, location: string, flags: 
   return openRepository(location, await keyOf(terminal, flags), terminal.printErrorWrapped)
 }
 
-/** Another scheme would silently become a local directory, which is lost together with its machine. */
+/** A place as another tool names it would silently become a local directory, which is lost with its machine. */
 function parseLocation(text: string): string {
-  const scheme = /^([a-z][a-z\d+.-]+):\//i.exec(text)?.[1]
-  if (scheme === undefined) return directoryPath(text)
   if (text.startsWith('s3://')) return text
-  throw new InvalidArgumentError('It must be a directory or s3://bucket/prefix, also for other providers.')
+  if (!REMOTE_PLACE.test(text)) return directoryPath(text)
+  throw new InvalidArgumentError(
+    `It must be a directory or s3://bucket/prefix, also for other providers. For a directory of this name, write ./${text}`
+  )
 }
 
 /** An empty variable counts as a key, so that a secret that is missing cannot turn encryption off. */

@@ -1,4 +1,5 @@
 /** How the commands describe snapshots. */
+import type { UnreadableSnapshot } from '../../backup/catalog.js'
 import { type Snapshot, wasDamaged } from '../../backup/snapshot.js'
 import { localTime } from '../../format.js'
 import type { Terminal } from '../terminal.js'
@@ -11,6 +12,12 @@ export function namesOf(brokers: readonly { readonly brokerName: string }[]): st
 /** A time in ISO 8601 as local time. */
 export function shownTime(time: string): string {
   return localTime(Date.parse(time))
+}
+
+/** The text of a warning. */
+export function describeUnreadable({ fault, hasOtherKey }: UnreadableSnapshot): string {
+  const remedy = hasOtherKey ? 'Add its key to the others' : 'Get another copy of it'
+  return `${fault}. ${remedy}, or delete that file. Until then this snapshot is left out, and the files that it may need stay`
 }
 
 /** Warns of each broker that the snapshot has taken from an earlier one. */

@@ -2,8 +2,8 @@
 import type { Catalog } from '../../backup/catalog.js'
 import { chooseNode } from '../../backup/restore.js'
 import { type RestoredTopic, type TopicProgress, restoreTopic } from '../../backup/topic/restore.js'
-import { SourceTopic } from '../../backup/topic/source.js'
-import { createIfMissing } from '../../backup/topic/target.js'
+import { SourceTopic, brokersWith } from '../../backup/topic/source.js'
+import { type TopicModel, createIfMissing } from '../../backup/topic/target.js'
 import { checkNotSystemTopic, checkTopic } from '../../client/validators.js'
 import { FIRST_CONTACT_MS, waitOut } from '../../client/wait-out.js'
 import { counted, grouped, size } from '../../format.js'
@@ -63,25 +63,13 @@ export async function restoreOneTopic(
   const { as: target = topic, cluster } = flags
   checkRestorable(topic)
   checkRestorable(target)
-  const source = await findSource(terminal, catalog, topic, flags)
+  const { source, model } = await findSource(terminal, catalog, topic, flags)
   const restored = await withAdmin(
     terminal,
     flags,
     async admin => {
-      const models = [...source.configs.values()]
-      if (await waitOut(FIRST_CONTACT_MS, () => createIfMissing(admin, target, models, cluster))) {
-        terminal.printError(`created topic ${target} with the settings of the snapshot`)
-        if (source.isStatic)
-          printWarning(
-            terminal,
-            `topic ${topic} was a static topic, and its queue mapping is not restored: ${target} is an ordinary one`
-          )
-        if (models.some(({ perm }) => (perm & PermName.READ) === 0 || (perm & PermName.WRITE) === 0))
-          printWarning(
-            terminal,
-            `topic ${target} allows reads and writes, which it did not in the snapshot; see "topics update"`
-          )
-      }
+      const brokers = await waitOut(FIRST_CONTACT_MS, () => createIfMissing(admin, target, model, cluster))
+      if (brokers !== undefined) reportCreation(terminal, source, model, target, brokers)
       using steps = new Steps(terminal)
       return await restoreTopic(admin, source, target, steps)
     },
@@ -102,7 +90,7 @@ async function findSource(
   catalog: Catalog,
   topic: string,
   flags: ChoiceFlags
-): Promise<SourceTopic> {
+): Promise<{ source: SourceTopic; model: TopicModel }> {
   const { repository } = catalog
   const listed = await chooseListed(terminal, catalog, flags)
   const whole = await repository.readSnapshot(listed.file)
@@ -118,7 +106,36 @@ async function findSource(
       terminal,
       `topic ${topic} was deleted and created again before this snapshot. For its earlier messages, ${older}`
     )
-  return source
+  const notChosen = whole.brokers.filter(({ brokerName }) => !brokers.some(each => each.brokerName === brokerName))
+  const names = [...source.configs.keys(), ...(await brokersWith(repository, notChosen, topic))]
+  const wasOnAll = names.length === whole.brokers.length
+  return { source, model: { configs: [...source.configs.values()], brokers: wasOnAll ? undefined : names } }
+}
+
+function reportCreation(
+  terminal: Terminal,
+  { topic, isStatic }: SourceTopic,
+  model: TopicModel,
+  target: string,
+  brokers: readonly string[]
+): void {
+  terminal.printError(`created topic ${target} with the settings of the snapshot, on ${brokers.join(', ')}`)
+  const lacking = model.brokers?.filter(name => !brokers.includes(name)) ?? []
+  if (lacking.length > 0)
+    printWarning(
+      terminal,
+      `topic ${topic} was only on some brokers, but this cluster has no ${lacking.join(', ')}, so ${target} is on all`
+    )
+  if (isStatic)
+    printWarning(
+      terminal,
+      `topic ${topic} was a static topic, and its queue mapping is not restored: ${target} is an ordinary one`
+    )
+  if (model.configs.some(({ perm }) => (perm & PermName.READ) === 0 || (perm & PermName.WRITE) === 0))
+    printWarning(
+      terminal,
+      `topic ${target} allows reads and writes, which it did not in the snapshot; see "topics update"`
+    )
 }
 
 function report(terminal: Terminal, { stored, skipped, unconfirmed, leftOut }: RestoredTopic, topic: string): void {

@@ -5,7 +5,7 @@ import { show } from '../admin/command.js'
 import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
 import { type KeyFlags, openLocation, withLocation } from './location.js'
-import { shownTime } from './report.js'
+import { describeUnreadable, shownTime } from './report.js'
 
 /** One broker in one snapshot. */
 export interface SnapshotRow {
@@ -46,7 +46,7 @@ async function list(terminal: Terminal, location: string, flags: KeyFlags & { re
   using repository = await openLocation(terminal, location, flags)
   const catalog = await Catalog.load(repository)
   const load = (report: (line: string) => void): Promise<SnapshotRow[]> => {
-    for (const { fault } of catalog.unreadable) report(`warning: ${fault}`)
+    for (const snapshot of catalog.unreadable) report(`warning: ${describeUnreadable(snapshot)}`)
     return Promise.resolve(rowsOf(catalog))
   }
   const format = (rows: readonly SnapshotRow[], width: number): string[] =>

@@ -8,7 +8,7 @@ import { counted } from '../../format.js'
 import type { Terminal } from '../terminal.js'
 import { type ChoiceFlags, wishOf } from './choice.js'
 import { printWarning, withProgress } from './progress.js'
-import { warnOfGaps } from './report.js'
+import { describeUnreadable, warnOfGaps } from './report.js'
 
 /** Checks all snapshots, or the one that the flags name. @throws Error if a file is missing or damaged */
 export async function verifySnapshots(terminal: Terminal, catalog: Catalog, flags: ChoiceFlags): Promise<void> {
@@ -29,20 +29,32 @@ export async function verifySnapshots(terminal: Terminal, catalog: Catalog, flag
   const { files, records, fillers, faults } = await withProgress(terminal, ({ update }) => verification.run(update))
   if (fillers > 0)
     printWarning(terminal, 'a log was damaged before it was copied, so the backup lacks some of its messages')
-  const allFaults = [...(isAll ? catalog.unreadable.map(({ fault }) => fault) : []), ...faults.values()]
-  if (allFaults.length === 0) {
+  const unreadable = isAll ? catalog.unreadable : []
+  const locked = unreadable.filter(({ hasOtherKey }) => hasOtherKey)
+  for (const snapshot of locked) printWarning(terminal, describeUnreadable(snapshot))
+  const allFaults = new Map(faults)
+  for (const { file, fault, hasOtherKey } of unreadable) if (!hasOtherKey) allFaults.set(file.name, fault)
+  if (allFaults.size === 0) {
     terminal.printError(`checked ${counted(files, 'file')}, with ${counted(records, 'record')} of the log`)
-    return terminal.print(`all files of ${isAll ? 'the backup' : 'this snapshot'} are intact`)
+    const whole = locked.length === 0 ? 'the backup' : 'the snapshots that this key opens'
+    return terminal.print(`all files of ${isAll ? whole : 'this snapshot'} are intact`)
   }
-  for (const fault of allFaults) terminal.printError(fault)
-  let advice = 'Get another copy'
+  for (const fault of allFaults.values()) terminal.printError(fault)
+  let intact = ''
   for (const snapshot of snapshots.toReversed()) {
     if (filesOf(await brokersOf(snapshot)).some(({ name }) => faults.has(name))) continue
-    advice = `The newest intact snapshot is ${snapshot.stem}`
+    intact = ` The newest intact snapshot is ${snapshot.stem}.`
     break
   }
-  throw new Error(
-    `the backup lacks ${counted(allFaults.length, 'intact file')}. ${advice}; while the cluster runs, delete what is ` +
-      'damaged and take a new backup'
+  const hasDamaged = allFaults.size > faults.size || [...faults.keys()].some(name => catalog.files.has(name))
+  throw new Error(`the backup lacks ${counted(allFaults.size, 'intact file')}.${intact} ${remedy(hasDamaged)}`)
+}
+
+/** A new backup does not repair the older snapshots, because its files need not have the names of the lost ones. */
+function remedy(hasDamaged: boolean): string {
+  const deletion = hasDamaged ? 'delete the damaged files, and ' : ''
+  return (
+    `Get another copy if there is one; otherwise ${deletion}run "backup" with --forget-incomplete while the cluster ` +
+    'still has its data, which takes a new snapshot and removes those that lack a file'
   )
 }
