@@ -31,7 +31,7 @@ pub use config::{AclConfig, ClientAuth, Credentials, PreAuthLimits, SecurityConf
 pub use error::SecurityError;
 pub use node_proofs::NodeProofs;
 pub use resource::{Actions, Resource};
-pub use sealed::unseal;
+pub use sealed::{seal_for, unseal};
 pub use selection::{ExportedUsers, Selection};
 pub use shares::{Holder, Party, Share, Shares};
 pub use text_file::read_text;

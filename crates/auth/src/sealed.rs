@@ -5,6 +5,7 @@ use ring::hkdf::{HKDF_SHA256, Salt};
 use ring::rand::{SystemRandom, generate};
 
 use crate::error::SecurityError;
+use crate::user::User;
 
 const SALT_BYTES: usize = 32;
 
@@ -18,6 +19,11 @@ fn key(secret: &str, salt: &[u8; SALT_BYTES]) -> Option<(LessSafeKey, Nonce)> {
 pub(crate) fn seal(secret: &str, bytes: Vec<u8>) -> Result<Vec<u8>, SecurityError> {
     try_seal(secret, bytes)
         .ok_or_else(|| SecurityError::Settings("users cannot be copied: the system has no random numbers".to_owned()))
+}
+
+/// Encrypts other secrets of a backup as its users are, with the password of `requester`.
+pub fn seal_for(requester: &User, bytes: Vec<u8>) -> Result<Vec<u8>, SecurityError> {
+    seal(requester.password.expose(), bytes)
 }
 
 fn try_seal(secret: &str, mut bytes: Vec<u8>) -> Option<Vec<u8>> {
