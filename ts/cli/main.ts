@@ -2,7 +2,7 @@
 /** The command line as a process. */
 import type { Io } from './io.js'
 import { run } from './run.js'
-import { stopSignal } from './signals.js'
+import { exitOnSignalsAsFirstProcess, stopSignal } from './signals.js'
 
 const io: Io = {
   // Node.js opens it on first use, and most commands leave it alone.
@@ -17,6 +17,7 @@ const io: Io = {
   onFatal: exitCode => process.exit(exitCode)
 }
 
+exitOnSignalsAsFirstProcess()
 // A failure to write to stderr cannot be reported anywhere.
 process.stderr.on('error', () => undefined)
 // Under `node --eval` no script precedes the arguments.

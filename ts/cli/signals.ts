@@ -25,6 +25,19 @@ export function stopSignal(): AbortSignal {
   return controller.signal
 }
 
+/**
+ * Linux gives process 1, as in a container, no default action for a signal. This stands in for it whenever no other
+ * listener has taken the signal over.
+ */
+export function exitOnSignalsAsFirstProcess(): void {
+  if (process.pid !== 1) return
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    process.on(name, () => {
+      if (process.listenerCount(name) === 1) process.exit(128 + constants.signals[name])
+    })
+  }
+}
+
 /** On exit Node.js restores the terminal's settings, and aborts if it is gone, unless the streams are closed. */
 function closeStandardStreams(): void {
   for (const fd of [0, 1, 2]) {
