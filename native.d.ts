@@ -41,8 +41,6 @@ export declare class NativeBroker {
   get tlsMode(): 'disabled' | 'permissive' | 'enforcing'
   /** Whether authentication is enabled. */
   get requiresCredentials(): boolean
-  /** Whether authorization is enabled. */
-  get checksPermissions(): boolean
   /** What in its configuration is unknown or has no effect. */
   get warnings(): Array<string>
   /** Calls `report` if it panics. `shutdown` then stops it at once, and rejects. */
@@ -260,6 +258,8 @@ export declare function limitMemory(bytes: number): void
 export interface NativeBrokerConf {
   /** IP address to listen on. */
   bindAddress: string
+  /** The host that it gives to clients. */
+  advertisedHost: string
   /** Directory of the store. */
   storePathRootDir: string
   /** `host:port` of each name server to register with. */
@@ -447,13 +447,6 @@ export interface NativeRecoveryProgress {
   etaMs?: number
 }
 
-/** What a broker asks of its clients. */
-export interface NativeSecurity {
-  users: boolean
-  permissions: boolean
-  tls: boolean
-}
-
 /** What all sends of a producer to one broker have in common. */
 export interface NativeSendTemplate {
   producerGroup: string
@@ -561,11 +554,14 @@ export declare function readObjectEntries(run: NativeObjectRun, entries: Uint8Ar
 /** Reads the description of an object. */
 export declare function readObjectLayout(description: Uint8Array): NativeObjectLayout
 
+/** The defaults of the directory that is restored from the state of a broker's backup. */
+export declare function readRestoredSettings(state: Uint8Array): Record<string, string>
+
 /**
- * Whether a broker with this configuration would require users, permissions and TLS. It reads the `tls.properties`
+ * The settings that would protect a broker with this configuration, without secrets. It reads the `tls.properties`
  * that is named there.
  */
-export declare function readSecurity(conf: string): NativeSecurity
+export declare function readSecurity(conf: string): Record<string, string>
 
 /** The last value of a key in a broker.conf, whatever its other settings are; `null` if it has none, or is malformed. */
 export declare function readSetting(conf: string, key: string): string | null
@@ -600,7 +596,7 @@ export declare function takeOverStore(store: NativeStorePaths, controllers: Arra
 /** Creates and locks a file; `null` if another process has it. */
 export declare function tryLock(path: string): NativeLock | null
 
-/** Decrypts the users that a broker has sent for a backup; `null` if this is not the password of the request. */
+/** Decrypts the secrets that a broker has sent for a backup; `null` if this is not the password of the request. */
 export declare function unsealUsers(password: string, sealed: Buffer): string | null
 
 /** Checks a stopped store; `on_progress` receives the processed and total bytes. */

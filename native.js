@@ -866,6 +866,7 @@ module.exports.openMessageStore = nativeBinding.openMessageStore
 module.exports.readBrokerConf = nativeBinding.readBrokerConf
 module.exports.readObjectEntries = nativeBinding.readObjectEntries
 module.exports.readObjectLayout = nativeBinding.readObjectLayout
+module.exports.readRestoredSettings = nativeBinding.readRestoredSettings
 module.exports.readSecurity = nativeBinding.readSecurity
 module.exports.readSetting = nativeBinding.readSetting
 module.exports.rebuildStore = nativeBinding.rebuildStore

@@ -29,6 +29,7 @@ export {
   readBrokerConf,
   readObjectEntries,
   readObjectLayout,
+  readRestoredSettings,
   readSecurity,
   readSetting,
   rebuildStore,

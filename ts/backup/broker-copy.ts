@@ -1,5 +1,5 @@
 /** Copies what a repository lacks of one master. */
-import { strictest } from '../data-directory/record.js'
+import { asSettings } from '../data-directory/security.js'
 import { unsealUsers } from '../native.js'
 import { copyArchive } from './archive-copy.js'
 import { findLineage } from './lineage.js'
@@ -31,15 +31,19 @@ export async function copyBroker(
   password: string | undefined
 ): Promise<Omit<BrokerBackup, 'time'>> {
   const { source, uploads, onWarning } = context
-  const { brokerName, groups, settings, hasUsers, protection, requires, timeMs, messages } = source.summary
+  const { summary } = source
+  const { brokerName, groups, settings, hasUsers, timeMs, messages } = summary
+  const running = summary.security ?? asSettings(summary.protection)
+  const inherited = { ...asSettings(summary.requires), ...summary.inherits }
   // Anybody may take this backup, so the broker gives it no passwords.
-  if (requires?.users === true && protection?.users !== true)
+  if ('authenticationEnabled' in inherited && !('authenticationEnabled' in running))
     onWarning(
       `broker ${brokerName} runs without the users that its data requires, so this backup lacks them, and still ` +
         'starts only with --auth. To keep the users, back it up while it runs with --auth'
     )
-  const users = hasUsers ? unsealUsers(password ?? '', await source.users()) : undefined
-  if (users === null) throw new Error(`the users of broker ${brokerName} cannot be decrypted; try again`)
+  const users = hasUsers ? await readSecrets(source, 'users', password) : undefined
+  // A broker of an earlier release gives none.
+  const keys = hasUsers && summary.security !== undefined ? await readSecrets(source, 'keys', password) : undefined
   const { store, ancestry } = await findLineage(source, context.repository, series)
   const knownEnd = Math.max(0, ...ancestry.map(({ lastFile }) => lastFile?.end ?? 0))
   // The log first, because retention may soon delete its oldest file.
@@ -54,10 +58,18 @@ export async function copyBroker(
     messages,
     groups: groups.length > 0 ? groups : [brokerName],
     settings,
-    protection: protection && strictest([protection, requires]),
+    security: { ...inherited, ...running },
+    protection: summary.protection,
+    keys: keys === undefined ? undefined : (JSON.parse(keys) as Record<string, string>),
     state: await uploads.add(folder, 'state', [source.state]),
     users: users === undefined ? undefined : await uploads.add(folder, 'users', [Buffer.from(users)]),
     log,
     archive
   }
+}
+
+async function readSecrets(source: Source, part: 'users' | 'keys', password = ''): Promise<string> {
+  const text = unsealUsers(password, await source.secrets(part))
+  if (text !== null) return text
+  throw new Error(`the ${part} of broker ${source.summary.brokerName} cannot be decrypted; try again`)
 }

@@ -2,12 +2,13 @@
 import { existsSync } from 'node:fs'
 import { readdir, rm, rmdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { RESTORED_SETTINGS, UNFINISHED_RESTORE } from '../data-directory/files.js'
+import { GENERATED_KEYS, RESTORED_SETTINGS, SECURITY, UNFINISHED_RESTORE } from '../data-directory/files.js'
 import { groupDirectory } from '../data-directory/groups.js'
-import { type Protection, strictest, updateRecord } from '../data-directory/record.js'
+import { updateRecord } from '../data-directory/record.js'
+import { type SecuritySettings, asSettings } from '../data-directory/security.js'
 import { makePrivateDirectory, syncDirectory, writePrivateFile } from '../durable-files.js'
 import { toError } from '../errors.js'
-import { NativeRestore, tryLock } from '../native.js'
+import { NativeRestore, readRestoredSettings, tryLock } from '../native.js'
 import { brokerConf } from '../server/broker.js'
 import { type Repository, isFileFault } from './repository.js'
 import { type BrokerBackup, type Snapshot, bytesOf } from './snapshot.js'
@@ -45,11 +46,15 @@ export function chooseNode({ brokers }: Snapshot, name: string | undefined): Bro
 }
 
 /**
- * What the node of these brokers asked of its clients. A backup of an earlier release tells only whether it had users.
+ * The security settings of the node of these brokers. Their masters may have been on different nodes, and then the
+ * files of the first count. A backup of 0.5.0 tells only whether there were users.
  */
-export function protectionOf(brokers: readonly BrokerBackup[]): Protection {
-  const hasUsers = brokers.some(({ users }) => users !== undefined)
-  return strictest([{ users: hasUsers, tls: false }, ...brokers.map(({ protection }) => protection)])
+export function securityOf(brokers: readonly BrokerBackup[]): SecuritySettings {
+  const all = brokers.flatMap(({ users, protection, security }) => [
+    security ?? asSettings(protection),
+    asSettings({ users: users !== undefined, tls: false })
+  ])
+  return Object.assign({}, ...all.toReversed()) as SecuritySettings
 }
 
 /** @throws Error if it has anything but the remains of a restore */
@@ -114,9 +119,11 @@ async function fillNode(
   const replicaGroups = brokers.map(({ brokerName }) => brokerName)
   for (const [index, broker] of brokers.entries()) {
     const root = groupDirectory(dataDir, index)
-    if (extent === 'all') await restoreBroker(repository, broker, root, bytes => onProgress((done += bytes), total))
-    await writePrivateFile(join(root, RESTORED_SETTINGS), comment + brokerConf(broker.settings))
-    await updateRecord(root, { madeBy: 'restore', replicaGroups, requires: protectionOf(brokers) })
+    const state = await repository.readWhole(broker.state)
+    if (extent === 'all')
+      await restoreBroker(repository, broker, state, root, bytes => onProgress((done += bytes), total))
+    await writePrivateFile(join(root, RESTORED_SETTINGS), comment + brokerConf(readRestoredSettings(state)))
+    await updateRecord(root, { madeBy: 'restore', replicaGroups, inherits: securityOf(brokers) })
   }
   if (nameServer !== undefined)
     await writePrivateFile(join(dataDir, 'namesrv', 'kvConfig.json'), JSON.stringify(nameServer))
@@ -125,12 +132,13 @@ async function fillNode(
 async function restoreBroker(
   repository: Repository,
   broker: BrokerBackup,
+  state: Buffer,
   root: string,
   onBytes: (count: number) => void
 ): Promise<void> {
-  const { brokerName, state, users } = broker
+  const { brokerName, users, keys = {} } = broker
   const usersFile = users === undefined ? undefined : await repository.readWhole(users)
-  const store = new NativeRestore(root, await repository.readWhole(state))
+  const store = new NativeRestore(root, state)
   const [input] = await Promise.allSettled([feed(store, messagesOf(repository, broker, onBytes))])
   // The store is closed in any case. If the input has failed, the store's complaint about its early end says less.
   const [output] = await Promise.allSettled([store.finish()])
@@ -140,6 +148,8 @@ async function restoreBroker(
     throw new Error(`broker ${brokerName} cannot be restored into ${root}: ${toError(cause).message}`, { cause })
   }
   if (usersFile !== undefined) await writePrivateFile(join(root, 'config', 'users.json'), [usersFile])
+  for (const name of GENERATED_KEYS.filter(each => each in keys))
+    await writePrivateFile(join(root, SECURITY, name), keys[name]!)
 }
 
 /** The log and the archive as the addon takes them, file by file. */

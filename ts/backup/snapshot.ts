@@ -2,7 +2,7 @@
  * What a snapshot says. Each file of a backup is written once, and its name ends with the SHA-256 of its stored bytes.
  * A snapshot lists the files of one backup, and is written after them.
  */
-import type { Protection } from '../data-directory/record.js'
+import type { Protection, SecuritySettings } from '../data-directory/security.js'
 import type { StoredFile } from './storage.js'
 
 export const SNAPSHOTS = 'snapshots'
@@ -44,6 +44,14 @@ export interface BrokerBackup {
   /** The replica groups of its nodes, the first one first. */
   readonly groups: readonly string[]
   readonly settings: Readonly<Record<string, string>>
+  /** Absent in the snapshots of earlier releases. */
+  readonly security?: SecuritySettings | undefined
+  /**
+   * The files that `--secure` has generated, by their names. They are no files of the backup, because the `--keep` of
+   * an earlier release would remove those as unlisted.
+   */
+  readonly keys?: Readonly<Record<string, string>> | undefined
+  /** What 0.6.0 writes and reads in place of `security`. */
   readonly protection?: Protection | undefined
   readonly state: BackupFile
   readonly users?: BackupFile | undefined

@@ -1,7 +1,7 @@
 /** The requests with which a backup reads one master. */
 import { randomUUID } from 'node:crypto'
 import type { AdminRequests, BrokerAt } from '../admin/requests/requests.js'
-import type { Protection } from '../data-directory/record.js'
+import type { Protection, SecuritySettings } from '../data-directory/security.js'
 import { NotSupportedError } from '../errors.js'
 import { RequestCode } from '../remoting/request-code.js'
 import type { RemotingCommand } from '../remoting/types.js'
@@ -17,9 +17,12 @@ export interface Summary {
   readonly groups: readonly string[]
   readonly settings: Readonly<Record<string, string>>
   readonly hasUsers: boolean
-  /** Absent from a broker of an earlier release. */
+  /** What it runs with. Absent from a broker of an earlier release. */
+  readonly security?: SecuritySettings
+  /** What its directory demands, even while it is served unsecured on purpose. Absent as `security` is. */
+  readonly inherits?: SecuritySettings
+  /** What 0.6.0 has in place of those two. */
   readonly protection?: Protection
-  /** What its directory demands, even while it is served unsecured on purpose. Absent as `protection` is. */
   readonly requires?: Protection
   /** By its clock. */
   readonly timeMs: number
@@ -72,9 +75,9 @@ export class Source {
     return new Source(requests, broker, state, JSON.parse(state.toString('utf8', 0, state.indexOf('\n'))) as Summary)
   }
 
-  /** `users.json`, encrypted with the caller's password. */
-  users(): Promise<Buffer> {
-    return readPaged(this.requests, this.broker, 'users')
+  /** `users.json`, or the keys that `--secure` has generated, encrypted with the caller's password. */
+  secrets(part: 'users' | 'keys'): Promise<Buffer> {
+    return readPaged(this.requests, this.broker, part)
   }
 
   /** The page from the record at `from` on, which ends by `to`. It is empty while damage there waits for its repair. */

@@ -3,7 +3,10 @@ import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, open, readFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { inspect } from 'node:util'
+import { SECURITY } from '../data-directory/files.js'
 import { DEFAULT_DATA_DIR, locateStore } from '../data-directory/locate.js'
+import { readRecord } from '../data-directory/record.js'
+import { localAddress } from '../message/local-address.js'
 import { createSelfSigned, readBrokerConf } from '../native.js'
 import { renameFile } from '../rename.js'
 import { brokerConf } from '../server/broker.js'
@@ -14,6 +17,8 @@ import type { Terminal } from './terminal.js'
 
 /** Clients pin the certificate and ask for this name, so it stays valid when the broker's address changes. */
 const SERVER_NAME = 'localhost'
+
+const CERTIFICATE_SETTING = 'tls.server.certPath'
 
 /** `credentials.json` */
 interface Secrets {
@@ -41,17 +46,19 @@ export class SecureSetup {
    * forgetting it must not open the broker.
    */
   static async open(options: ServerOptions, isRequested: boolean): Promise<SecureSetup | undefined> {
-    const conf = readBrokerConf((options.configText ?? '') + brokerConf({ outsideAddress: options.outsideAddress }))
-    const directory = resolve(locateStore(options, DEFAULT_DATA_DIR).root, 'security')
+    const { root } = locateStore(options, DEFAULT_DATA_DIR)
+    const directory = resolve(root, SECURITY)
     const isNew = !['credentials.json', 'client.env'].some(name => existsSync(join(directory, name)))
-    if (isNew && !isRequested) return undefined
-    if (isNew)
-      await create(
-        directory,
-        [options.advertise, conf.outsideHost].filter(host => host !== undefined)
-      )
+    const inherits = readRecord(root)?.inherits ?? {}
+    const isOpenOnPurpose = options.allowUnsecured === true && inherits[CERTIFICATE_SETTING] !== undefined
+    if ((isNew || isOpenOnPurpose) && !isRequested) return undefined
+    if (isNew) await create(directory, advertisedHosts(options))
     const { cert, key, configFile } = options.tls ?? {}
-    const hasOwnCertificate = conf.hasTlsFiles || (cert ?? key ?? configFile) !== undefined
+    const inherited = inherits[CERTIFICATE_SETTING]
+    const hasOwnCertificate =
+      readBrokerConf(options.configText ?? '').hasTlsFiles ||
+      (cert ?? key ?? configFile) !== undefined ||
+      (inherited !== undefined && resolve(root, inherited) !== join(directory, 'server.pem'))
     return new SecureSetup(directory, await readSecrets(join(directory, 'credentials.json')), isNew, hasOwnCertificate)
   }
 
@@ -105,6 +112,14 @@ export class SecureSetup {
     }
     terminal.print('                npx rocketmq-native send -t TopicTest hello')
   }
+}
+
+/** The hosts that clients get in routes, and in the banner. */
+function advertisedHosts({ configText = '', host, advertise, outsideAddress }: ServerOptions): string[] {
+  const conf = readBrokerConf(configText + brokerConf({ bindAddress: host, brokerIP1: advertise, outsideAddress }))
+  const listensOnAll = ['0.0.0.0', '::'].includes(conf.bindAddress)
+  const hosts = [conf.advertisedHost, conf.outsideHost, listensOnAll ? localAddress() : conf.bindAddress]
+  return hosts.filter(each => each !== undefined)
 }
 
 /** The directory appears with all of its files or not at all. */

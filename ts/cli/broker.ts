@@ -58,7 +58,7 @@ const SECURITY_FLAGS = {
   '--secure': 'create an administrator and a certificate, enforce TLS, and print the client options',
   '--auth': 'require users and permissions; the first user is ROCKETMQ_ACCESS_KEY with ROCKETMQ_SECRET_KEY',
   '--acl-file <file>': 'require users, and import a plain_acl.yml',
-  '--allow-unsecured': 'serve the restored or taken-over data of a secured server without its users or TLS',
+  '--allow-unsecured': 'serve the restored or taken-over data of a secured server without its protection',
   '--allow-tunnels': "let clients with --tunnel reach the whole cluster through the name server's port",
   '--name-server-ca <file>': 'use TLS to the servers of -n or --peers, with these CAs'
 }
@@ -105,7 +105,11 @@ export function brokerCommand(terminal: Terminal): Command {
         .conflicts(['nameServer', 'nameServerPort', 'secure'])
     )
     .option('--standby', 'with --join: keep a copy at a second site; no send waits for it')
-    .option('--broker-name <name>', 'brokerName (default: the host name; in a cluster broker-a)', nonBlank)
+    .option(
+      '--broker-name <name>',
+      'brokerName (default: its last one, or the host name; in a cluster broker-a)',
+      nonBlank
+    )
     .option(
       '--replica-groups <n>',
       'with --peers: spread the writes over this many masters, up to 8 (default: 1)',

@@ -16,6 +16,10 @@ export const FRESH_COPY = 'freshCopy.json'
 export const UNFINISHED_RESTORE = 'restoreUnfinished'
 /** The settings of the broker that the backup was taken from. */
 export const RESTORED_SETTINGS = 'restored.conf'
+/** The folder in which `broker --secure` keeps what it generates. */
+export const SECURITY = 'security'
+/** The files in that folder that a backup has. `role/backup.rs` has the same names. */
+export const GENERATED_KEYS = ['credentials.json', 'server.key', 'server.pem']
 /** The name servers of the cluster that a standby copies. */
 export const STANDBY_OF = 'standbyOf'
 /** The file that the addon writes when a standby takes over. */

@@ -9,24 +9,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { replaceFile } from '../durable-files.js'
 import { ServerError, toError } from '../errors.js'
 import { OWN_LOG, RECORD } from './files.js'
+import { type Protection, type SecuritySettings, asSettings, isProtection, isSettings } from './security.js'
 
 const FORMAT = 1
-
-/** What a server asks of its clients. */
-export interface Protection {
-  /** Requests must be signed by a known user. */
-  readonly users: boolean
-  /** What a user may do is checked. Absent if that is not known. */
-  readonly permissions?: boolean
-  /** Connections without TLS are refused. */
-  readonly tls: boolean
-}
-
-/** All that any of these asks for. */
-export function strictest(protections: readonly (Protection | undefined)[]): Protection {
-  const isAsked = (key: keyof Protection): boolean => protections.some(each => each?.[key] === true)
-  return { users: isAsked('users'), permissions: isAsked('permissions'), tls: isAsked('tls') }
-}
 
 /** The content of the file. */
 export interface DirectoryRecord {
@@ -36,13 +21,21 @@ export interface DirectoryRecord {
   readonly log: string
   /** Where this directory was at its last start. It tells a copy from the original, which owns a log outside it. */
   readonly root?: string
+  /** The name of its broker at its last start. */
+  readonly brokerName?: string
   /** The broker names of its node's replica groups, the first one first. */
   readonly replicaGroups?: readonly string[]
   /** What has made the directory from the data of another server. */
   readonly madeBy?: 'restore' | 'takeOver'
   /** At its last start. Absent if it has not run since the record was made. */
+  readonly security?: SecuritySettings
+  /** The settings of that other server, which protect every start. */
+  readonly inherits?: SecuritySettings
+}
+
+/** The file, in which 0.6.0 has these in place of `security` and `inherits`. */
+interface StoredRecord extends DirectoryRecord {
   readonly ranWith?: Protection
-  /** What every start needs, because that other server had it. */
   readonly requires?: Protection
 }
 
@@ -60,7 +53,7 @@ export function readRecord(root: string): DirectoryRecord | undefined {
   const { format, ...record } = parsed(text)
   if (typeof format === 'number' && format > FORMAT)
     throw new ServerError(`${path} was written by a later release; use that`)
-  if (format === FORMAT && isRecord(record)) return record
+  if (format === FORMAT && isRecord(record)) return upgraded(record)
   // Going on without it could open a secured server, or miss a log on another disk.
   throw new ServerError(
     `${path} is damaged. Delete it, and start the broker once with all its settings for users, TLS and storePathCommitLog`
@@ -75,16 +68,22 @@ function parsed(text: string): Record<string, unknown> {
   }
 }
 
-function isRecord(fields: object): fields is DirectoryRecord {
-  const { storeId, log, root = '', replicaGroups = [], ranWith, requires } = fields as Record<string, unknown>
+function isRecord(fields: object): fields is StoredRecord {
+  const { storeId, log, root = '', brokerName = '', replicaGroups = [], ...rest } = fields as Record<string, unknown>
+  const { security = {}, inherits = {}, ranWith, requires } = rest
   if (log === '' || !Array.isArray(replicaGroups)) return false
-  const hasTexts = [storeId, log, root, ...replicaGroups].every(text => typeof text === 'string')
-  return hasTexts && [ranWith, requires].every(each => each === undefined || isProtection(each))
+  const hasTexts = [storeId, log, root, brokerName, ...replicaGroups].every(text => typeof text === 'string')
+  const hasSettings = [security, inherits].every(isSettings)
+  return hasTexts && hasSettings && [ranWith, requires].every(each => each === undefined || isProtection(each))
 }
 
-function isProtection(value: unknown): boolean {
-  const { users, permissions = false, tls } = { ...(value as Partial<Protection>) }
-  return [users, permissions, tls].every(each => typeof each === 'boolean')
+/** `requires` stays in the file, so that it still guards the directory after a return to 0.6.0. */
+function upgraded({ ranWith, ...record }: StoredRecord): DirectoryRecord {
+  return {
+    ...record,
+    ...(ranWith && { security: asSettings(ranWith) }),
+    ...(record.requires && { inherits: { ...asSettings(record.requires), ...record.inherits } })
+  }
 }
 
 /** Durably changes the record, or creates it. No other process may be using the directory. */

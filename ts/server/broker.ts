@@ -49,7 +49,7 @@ export class Broker {
    * Opens and recovers the store. Resolves once the broker is listening and has tried to register with its name
    * servers.
    * @throws ConfigError if an option is unknown or invalid, or the settings contain PEM data or a name server URL with
-   *   a password, or a directory that comes from a secured server would start unsecured
+   *   a password, or a directory that comes from a secured server would start unsecured or lacks its certificate
    * @throws ServerError if a setting is invalid, the directory is locked or not writable, or the port is in use
    */
   static start(options: BrokerOptions = {}): Promise<Broker> {
@@ -81,10 +81,10 @@ export class Broker {
       sizeByContainer()
       const store = locateStore({ configText: givenText }, readBrokerConf(givenText).storePathRootDir)
       const located = givenText + brokerConf(store.settings)
-      const warnings = checkStart(store, located, own.allowUnsecured)
+      const inherited = checkStart(store, located, own.allowUnsecured)
       // A group that was added after a restore has no settings of its own, and takes those of the first.
       const restored = restoredDefaults(store.root) || restoredDefaults(group?.nodeDir ?? store.root)
-      const conf = restored + (await directoryDefaults(readBrokerConf(located))) + located
+      const conf = restored + inherited.defaults + (await directoryDefaults(readBrokerConf(located))) + located
       checkLog(store, readBrokerConf(conf))
       const { opened: native, lock } = await withLogLock(store, () =>
         startBroker(
@@ -98,13 +98,8 @@ export class Broker {
         )
       )
       const broker = new Broker(native, lock, onEvent)
-      const groups = group?.placement.groups.length ? group.placement.groups : [readBrokerConf(conf).brokerName]
-      const ranWith = {
-        users: native.requiresCredentials,
-        permissions: native.checksPermissions,
-        tls: native.tlsMode === 'enforcing'
-      }
-      broker.#directoryWarnings.push(...warnings, ...(await recordStart(store, groups, ranWith)))
+      const recorded = await recordStart(store, conf, group?.placement.groups ?? [])
+      broker.#directoryWarnings.push(...inherited.warnings, ...recorded)
       return broker
     } catch (error) {
       throw error instanceof ConfigError ? error : serverError(error)

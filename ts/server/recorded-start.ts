@@ -1,50 +1,22 @@
-/** What the record of a data directory demands of a start, and what a start adds to it. */
+/** What the record of a data directory says to a start, and what a start adds to it. */
 import { join } from 'node:path'
 import { OWN_LOG } from '../data-directory/files.js'
 import { type StorePaths, hasLogFiles, isSameDirectory } from '../data-directory/locate.js'
 import { claimLog } from '../data-directory/log.js'
-import { type Protection, readRecord, recordedPaths, updateRecord } from '../data-directory/record.js'
+import { readRecord, recordedPaths, updateRecord } from '../data-directory/record.js'
 import { ConfigError, toError } from '../errors.js'
-import { readSecurity } from '../native.js'
-import { serverError } from './server-error.js'
-
-const PROTECTIONS = [
-  { key: 'users', name: 'users', flag: '--auth', option: 'auth' },
-  { key: 'permissions', name: 'permissions', flag: '--auth', option: 'auth' },
-  { key: 'tls', name: 'TLS', flag: '--tls-mode enforcing', option: "tls.mode 'enforcing'" }
-] as const
-
-/** The flags with which a broker has this protection, each after a space. */
-export function flagsFor(protection: Protection | undefined): string {
-  const flags = PROTECTIONS.filter(({ key }) => protection?.[key]).map(({ flag }) => ` ${flag}`)
-  return [...new Set(flags)].join('')
-}
+import { readBrokerConf, readSecurity } from '../native.js'
+import { type Inheritance, inheritSecurity } from './inherited-security.js'
 
 /**
  * Runs before anything listens or writes.
  *
- * @returns a warning if `allowUnsecured` opens the directory
  * @throws ConfigError if a restored or taken-over directory would lose its protection or its log
  */
-export function checkStart(store: StorePaths, conf: string, allowUnsecured: boolean): string[] {
+export function checkStart(store: StorePaths, conf: string, allowUnsecured: boolean): Inheritance {
   const record = readRecord(store.root)
-  if (record === undefined) return []
-  const isRestored = record.madeBy === 'restore'
-  if (isRestored && record.ranWith === undefined) checkRestoredLog(store)
-  const needed = PROTECTIONS.filter(({ key }) => record.requires?.[key])
-  if (needed.length === 0) return []
-  const given = protectionOf(conf)
-  // Permissions need users, and the same flag gives both, so only the first of them is named.
-  const lacking = needed.filter(({ key }) => !given[key] && (key !== 'permissions' || given.users))
-  if (lacking.length === 0) return []
-  const names = lacking.map(({ name }) => name).join(' and ')
-  if (allowUnsecured) return [`this data comes from a server that required ${names}, and is now served without`]
-  const flags = lacking.map(({ flag }) => flag).join(' ')
-  const options = lacking.map(({ option }) => option).join(' and ')
-  throw new ConfigError(
-    `${store.root} ${isRestored ? 'was restored' : 'has taken over'} from a server that required ${names}: start it with ${options} (${flags}), ` +
-      'or open it on purpose with allowUnsecured (--allow-unsecured)'
-  )
+  if (record?.madeBy === 'restore' && record.security === undefined) checkRestoredLog(store)
+  return inheritSecurity(store.root, conf, allowUnsecured)
 }
 
 /**
@@ -59,26 +31,34 @@ function checkRestoredLog({ root, log }: StorePaths): void {
   )
 }
 
-function protectionOf(conf: string): Protection {
-  try {
-    return readSecurity(conf)
-  } catch (error) {
-    throw serverError(error)
-  }
+/**
+ * The name that the broker of a directory had, for a start without peers. Cursors and the offsets of clients have it.
+ * Beside other brokers, a copy of a directory would replace its original under that name, so there only a directory
+ * that has taken over keeps it.
+ */
+export function recordedName(root: string, hasOwnNameServer: boolean): string | undefined {
+  const { brokerName, replicaGroups = [], madeBy } = readRecord(root) ?? {}
+  if (!hasOwnNameServer && madeBy === undefined) return undefined
+  // A start of 0.6.0 records only the groups.
+  return replicaGroups.length === 1 ? replicaGroups[0] : brokerName
 }
 
 /**
  * Runs while the broker holds the lock of its store.
+ *
+ * @param groups the names of its node's replica groups; empty if it is the only one
  * @returns a warning if it fails, because a broker starts on a full disk too
  */
 export async function recordStart(
   { root, log }: StorePaths,
-  replicaGroups: readonly string[],
-  ranWith: Protection
+  conf: string,
+  groups: readonly string[]
 ): Promise<string[]> {
   try {
     await claimLog({ root, log })
-    await updateRecord(root, { ...recordedPaths(root, log), replicaGroups, ranWith })
+    const { brokerName } = readBrokerConf(conf)
+    const replicaGroups = groups.length > 0 ? groups : [brokerName]
+    await updateRecord(root, { ...recordedPaths(root, log), brokerName, replicaGroups, security: readSecurity(conf) })
     return []
   } catch (error) {
     return [`cannot record this start in ${root}, so commands may not find its log: ${toError(error).message}`]

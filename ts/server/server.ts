@@ -79,15 +79,19 @@ export class Server {
     const own = readOptions('startServer', SERVER_OPTIONS, given)
     // A program that only has clients does not load these.
     const { locateStore } = await import('../data-directory/locate.js')
-    const { checkStart } = await import('./recorded-start.js')
+    const { recordedName } = await import('./recorded-start.js')
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
     const store = locateStore(own, temporaryDir)
     const restored = restoredDefaults(store.root)
+    const isInCluster = own.peers.length > 0 || own.join.length > 0
+    const hasNameServer = isInCluster ? own.join.length === 0 : read(mergedConf(own, store)).namesrvAddrs.length === 0
     // A restored directory has its own broker name, which a cluster's default name must not replace.
-    const name = brokerConf({ brokerName: readSetting(restored, 'brokerName') || undefined })
-    const options = await asClusterNode({ ...own, configText: name + own.configText })
+    const brokerName =
+      readSetting(restored, 'brokerName') || (isInCluster ? undefined : recordedName(store.root, hasNameServer))
+    const options = await asClusterNode({ ...own, configText: brokerConf({ brokerName }) + own.configText })
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock, allowUnsecured } = options
-    const configText = mergedConf(options, store)
+    // Before the name server starts, which needs these settings too, and must not run for a broker that is refused.
+    const configText = await securedConf(options, store, hasNameServer)
     // Each broker adds the restored settings of its own group. Those of the first group also stand for the node.
     const nodeText = restored + configText
     const conf = read(nodeText)
@@ -98,10 +102,7 @@ export class Server {
       )
     }
     const plans = planGroups(conf, options.replicaGroups)
-    const hasNameServer = namesrvAddrs.length === 0 || peers.length > 0
     checkOutsidePort(options.outsideNameServerPort, conf, hasNameServer)
-    // The name server must not run for a broker that will be refused.
-    checkStart(store, configText, allowUnsecured)
     const temporary = storePathRootDir === temporaryDir
     let nameServer: NameServer | undefined
     try {
@@ -219,6 +220,20 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, store: LocatedSto
   return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
 }
 
+/** {@link mergedConf}, with what the directory has inherited. @throws ConfigError if that would not protect it */
+async function securedConf(
+  options: OptionsOf<typeof SERVER_OPTIONS>,
+  store: LocatedStore,
+  hasNameServer: boolean
+): Promise<string> {
+  const { checkStart } = await import('./recorded-start.js')
+  const { inheritNameServerCredentials } = await import('./inherited-security.js')
+  const given = mergedConf(options, store)
+  const conf = checkStart(store, given, options.allowUnsecured).defaults + given
+  if (!hasNameServer || options.allowUnsecured) return conf
+  return conf + inheritNameServerCredentials(store.root, conf, options.peers.length > 0)
+}
+
 /** @throws ConfigError if a node has an outside port that could not serve its routes */
 function checkOutsidePort(port: number | undefined, conf: NativeBrokerConf, hasNameServer: boolean): void {
   if (port === undefined) return
@@ -250,7 +265,7 @@ function reachable(address: string): string {
  * waits at most five seconds for each broker and name server. The directory may stay if the server is still starting, or
  * runs in a worker thread that is terminated.
  * @throws ConfigError if an option is unknown or invalid, or a directory that comes from a secured server would start
- *   unsecured
+ *   unsecured or lacks its certificate
  * @throws ServerError if a port is in use, the directory is locked or not writable, or a setting is invalid
  */
 export function startServer(options: ServerOptions = {}): Promise<Server> {

@@ -233,6 +233,24 @@ describe('a backup', { concurrency: 2 }, () => {
     await producer.send({ topic, body: 'a' })
   })
 
+  it("brings back the cluster's settings as such, so that they can still be withdrawn", async () => {
+    using at = paths()
+    await using source = await open({ config: { ...SMALL_FILES, fileReservedTime: 24 } })
+    const settings = { fileReservedTime: 72, autoCreateTopicEnable: false, backupMaxAgeHours: 26 }
+    await source.admin.apply({ settings })
+    await source.backUp(at.backup)
+    await succeeds(['restore', at.backup, '--data', at.data])
+    await using restored = await open({ dataDir: at.data })
+    async function values(): Promise<unknown[]> {
+      const config = await restored.admin.brokers.config(restored.server.brokerAddress)
+      return Object.keys(settings).map(key => config[key])
+    }
+    assert.deepEqual(await values(), ['72', 'false', '26'])
+    const withdrawn = { fileReservedTime: null, autoCreateTopicEnable: null, backupMaxAgeHours: null }
+    await restored.admin.apply({ settings: withdrawn }, { allowDeletions: true })
+    assert.deepEqual(await values(), ['24', 'true', '192'])
+  })
+
   it('is remembered by the broker across a restart, and by the broker that is restored from it', async () => {
     using at = paths()
     const before = Date.now()

@@ -37,15 +37,20 @@ describe('the standby of a secured cluster', () => {
     for (const root of [earlier, join(earlier, 'group-b')]) rmSync(join(root, 'directory.json'))
     await moveLog(standby.dataDir, second.path('disk'))
 
+    const peers = second.nodes.map(({ nameServer }) => nameServer)
+    const node = { peers, nameServerPort: Number(standby.nameServer.split(':')[1]), replicaGroups: 2 }
     for (const dataDir of [standby.dataDir, earlier]) {
       const { stdout } = await succeeds(['site', 'take-over', dataDir, '--yes', '--force'])
       assert.match(stdout, /--replica-groups 2 --auth/)
-      const node = { dataDir, peers: second.nodes.map(({ nameServer }) => nameServer), replicaGroups: 2 }
-      const nameServerPort = Number(standby.nameServer.split(':')[1])
       const refusal = /has taken over from a server that required users/
-      await assert.rejects(startServer({ ...node, nameServerPort }), refusal)
+      await assert.rejects(startServer({ ...node, dataDir }), refusal)
       await assert.rejects(startServer({ dataDir: join(dataDir, 'group-b') }), refusal)
     }
+    const config = { authenticationEnabled: true, authorizationEnabled: true }
+    await assert.rejects(
+      startServer({ ...node, dataDir: standby.dataDir, config }),
+      /has taken over from a server whose name server required credentials/
+    )
   })
 })
 

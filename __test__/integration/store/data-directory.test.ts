@@ -59,13 +59,24 @@ describe('the record of a data directory', () => {
       log: 'commitlog',
       root: at.data,
       replicaGroups: ['shop'],
-      ranWith: { users: false, permissions: false, tls: false }
+      brokerName: 'shop',
+      security: {}
     })
     renameSync(at.data, at.other)
     assert.deepEqual(await bodiesAfterStart({ dataDir: at.other }), ['paid'])
     assert.equal(readRecord(at.other)!.storeId, storeId)
     await succeeds(['restore', at.backup, '--data', at.data])
     assert.notEqual(readRecord(at.data)!.storeId, storeId)
+  })
+
+  it("keeps its broker's name for a start that gives none, but not for a copy beside the original", async () => {
+    using at = paths()
+    await tryStart({ dataDir: at.data, config: { ...SMALL_FILES, brokerName: 'shop' } })
+    cpSync(at.data, at.other, { recursive: true })
+    await using original = await start({ dataDir: at.data })
+    assert.equal(original.brokers[0]!.brokerName, 'shop')
+    await using copy = await start({ dataDir: at.other, nameServers: [original.nameServerAddress] })
+    assert.notEqual(copy.brokers[0]!.brokerName, 'shop')
   })
 
   it('is refused if it is damaged, and made again if it is missing', async () => {
@@ -306,7 +317,7 @@ describe('the restored directory of a secured server', () => {
     await backUpSecured(at.backup, undefined)
     using backups = await openRepository(at.backup, undefined, assert.fail)
     const snapshot = await backups.readSnapshot((await Catalog.load(backups)).snapshots[0]!.file)
-    const brokers = snapshot.brokers.map(({ protection: _protection, ...earlier }) => earlier)
+    const brokers = snapshot.brokers.map(({ security: _security, protection: _protection, ...earlier }) => earlier)
     await backups.addSnapshot(2, { ...snapshot, brokers })
     await succeeds(['restore', at.backup, '--data', at.data])
     await assert.rejects(startServer({ dataDir: at.data }), /required users:/)

@@ -31,4 +31,4 @@ pub use rocketmq_broker_core::role::backed_up_topic::BackedUpTopic;
 pub use rocketmq_broker_core::role::inspect::{rebuild, verify};
 pub use rocketmq_broker_core::role::lite_export::export_lite_topics;
 pub use rocketmq_broker_core::role::migration::Report as MigrationReport;
-pub use rocketmq_broker_core::role::restore::{check_state, restore};
+pub use rocketmq_broker_core::role::restore::{check_state, restore, restored_settings};

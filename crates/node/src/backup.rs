@@ -1,5 +1,6 @@
 //! Restoring and verifying a backup, whose files JavaScript reads.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, Cursor, Read};
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use napi::bindgen_prelude::Buffer;
 use napi::{Env, Error, Result, Task};
 use napi_derive::napi;
-use rocketmq_broker::{check_state, restore};
+use rocketmq_broker::{check_state, restore, restored_settings};
 use rocketmq_env::{Clocks, Fs, OsFs, SystemClock};
 
 use crate::failure::failure;
@@ -140,6 +141,12 @@ pub fn check_backup_state(state: &[u8]) -> Result<()> {
     check_state(state).map_err(|error| failure(&*error))
 }
 
+/// The defaults of the directory that is restored from the state of a broker's backup.
+#[napi(catch_unwind)]
+pub fn read_restored_settings(state: &[u8]) -> Result<BTreeMap<String, String>> {
+    restored_settings(state).map_err(|error| failure(&*error))
+}
+
 /// The CRC-32 of the bytes that gave `crc`, followed by `bytes`. That of no bytes is 0.
 #[napi(catch_unwind)]
 pub fn continue_crc32(crc: u32, bytes: &[u8]) -> u32 {
@@ -148,7 +155,7 @@ pub fn continue_crc32(crc: u32, bytes: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Decrypts the users that a broker has sent for a backup; `null` if this is not the password of the request.
+/// Decrypts the secrets that a broker has sent for a backup; `null` if this is not the password of the request.
 #[napi(catch_unwind)]
 pub fn unseal_users(password: String, sealed: Buffer) -> Option<String> {
     rocketmq_auth::unseal(&password, &sealed)

@@ -1,8 +1,9 @@
 //! What `ts/data-directory` needs to find a store, and how it says where one is.
 
+use std::collections::BTreeMap;
+
 use napi::Result;
 use napi_derive::napi;
-use rocketmq_auth::TlsMode;
 use rocketmq_broker::BrokerConfigFile;
 use rocketmq_codec::properties::parse_properties;
 use rocketmq_env::{Fs, OsFs};
@@ -35,23 +36,11 @@ pub fn read_setting(conf: String, key: String) -> Option<String> {
     Some(last.value.trim().to_owned())
 }
 
-/// What a broker asks of its clients.
-#[napi(object)]
-pub struct NativeSecurity {
-    pub users: bool,
-    pub permissions: bool,
-    pub tls: bool,
-}
-
-/// Whether a broker with this configuration would require users, permissions and TLS. It reads the `tls.properties`
+/// The settings that would protect a broker with this configuration, without secrets. It reads the `tls.properties`
 /// that is named there.
 #[napi(catch_unwind)]
-pub fn read_security(conf: String) -> Result<NativeSecurity> {
-    let file = BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?;
-    let security = file.config.security.resolve(&OsFs, &mut Vec::new()).map_err(|error| failure(&error))?;
-    Ok(NativeSecurity {
-        users: security.acl.authentication_enabled,
-        permissions: security.acl.authorization_enabled,
-        tls: security.tls.mode == TlsMode::Enforcing,
-    })
+pub fn read_security(conf: String) -> Result<BTreeMap<String, String>> {
+    let mut config = BrokerConfigFile::parse(&conf).map_err(|error| failure(&error))?.config;
+    config.security = config.security.resolve(&OsFs, &mut Vec::new()).map_err(|error| failure(&error))?;
+    Ok(config.protective_settings())
 }

@@ -311,7 +311,6 @@ pub struct NativeBroker {
     grpc_address: Option<String>,
     tls_mode: &'static str,
     requires_credentials: bool,
-    checks_permissions: bool,
     warnings: Vec<String>,
     running: Running<Broker>,
 }
@@ -362,12 +361,6 @@ impl NativeBroker {
         self.requires_credentials
     }
 
-    /// Whether authorization is enabled.
-    #[napi(catch_unwind, getter)]
-    pub fn checks_permissions(&self) -> bool {
-        self.checks_permissions
-    }
-
     /// What in its configuration is unknown or has no effect.
     #[napi(catch_unwind, getter)]
     pub fn warnings(&self) -> Vec<String> {
@@ -410,6 +403,8 @@ impl NativeBroker {
 pub struct NativeBrokerConf {
     /// IP address to listen on.
     pub bind_address: String,
+    /// The host that it gives to clients.
+    pub advertised_host: String,
     /// Directory of the store.
     pub store_path_root_dir: String,
     /// `host:port` of each name server to register with.
@@ -456,6 +451,7 @@ pub fn read_broker_conf(conf: String, file: Option<String>) -> Result<NativeBrok
         ("haAdvertisedPort", config.replication.advertised_port),
     ];
     Ok(NativeBrokerConf {
+        advertised_host: config.advertised_host(),
         ports: ports
             .into_iter()
             .filter_map(|(key, port)| Some((key.to_owned(), port.filter(|port| *port > 0)?)))
@@ -609,7 +605,6 @@ impl Task for StartBroker {
         Ok(NativeBroker {
             tls_mode: security.tls.mode.name(),
             requires_credentials: security.acl.authentication_enabled,
-            checks_permissions: security.acl.authorization_enabled,
             address: broker.local_addr().to_string(),
             advertised_address: broker.advertised_addr(),
             outside_address: broker.outside_addr(),

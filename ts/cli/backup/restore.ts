@@ -92,8 +92,8 @@ async function restoreDirectory(
   flags: RestoreFlags,
   extent: Extent
 ): Promise<void> {
-  const { checkEmpty, chooseNode, protectionOf, restoreNode } = await import('../../backup/restore.js')
-  const { flagsFor } = await import('../../server/recorded-start.js')
+  const { checkEmpty, chooseNode, restoreNode, securityOf } = await import('../../backup/restore.js')
+  const { flagsFor, missingFiles } = await import('../../server/inherited-security.js')
   await checkEmpty(data)
   const listed = await chooseListed(terminal, catalog, flags)
   const whole = await catalog.repository.readSnapshot(listed.file)
@@ -111,7 +111,10 @@ async function restoreDirectory(
   terminal.printErrorWrapped(`restoring ${what}, into ${data}`)
   await withProgress(terminal, ({ update }) => restoreNode(catalog.repository, snapshot, data, update))
   await warnOfFullDisk(terminal, data)
-  const security = flagsFor(protectionOf(brokers))
+  const inherits = securityOf(brokers)
+  for (const { key, path } of missingFiles(data, inherits))
+    printWarning(terminal, `${path} is not in the backup, and the broker needs it: copy it there, or set ${key}`)
+  const security = flagsFor(inherits)
   const cluster = `--peers <nodes>${brokers.length > 1 ? ` --replica-groups ${brokers.length}` : ''}`
   terminal.print(`restored ${namesOf(brokers)}; start it with`)
   terminal.print(`  rocketmq-native broker --data ${quotedPath(data)}${security}`)

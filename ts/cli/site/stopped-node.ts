@@ -6,8 +6,8 @@ import { storeIn } from '../../data-directory/locate.js'
 import { checkedStoreIn } from '../../data-directory/log.js'
 import { readRecord } from '../../data-directory/record.js'
 import { tryLock } from '../../native.js'
+import { flagsFor } from '../../server/inherited-security.js'
 import { FIRST_GROUP } from '../../server/peers.js'
-import { flagsFor } from '../../server/recorded-start.js'
 import { quotedPath } from '../shell.js'
 
 /** The directories of its replica groups, the first one first. @throws Error unless it is the directory of a node that is stopped */
@@ -26,9 +26,9 @@ export function rootsOf(directory: string): string[] {
 
 /** The command that starts it, without the flags that place it in a cluster. */
 export function startCommand(directory: string, knownName?: string): string {
-  const { replicaGroups = [], requires, ranWith } = readRecord(directory) ?? {}
+  const { replicaGroups = [], inherits, security } = readRecord(directory) ?? {}
   const brokerName = knownName ?? replicaGroups[0] ?? FIRST_GROUP
   const groups = Math.max(replicaGroups.length, (storedGroups(directory).at(-1) ?? 0) + 1)
   const name = brokerName === FIRST_GROUP ? '' : ` --broker-name ${quotedPath(brokerName)}`
-  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}${flagsFor(requires ?? ranWith)}`
+  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}${flagsFor({ ...inherits, ...security })}`
 }

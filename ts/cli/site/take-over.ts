@@ -3,7 +3,8 @@ import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { storeIn } from '../../data-directory/locate.js'
-import { type Protection, readRecord, strictest, updateRecord } from '../../data-directory/record.js'
+import { readRecord, updateRecord } from '../../data-directory/record.js'
+import { type SecuritySettings, asSettings } from '../../data-directory/security.js'
 import { takeOverStore } from '../../native.js'
 import { FIRST_GROUP, parsePeer } from '../../server/peers.js'
 import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
@@ -33,8 +34,8 @@ export async function takeOver(terminal: Terminal, directory: string, options: O
     options
   )
   // First, so that no interruption leaves a store that would serve unsecured.
-  const requires = protectionOf(directory)
-  for (const root of roots) await updateRecord(root, { madeBy: 'takeOver', requires })
+  const inherits = securityOf(directory)
+  for (const root of roots) await updateRecord(root, { madeBy: 'takeOver', inherits })
   // The first group comes last, because it stops the first site.
   for (const root of roots.toReversed())
     terminal.printError(
@@ -48,10 +49,11 @@ export async function takeOver(terminal: Terminal, directory: string, options: O
 }
 
 /** What the standby last ran with. One of an earlier release has no record, and only its copy of the users tells. */
-function protectionOf(directory: string): Protection {
-  const { ranWith, requires } = readRecord(directory) ?? {}
+function securityOf(directory: string): SecuritySettings {
+  const { security, inherits } = readRecord(directory) ?? {}
+  const hasUsers = existsSync(join(directory, 'config', 'users.json'))
   // A start that was unsecured on purpose does not end what the directory required before.
-  return strictest([requires, ranWith ?? { users: existsSync(join(directory, 'config', 'users.json')), tls: false }])
+  return { ...inherits, ...(security ?? asSettings({ users: hasUsers, tls: false })) }
 }
 
 /** It sends no request, because one that fails for its TLS or credentials would look like a lost site. */

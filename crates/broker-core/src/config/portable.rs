@@ -1,13 +1,16 @@
 //! The settings that travel with a backup, because its data depends on them.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf, absolute};
+
+use rocketmq_auth::{ClientAuth, TlsMode};
 
 use super::BrokerConfig;
 use super::settings::SETTINGS;
 
 impl BrokerConfig {
-    /// The broker's name, and the settings that differ from their defaults. Addresses, directories, replication and security belong to
-    /// a node, and are left out.
+    /// The broker's name, and the settings that differ from their defaults. Addresses, directories and replication
+    /// belong to a node, and are left out. So is [security](Self::protective_settings).
     pub(crate) fn portable_settings(&self) -> BTreeMap<String, String> {
         let defaults = Self::new("");
         let mut own = Self {
@@ -30,6 +33,46 @@ impl BrokerConfig {
         own.store.commit_log_dir.clone_from(&defaults.store.commit_log_dir);
         let differing = SETTINGS.iter().filter(|it| it.key == "brokerName" || (it.show)(&own) != (it.show)(&defaults));
         differing.map(|setting| (setting.key.to_owned(), (setting.show)(&own))).collect()
+    }
+
+    /// The security settings that keep clients out, or by which they recognize the server. They must be resolved.
+    ///
+    /// It has no secret: `namesrvCredentials` only says that there are some. It has no exception either, such as a
+    /// whitelist, because one that is inherited would stay after the operator has removed it from `broker.conf`.
+    pub fn protective_settings(&self) -> BTreeMap<String, String> {
+        let (acl, tls) = (&self.security.acl, &self.security.tls);
+        let mut settings = vec![
+            ("authenticationEnabled", acl.authentication_enabled.then(|| "true".to_owned())),
+            ("authorizationEnabled", acl.authorization_enabled.then(|| "true".to_owned())),
+            ("namesrvCredentials", self.security.name_server_credentials.as_ref().map(|_| "required".to_owned())),
+        ];
+        let file = |path: &Option<PathBuf>| path.as_deref().map(|path| self.portable_path(path));
+        let list = |names: &[String]| (!names.is_empty()).then(|| names.join(","));
+        if tls.mode != TlsMode::Disabled {
+            settings.extend([
+                ("tls.server.mode", (tls.mode == TlsMode::Enforcing).then(|| tls.mode.name().to_owned())),
+                ("tls.server.certPath", file(&tls.server.certificate)),
+                ("tls.server.keyPath", file(&tls.server.key)),
+                ("tls.protocols", list(&tls.protocols)),
+                ("tls.ciphers", list(&tls.ciphers)),
+            ]);
+        }
+        if tls.mode != TlsMode::Disabled && tls.client_auth == ClientAuth::Require {
+            settings.extend([
+                ("tls.server.need.client.auth", Some("require".to_owned())),
+                ("tls.server.trustCertPath", file(&tls.server.authorities)),
+            ]);
+        }
+        settings.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    }
+
+    /// Relative to the data directory if the file is inside it, so that it moves along, also to another platform.
+    fn portable_path(&self, path: &Path) -> String {
+        let [path, root] = [path, &self.store.root].map(|path| absolute(path).unwrap_or_else(|_| path.to_owned()));
+        match path.strip_prefix(root) {
+            Ok(inside) => inside.iter().map(|name| name.to_string_lossy()).collect::<Vec<_>>().join("/"),
+            Err(_) => path.display().to_string(),
+        }
     }
 
     /// Applies [`portable_settings`](Self::portable_settings).

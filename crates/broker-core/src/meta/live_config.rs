@@ -33,6 +33,13 @@ pub(crate) struct Update {
     is_of_cluster: bool,
 }
 
+impl Update {
+    /// For a setting of the cluster: the value that applies again when it is withdrawn. Empty if there is none.
+    pub(crate) fn replaced_by_cluster(&self) -> Option<&str> {
+        self.is_of_cluster.then_some(&self.instead_of)
+    }
+}
+
 /// The settings of a broker, and which of them were changed since `broker.conf` was written.
 #[derive(Debug)]
 pub(crate) struct LiveConfig {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use rocketmq_auth::TlsMode;
+use rocketmq_auth::{TlsMode, User, seal_for};
 use rocketmq_codec::{Refusal, response_code};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,8 @@ use crate::persist::Table;
 const PAGE_BYTES: usize = 4 * 1024 * 1024;
 /// Each further attempt needs the deletion of a topic within a few milliseconds.
 const ATTEMPTS: usize = 10;
+/// What `broker --secure` generates in the folder `security`. `ts/data-directory/files.ts` has the same names.
+const GENERATED_KEYS: [&str; 3] = ["credentials.json", "server.key", "server.pem"];
 
 /// The first line of a state, which tells the caller what else to copy.
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,12 +41,15 @@ pub(super) struct Summary {
     /// See [`BrokerConfig::portable_settings`](crate::config::BrokerConfig::portable_settings).
     pub(super) settings: BTreeMap<String, String>,
     has_users: bool,
-    /// Absent in the backups of earlier releases.
+    /// See [`BrokerConfig::protective_settings`](crate::config::BrokerConfig::protective_settings).
+    #[serde(default)]
+    security: BTreeMap<String, String>,
+    /// All that the `backup` command of 0.6.0 reads of `security`.
     #[serde(default)]
     protection: Protection,
-    /// What its directory demands of a start. That is more than `protection` while it is served unsecured on purpose.
-    #[serde(default)]
-    requires: Protection,
+    /// What its directory demands of a start. That is more than `security` while it is served unsecured on purpose.
+    #[serde(flatten)]
+    record: DirectoryRecord,
     pub(super) time_ms: i64,
     /// See [`LogRequest::term`].
     term: String,
@@ -53,7 +58,7 @@ pub(super) struct Summary {
     pub(super) log_end: i64,
 }
 
-/// What the broker asks of its clients, and so will a restored one.
+/// What a broker asks of its clients, as 0.6.0 has recorded it.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Protection {
@@ -63,16 +68,17 @@ struct Protection {
 }
 
 /// The part of `directory.json` that a backup passes on. `ts/data-directory/record.ts` writes that file.
-#[derive(Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct DirectoryRecord {
+    inherits: BTreeMap<String, String>,
     requires: Protection,
 }
 
-fn required_protection(core: &Core) -> io::Result<Protection> {
+fn directory_record(core: &Core) -> io::Result<DirectoryRecord> {
     match core.store.fs().read(&core.store.config().root.join("directory.json"), 1 << 20) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Protection::default()),
-        bytes => Ok(serde_json::from_slice::<DirectoryRecord>(&bytes?)?.requires),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(DirectoryRecord::default()),
+        bytes => Ok(serde_json::from_slice(&bytes?)?),
     }
 }
 
@@ -117,12 +123,13 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
         groups: config.placement.groups.clone(),
         settings: config.portable_settings(),
         has_users: config.security.acl.authentication_enabled && !config.is_further_group(),
+        security: config.protective_settings(),
         protection: Protection {
             users: config.security.acl.authentication_enabled,
             permissions: config.security.acl.authorization_enabled,
             tls: config.security.tls.mode == TlsMode::Enforcing,
         },
-        requires: required_protection(core)?,
+        record: directory_record(core)?,
         time_ms: core.clock.now_ms(),
         term,
         log_file_bytes: config.store.commit_log_segment_bytes,
@@ -134,6 +141,21 @@ pub fn state(core: &Core) -> io::Result<Vec<u8>> {
     let state = State { tables, progress, cluster, updates: core.meta.live_config.updates(), snapshots };
     let lines = [serde_json::to_vec(&summary)?, serde_json::to_vec(&state)?, tail];
     Ok(lines.join(&b'\n'))
+}
+
+/// The generated keys by their file names, as JSON that is encrypted with the password of `requester`. Files that the
+/// operator has configured elsewhere never leave the machine. Blocks.
+pub fn keys(core: &Core, requester: &User) -> io::Result<Vec<u8>> {
+    let (fs, folder) = (core.store.fs(), core.store.config().root.join("security"));
+    let mut keys = BTreeMap::new();
+    for name in GENERATED_KEYS {
+        match fs.read(&folder.join(name), 1 << 20) {
+            Ok(bytes) => keys.insert(name, String::from_utf8_lossy(&bytes).into_owned()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => return Err(io::Error::other(format!("cannot read security/{name}: {error}"))),
+        };
+    }
+    seal_for(requester, serde_json::to_vec(&keys)?).map_err(io::Error::other)
 }
 
 /// A crash after the first backup must not give the log another id, because that would start another series.

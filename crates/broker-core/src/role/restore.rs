@@ -1,5 +1,6 @@
 //! Makes the store of a single broker from a [backup](super::backup), in the steps in which a new slave copies its master.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
 use std::path::Path;
 use std::sync::Arc;
@@ -42,6 +43,20 @@ pub(super) fn parse<'a>(root: &Path, bytes: &'a [u8]) -> Attempt<Parsed<'a>> {
 /// Reads the tables, progress and settings of a [state](super::backup::state), as a restore does.
 pub fn check_state(state: &[u8]) -> Attempt {
     parse(Path::new(""), state).map(drop)
+}
+
+/// The defaults of the directory that is restored from a [state](super::backup::state). They leave out the settings of
+/// the cluster, which its record brings, and which could otherwise never be withdrawn.
+pub fn restored_settings(state: &[u8]) -> Attempt<BTreeMap<String, String>> {
+    let Parsed { summary: Summary { mut settings, .. }, state, .. } = parse(Path::new(""), state)?;
+    for (key, update) in &state.updates {
+        match update.replaced_by_cluster() {
+            Some("") => settings.remove(key),
+            Some(value) => settings.insert(key.clone(), value.to_owned()),
+            None => continue,
+        };
+    }
+    Ok(BrokerConfig::new("").with_settings(&settings)?.portable_settings())
 }
 
 /// Fills the empty directory `root`. Blocks.

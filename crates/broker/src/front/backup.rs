@@ -9,8 +9,8 @@ use rocketmq_remoting::reply::{Handled, field};
 use super::context::Call;
 use super::snapshots;
 
-/// Responds with the `part` of a backup. That has every message and every password, so no policy grants it. The last
-/// request has the part `complete`, and the time of the state as its body.
+/// Responds with the `part` of a backup. That has every message, password and generated key, so no policy grants it.
+/// The last request has the part `complete`, and the time of the state as its body.
 pub(super) fn read_backup(call: Call<'_>) -> Handled {
     let Call { front, core, connection, request, user, .. } = call;
     let user = user.filter(|user| user.is_super());
@@ -21,7 +21,7 @@ pub(super) fn read_backup(call: Call<'_>) -> Handled {
         return Err(core.not_master());
     }
     let part = field(request, "part")?;
-    if part == "users" || part == "state" && request.ext.get("from") == Some("0") {
+    if part == "users" || part == "keys" || part == "state" && request.ext.get("from") == Some("0") {
         let caller = call.caller();
         let text = format!("{caller} copied the {part} for a backup");
         front.audit.record(AuditKind::Change, || caller.line(String::new(), text));
@@ -33,6 +33,7 @@ pub(super) fn read_backup(call: Call<'_>) -> Handled {
         ("users", Some(user)) => front
             .snapshots
             .page(connection, request, call.out, || front.access.export_file(user).map_err(std::io::Error::other)),
+        ("keys", Some(user)) => front.snapshots.page(connection, request, call.out, || backup::keys(core, user)),
         ("complete", _) => snapshots::read_store(core, request, call.out, backup::record),
         _ => Err(Refusal::new(response_code::INVALID_PARAMETER, "this broker has no such part of a backup")),
     }
