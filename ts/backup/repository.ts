@@ -1,6 +1,7 @@
 /** The files of backups in some storage: named by their hashes, checked when they are read, and perhaps encrypted. */
 import { createHash } from 'node:crypto'
 import { type Cipher, isEncrypted } from './cipher.js'
+import { type Signatures, UNSIGNED_VARIABLE } from './signatures.js'
 import { type BackupFile, SNAPSHOTS, type Snapshot, filesOf, parseName } from './snapshot.js'
 import { type Content, MissingFile, type Storage } from './storage.js'
 
@@ -14,6 +15,9 @@ export const AHEAD_BYTES = 36 * 1024 * 1024
 
 /** A file does not have the bytes that were written. */
 export class DamagedFile extends Error {}
+
+/** A snapshot was written with a key that is not among those given. */
+export class OtherKey extends Error {}
 
 /** Whether an error says something about one file, and nothing about the others. */
 export function isFileFault(error: unknown): error is DamagedFile | MissingFile {
@@ -37,7 +41,9 @@ export interface Download<F> {
 export class Repository implements Disposable {
   constructor(
     readonly storage: Storage,
-    private readonly cipher: Cipher | undefined
+    private readonly cipher?: Cipher,
+    /** Only encrypted backups have them. */
+    readonly signatures?: Signatures
   ) {}
 
   get location(): string {
@@ -71,24 +77,47 @@ export class Repository implements Disposable {
     return { file: { name: `${folder}/${stem}_${bytes}.${content.sha256}`, bytes }, content }
   }
 
+  /** Stores a file. Its signature goes first, so that it is never seen without one. */
+  async put(name: string, content: Content): Promise<void> {
+    await this.signatures?.sign(name)
+    await this.storage.put(name, content)
+  }
+
+  /** Removes a file, and then its signature. */
+  async remove(name: string): Promise<void> {
+    await this.storage.remove(name)
+    await this.signatures?.remove(name)
+  }
+
   /** Completes a backup. Its name starts with a number, because a clock may have been wrong. */
   async addSnapshot(number: number, snapshot: Snapshot): Promise<BackupFile> {
     const content = await this.#contentOf([Buffer.from(`${JSON.stringify({ format: FORMAT, ...snapshot })}\n`)])
     const stem = `${String(number).padStart(NUMBER_DIGITS, '0')}-${snapshot.time.replaceAll(/[:.]/g, '-')}`
     const name = `${SNAPSHOTS}/${stem}.${content.sha256}`
-    await this.storage.put(name, content)
+    await this.signatures?.signAccepted()
+    await this.put(name, content)
     return { name, bytes: lengthOf(content.parts) }
   }
 
-  /** @throws DamagedFile, MissingFile, or Error if the key does not fit or the snapshot is from a later release */
+  /**
+   * @throws DamagedFile, also for one that lacks its signature; MissingFile; OtherKey; or Error if it is from a later
+   *   release, or if only one of it and this repository is encrypted
+   */
   async readSnapshot(file: BackupFile): Promise<Snapshot> {
     const path = this.storage.locate(file.name)
     const stored = await joined(this.#readStored(file))
     const text = (await this.#decryptSnapshot(path, stored)).toString()
+    if (this.signatures?.admit(file.name) === false)
+      throw new DamagedFile(
+        `${path} is not signed with the key, so it may be forged (if release 0.6.0 wrote it, set ` +
+          `${UNSIGNED_VARIABLE}=accept)`
+      )
     const snapshot = JSON.parse(text) as Snapshot & { readonly format: number }
     if (snapshot.format > FORMAT) throw new Error(`${path} was written by a later release; use that`)
-    if (filesOf(snapshot.brokers).some(({ name }) => parseName(name) === undefined))
+    const names = filesOf(snapshot.brokers).map(({ name }) => name)
+    if (names.some(name => parseName(name) === undefined))
       throw new DamagedFile(`${path} lists a file with an invalid name`)
+    this.signatures?.trustFilesOf(file.name, names)
     return snapshot
   }
 
@@ -167,7 +196,7 @@ export class Repository implements Disposable {
       return await joined(this.cipher.decrypt([stored].values()))
     } catch (cause) {
       const remedy = 'use the key that it was written with'
-      throw new Error(`the key in ${this.cipher.origin} does not open ${path}; ${remedy}`, { cause })
+      throw new OtherKey(`the key in ${this.cipher.origin} does not open ${path}; ${remedy}`, { cause })
     }
   }
 }
