@@ -53,6 +53,7 @@ export class Catalog {
     const snapshots: BackupFile[] = []
     for await (const file of repository.list(SNAPSHOTS)) snapshots.push(file)
     for await (const { name, bytes } of repository.list(BROKERS)) catalog.files.set(name, bytes)
+    await repository.signatures?.load()
     snapshots.sort((a, b) => (a.name < b.name ? -1 : 1))
     for (const batch of inBatches(snapshots)) {
       const outcomes = await Promise.allSettled(batch.map(file => repository.readSnapshot(file)))

@@ -30,10 +30,10 @@ export async function prune(catalog: Catalog, pruning: Pruning): Promise<Readonl
     for (const { name } of filesOf(brokers)) unneeded.delete(name)
   }
   // The snapshots go first, and the oldest of them first. A kill then leaves only files that the next run removes.
-  for (const { file } of obsolete) await repository.storage.remove(file.name)
+  for (const { file } of obsolete) await repository.remove(file.name)
   const names = [...unneeded]
   while (names.length > 0) {
-    const removals = names.splice(-REMOVALS_IN_FLIGHT).map(name => repository.storage.remove(name))
+    const removals = names.splice(-REMOVALS_IN_FLIGHT).map(name => repository.remove(name))
     // None may outlive the lock, even if another has failed.
     await Promise.allSettled(removals)
     await Promise.all(removals)

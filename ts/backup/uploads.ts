@@ -17,8 +17,10 @@ export class Uploads implements AsyncDisposable {
   stored(folder: string): BackupFile[] {
     const files: BackupFile[] = []
     for (const [name, bytes] of this.catalog.files) {
+      // A forged file under the stem of a real one would otherwise get into a signed snapshot.
+      if (!name.startsWith(`${folder}/`) || this.catalog.repository.signatures?.isTrusted(name) === false) continue
       // A sync tool that is interrupted may leave a part of a file.
-      if (name.startsWith(`${folder}/`) && (parseName(name)?.bytes ?? bytes) === bytes) files.push({ name, bytes })
+      if ((parseName(name)?.bytes ?? bytes) === bytes) files.push({ name, bytes })
     }
     return files
   }
@@ -31,7 +33,7 @@ export class Uploads implements AsyncDisposable {
     this.#throwIfFailed()
     const upload = async (): Promise<void> => {
       try {
-        await repository.storage.put(file.name, content)
+        await repository.put(file.name, content)
         files.set(file.name, file.bytes)
       } catch (error) {
         this.#errors.push(error)

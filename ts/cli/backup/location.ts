@@ -3,6 +3,7 @@ import { createReadStream } from 'node:fs'
 import { Argument, type Command, InvalidArgumentError } from 'commander'
 import type { KeySource } from '../../backup/cipher.js'
 import type { Repository } from '../../backup/repository.js'
+import { UNSIGNED_VARIABLE, type UnsignedRule } from '../../backup/signatures.js'
 import { toError } from '../../errors.js'
 import { directoryPath } from '../arguments.js'
 import { inUtf8 } from '../encoding.js'
@@ -27,7 +28,14 @@ export function withLocation(command: Command): Command {
 /** @throws Error if the key is invalid */
 export async function openLocation(terminal: Terminal, location: string, flags: KeyFlags): Promise<Repository> {
   const { openRepository } = await import('../../backup/open.js')
-  return openRepository(location, await keyOf(terminal, flags), terminal.printErrorWrapped)
+  const key = await keyOf(terminal, flags)
+  return openRepository(location, key && { ...key, unsigned: unsignedRuleOf(terminal) }, terminal.printErrorWrapped)
+}
+
+function unsignedRuleOf({ env }: Terminal): UnsignedRule {
+  const rule = env[UNSIGNED_VARIABLE]
+  if (rule === undefined || rule === 'accept' || rule === 'refuse') return rule
+  throw new Error(`${UNSIGNED_VARIABLE} must be accept or refuse, or be unset`)
 }
 
 /** Another scheme would silently become a local directory, which is lost together with its machine. */
