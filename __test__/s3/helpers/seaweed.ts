@@ -29,7 +29,8 @@ const ACTIONS = [
 ] as const
 
 // The SDK in this process, and in those that it starts, must not find the account or the machine of whoever runs this.
-for (const name of Object.keys(process.env)) if (/^(?:AWS_|ROCKETMQ_S3_)/.test(name)) delete process.env[name]
+for (const name of Object.keys(process.env))
+  if (/^(?:AWS_|ROCKETMQ_S3_|https?_proxy)/i.test(name)) delete process.env[name]
 Object.assign(process.env, {
   AWS_EC2_METADATA_DISABLED: 'true',
   AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',

@@ -6,6 +6,7 @@ import { toError } from '../../errors.js'
 import { pause } from '../../timers.js'
 import type { ByteRange, Content, StoredFile } from '../storage.js'
 import { type Sdk, type Settings, checkCredentials, createClient, loadSdk, readSettings } from './client.js'
+import { type Connections, openConnections } from './connections.js'
 import { type Failure, finalError, isTransient, regionIn, statusOf } from './errors.js'
 import type { Lease } from './lease.js'
 import { type Location, parseLocation } from './location.js'
@@ -81,6 +82,7 @@ function attachContent(command: PutObjectCommand, { parts, sha256 }: Content, wa
 export class S3Bucket implements Disposable {
   readonly #sdk: Sdk
   readonly #location: Location
+  readonly #connections: Connections
   #settings: Settings
   /** The last one is for the bucket's region. The others may still have requests in flight. */
   readonly #clients: S3Client[]
@@ -89,16 +91,20 @@ export class S3Bucket implements Disposable {
   static async open(url: string): Promise<S3Bucket> {
     const location = parseLocation(url)
     const sdk = await loadSdk()
-    const bucket = new S3Bucket(sdk, location, await readSettings(sdk))
-    await checkCredentials(bucket.#client, bucket.locate())
+    const bucket = new S3Bucket(sdk, location, await readSettings(sdk), await openConnections(process.env))
+    await checkCredentials(bucket.#client, bucket.locate()).catch((error: unknown) => {
+      bucket[Symbol.dispose]()
+      throw error
+    })
     return bucket
   }
 
-  private constructor(sdk: Sdk, location: Location, settings: Settings) {
+  private constructor(sdk: Sdk, location: Location, settings: Settings, connections: Connections) {
     this.#sdk = sdk
     this.#location = location
     this.#settings = settings
-    this.#clients = [createClient(sdk, settings)]
+    this.#connections = connections
+    this.#clients = [createClient(sdk, settings, connections)]
   }
 
   get #client(): S3Client {
@@ -237,7 +243,7 @@ export class S3Bucket implements Disposable {
     const attempts = request.attempts ?? (this.#hasResponded ? ATTEMPTS : FIRST_CONTACT_ATTEMPTS)
     if (request.failures >= attempts || !(isRedirected || isTransient(failure))) {
       const server = this.#settings.endpoint?.origin ?? `AWS in ${triedRegion}`
-      throw finalError(request.action, this.locate(request.name), server, failure)
+      throw finalError(request.action, this.locate(request.name), { server, proxy: this.#connections.proxy }, failure)
     }
     if (isRedirected) return this.#moveTo(region)
     const longestMs = Math.min(FIRST_PAUSE_MS * 2 ** (request.failures - 1), LONGEST_PAUSE_MS)
@@ -248,11 +254,12 @@ export class S3Bucket implements Disposable {
   #moveTo(region: string): void {
     if (region === this.#settings.region) return
     this.#settings = { ...this.#settings, region }
-    this.#clients.push(createClient(this.#sdk, this.#settings))
+    this.#clients.push(createClient(this.#sdk, this.#settings, this.#connections))
   }
 
   [Symbol.dispose](): void {
     for (const client of this.#clients) client.destroy()
+    this.#connections[Symbol.dispose]()
   }
 }
 

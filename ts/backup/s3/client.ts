@@ -1,6 +1,7 @@
 /** Loads AWS's SDK, and sets it up to send only what other providers accept too. */
 import type * as S3 from '@aws-sdk/client-s3'
 import { toError } from '../../errors.js'
+import type { Connections } from './connections.js'
 
 export type Sdk = typeof S3
 
@@ -64,8 +65,18 @@ export async function readSettings(sdk: Sdk): Promise<Settings> {
   return { endpoint, region, isPathStyle: isPathStyle(endpoint, process.env['ROCKETMQ_S3_ADDRESSING_STYLE']) }
 }
 
-export function createClient(sdk: Sdk, settings: Settings): S3.S3Client {
+/** In AWS's command line these keys beat the profile in AWS_PROFILE, but in its SDK they would not. */
+function keysInVariables(): S3.S3ClientConfig['credentials'] {
+  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_SESSION_TOKEN } = process.env
+  if (!accessKeyId || !secretAccessKey) return undefined
+  return { accessKeyId, secretAccessKey, ...(AWS_SESSION_TOKEN && { sessionToken: AWS_SESSION_TOKEN }) }
+}
+
+export function createClient(sdk: Sdk, settings: Settings, { agents }: Connections): S3.S3Client {
+  const credentials = keysInVariables()
   return new sdk.S3Client({
+    ...(credentials && { credentials }),
+    requestHandler: agents,
     ...(settings.endpoint && { endpoint: settings.endpoint.href }),
     region: settings.region,
     forcePathStyle: settings.isPathStyle,
