@@ -3,12 +3,23 @@ import { InvalidArgumentError } from '../../errors.js'
 import type { TopicConfig, TopicSettings } from './topic-settings.js'
 
 /** See `meta/attributes.rs`, `meta/lite.rs` and `meta/retention.rs`. */
-const BROKER_ATTRIBUTES = new Set(['lite.first.queues', 'pop.groups', 'retry.lost.before.ms', 'retry.topics'])
+const FIRST_QUEUES = 'lite.first.queues'
+const BROKER_ATTRIBUTES = new Set([FIRST_QUEUES, 'pop.groups', 'retry.lost.before.ms', 'retry.topics'])
 const BROKER_ATTRIBUTE_PREFIX = 'expired.untold.'
 
 /** Whether the broker keeps its own notes about a topic in this attribute. */
 export function isBrokerAttribute(key: string): boolean {
   return BROKER_ATTRIBUTES.has(key) || key.startsWith(BROKER_ATTRIBUTE_PREFIX)
+}
+
+/**
+ * The attributes for a new topic, without the notes that a broker has kept about the messages of another. The first
+ * number of queues stays, because it decides where a lite topic's messages go.
+ */
+export function copyableAttributes({ attributes = {} }: TopicSettings): Record<string, string | undefined> {
+  return Object.fromEntries(
+    Object.entries(attributes).filter(([key]) => key === FIRST_QUEUES || !isBrokerAttribute(key))
+  )
 }
 
 /**

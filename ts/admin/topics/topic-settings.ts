@@ -36,7 +36,12 @@ export interface TopicSettings {
   readonly writeQueueNums?: number
   /** Bits of `PermName`: 6 is read and write, 4 is read-only, 2 is write-only. @default 6 */
   readonly perm?: number
-  /** Pins the queue list on the name servers, so that producers keep their mapping while a broker is down. @default false */
+  /**
+   * Pins the queue list on the name servers, so that producers keep their mapping while a broker is down. Only those in
+   * `namesrvAddr` get it. If the broker has more, `onError` gets a `RouteError`.
+   *
+   * @default false
+   */
   readonly order?: boolean
   /**
    * How long messages are kept after they were stored, from 1 s to 100 years; `null` restores the default. It also applies to the

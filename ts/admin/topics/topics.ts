@@ -16,9 +16,10 @@ import { REPLAY_LOG_PREFIX } from '../dead-letters/replay-log.js'
 import type { DroppedMessages, PurgeOptions, TopicStorage } from './retention.js'
 import { previewRetention, purgeTopic, readStorage } from './retention.js'
 import { putStaticTopic } from './static-topic.js'
-import { withoutUnchangedAttributes } from './topic-attributes.js'
+import { copyableAttributes, withoutUnchangedAttributes } from './topic-attributes.js'
 import type { TopicConfig, TopicSettings, WantedConfig } from './topic-settings.js'
 import { TOPIC_DEFAULTS, checkRetention, checkTopicSettings, topicConfig, wantedConfig } from './topic-settings.js'
+import { reportUnreached } from './unreached-name-servers.js'
 import { DEAD_LETTER_PREFIX, DEFAULT_TOPIC, RETRY_PREFIX } from '../../message/topics.js'
 
 /** The offset range of a queue (`remoting/protocol/admin/TopicOffset.java`). */
@@ -139,14 +140,15 @@ export class TopicAdmin {
   }
 
   /**
-   * Creates a topic on the selected brokers. It accepts what {@link config} returns, also for another topic.
+   * Creates a topic on the selected brokers. It accepts what {@link config} returns, also for another topic. It
+   * leaves out the broker's notes about that topic's messages, such as the attribute `retry.topics`.
    *
    * @throws InvalidArgumentError if the name or a setting is invalid, or, with the `reason` `'exists'`, if the topic exists on one of
    *   the brokers; nothing is changed
    */
   async create(topic: string, settings: TopicSettings = {}, where: BrokerChoice = {}): Promise<void> {
     const { topic: _model, ...own }: TopicSettings & { readonly topic?: string } = settings
-    const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, own)
+    const config = wantedConfig({ topic, ...TOPIC_DEFAULTS }, { ...own, attributes: copyableAttributes(own) })
     checkTopicSettings(config)
     const brokers = await this.#requests.chosen(where, reachOf(topic, settings))
     const having = await Promise.all(brokers.map(broker => this.#has(topic, broker, where)))
@@ -416,6 +418,7 @@ export class TopicAdmin {
       parts.set(brokerName, `${brokerName}:${configs[at]!.writeQueueNums}`)
     }
     await this.#nameServers.setValue(ORDER_TOPIC_CONFIG, topic, [...parts.values()].join(';'), options)
+    await reportUnreached(this.#requests, brokers[0]!, topic, options)
   }
 }
 
