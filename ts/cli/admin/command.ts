@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline/promises'
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import Long from 'long'
 import type { Admin } from '../../admin/admin.js'
+import { UnreachedNameServers } from '../../admin/topics/unreached-name-servers.js'
 import { localTime } from '../../format.js'
 import { toError } from '../../errors.js'
 import { nearest } from '../../options.js'
@@ -99,7 +100,9 @@ export async function withAdmin<T>(
     ...connectionOf(flags, terminal.env),
     mqClientApiTimeout: timeoutMs,
     // The failing call reports its own error.
-    onError: () => undefined
+    onError: error => {
+      if (error instanceof UnreachedNameServers) terminal.printError(`warning: ${error.message}`)
+    }
   })
   await admin.start()
   return await work(admin)
