@@ -115,7 +115,7 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
       { ...OPEN, tunnel: { ...on, service: balancer }, outside: { ...EXPOSED.outside, service: balancer } }
     ]
     // `helm upgrade --reuse-values` passes none of the values that an earlier chart did not have.
-    const reused = { upgrade: null, tunnel: null, outside: null, ipFamily: null }
+    const reused = { upgrade: null, tunnel: null, outside: null, ipFamily: null, platformAssignsIds: null }
     for (const values of [EVERYTHING, { ...EVERYTHING, ...ONE_NODE }, OPEN, others, openOnClaim, reused, ...services])
       await release.validate(await release.template(values))
 
@@ -192,6 +192,8 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     assert.doesNotMatch(await render({ enabled: false }), /StatefulSet/)
     assert.match(await render({ apply: { declaration: { topics: { Orders: {} } } } }), /declaration\.yaml: .*Orders/)
     assert.match(await render({ apply: { file: 'topics: { Orders: null }' } }), /declaration\.yaml: .*Orders: null/)
+    assert.match(await render({}), /runAsUser/)
+    assert.doesNotMatch(await render({ platformAssignsIds: true }), /runAsUser|runAsGroup|fsGroup\b/)
     // Helm 3 keeps the null.
     const outcome = await render({ apply: { declaration: { topics: { Orders: null } } } }).catch(String)
     assert.match(outcome, /apply\.declaration\.topics is empty|declaration\.yaml: .*Orders: null/)
@@ -437,6 +439,7 @@ describe('the Helm chart', { skip: process.platform !== 'linux' && 'needs Linux'
     for (const pod of ['mq-0', 'mq-1', 'mq-2']) {
       const { metadata, spec } = await release.service(`${pod}-outside`)
       const name = metadata.annotations!['external-dns.alpha.kubernetes.io/hostname']!
+      assert.equal(metadata.annotations!['external-dns.kubernetes.io/hostname'], name)
       const address = runner.addresses.get(`exposed/${spec.selector['statefulset.kubernetes.io/pod-name']}`)!
       writeFileSync(join(names.path, name), address)
     }

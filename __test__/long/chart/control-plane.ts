@@ -33,7 +33,7 @@ export class ControlPlane {
   readonly #directory = new TemporaryDirectory()
   readonly #processes: OwnedProcess[] = []
   readonly #token = randomUUID()
-  readonly #pem = createSelfSigned(['127.0.0.1', 'kubernetes.default.svc'])
+  readonly #pem = createSelfSigned(['127.0.0.1'])
   readonly #kubeconfig = join(this.#directory.path, 'kubeconfig')
   #url = ''
 

@@ -68,7 +68,6 @@ export class PodRunner {
       for (const port of [10_909, 10_911, 10_912]) this.#ports.set(port + stride, first + stride + port - 10_907)
       this.#ports.set(8081 + stride, first + stride + 7)
     }
-    writeFileSync(join(this.dns.POD_NAMES, 'kubernetes.default.svc'), '127.0.0.1')
     this.#inBackground(this.#watch())
   }
 
@@ -224,6 +223,7 @@ export class PodRunner {
     const env: Record<string, string> = {
       ...this.dns,
       ...(addon && { ROCKETMQ_TEST_ADDON: addon }),
+      KUBERNETES_SERVICE_HOST: '127.0.0.1',
       KUBERNETES_SERVICE_PORT: this.#plane.port
     }
     const expanded = (text: string) => text.replaceAll(/\$\((\w+)\)/g, (all, variable: string) => env[variable] ?? all)

@@ -154,7 +154,9 @@ resources:
   requests: { cpu: 1, memory: 2Gi }
   limits: { memory: 2Gi }
 
-# These two pass the Pod Security level `restricted`. Where the platform assigns the ids, set the three to null.
+# Leaves runAsUser, runAsGroup and fsGroup out of all pods, for a platform such as OpenShift that assigns them itself.
+platformAssignsIds: false
+# These two pass the Pod Security level `restricted`.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -9,6 +9,16 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} is unreachable.
 
+      # A pod that is pending has no address, and so no `up`. Only the chart's instances, <namespace>/<pod>, are sure to return.
+      - alert: RocketMQBrokerMissing
+        expr: |
+          group by (instance) (max_over_time(up{job="rocketmq",instance=~".+/.+"}[1d]))
+            unless group by (instance) (up{job="rocketmq"})
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The pod of broker {{ $labels.instance }} is pending or gone.
+
       - alert: RocketMQServiceStalled
         expr: rocketmq_service_stalled == 1
         for: 1m

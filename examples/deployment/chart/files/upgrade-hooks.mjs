@@ -1,9 +1,12 @@
 // The steps before and after an upgrade. They read the live objects themselves, because Argo CD renders the chart
 // without `lookup`. They need only the Node.js of the image, so they work with every version of the broker.
 import { readFileSync } from 'node:fs'
+import { isIPv6 } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 
-const { NAME, NAMESPACE, TOKEN_FILE, KUBERNETES_SERVICE_PORT } = process.env
+const { NAME, NAMESPACE, TOKEN_FILE, KUBERNETES_SERVICE_HOST: HOST, KUBERNETES_SERVICE_PORT: PORT } = process.env
+/** Kubernetes promises a valid certificate for this host, and not for kubernetes.default.svc. */
+const API_SERVER = `https://${isIPv6(HOST) ? `[${HOST}]` : HOST}:${PORT}`
 const REPLICAS = Number(process.env.REPLICAS)
 const REPLICA_GROUPS = Number(process.env.REPLICA_GROUPS)
 const WAIT_MS = Number(process.env.WAIT_SECONDS) * 1_000
@@ -17,7 +20,7 @@ const NODES_MANUAL = 'see "Changing the number of nodes" in docs/operate/kuberne
 
 /** Resolves with the object, or with undefined if there is none. */
 async function request(method, path, body) {
-  const response = await fetch(`https://kubernetes.default.svc:${KUBERNETES_SERVICE_PORT}${path}`, {
+  const response = await fetch(API_SERVER + path, {
     method,
     headers: {
       authorization: `Bearer ${readFileSync(TOKEN_FILE, 'utf8')}`,

@@ -64,7 +64,11 @@ backupMaxAgeHours=26
 {{- define "rocketmq.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
+{{- if .Values.platformAssignsIds }}
+securityContext: {{ omit .Values.podSecurityContext "runAsUser" "runAsGroup" "fsGroup" | toJson }}
+{{- else }}
 securityContext: {{ toJson .Values.podSecurityContext }}
+{{- end }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}

@@ -24,7 +24,9 @@ spec:
 {{- $service := $.Values.outside.service | default dict }}
 {{- range $index := until (int $.Values.replicas) }}
 {{- $pod := printf "%s-%d" $name $index }}
-{{- $record := dict "external-dns.alpha.kubernetes.io/hostname" (printf "%s.%s" $pod $domain) }}
+{{- $host := printf "%s.%s" $pod $domain }}
+{{- /* ExternalDNS reads the first key before its release 0.22, and the second from then on. */}}
+{{- $record := dict "external-dns.alpha.kubernetes.io/hostname" $host "external-dns.kubernetes.io/hostname" $host }}
 ---
 apiVersion: v1
 kind: Service
