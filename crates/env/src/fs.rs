@@ -174,9 +174,9 @@ pub struct Metadata {
 /// The result of [`Fs::disk_space`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// Size of the file system in bytes.
+    /// Size of the file system in bytes, or on Windows the user's quota if that is less.
     pub total_bytes: u64,
-    /// Unused bytes.
+    /// The unused part of that size.
     pub free_bytes: u64,
     /// Bytes that this process may use: free bytes minus those reserved for the superuser.
     pub available_bytes: u64,

@@ -121,7 +121,10 @@ impl Fs for OsFs {
 
     fn disk_space(&self, path: &Path) -> io::Result<DiskSpace> {
         let found = fs4::statvfs(path)?;
-        let (free_bytes, available_bytes) = (found.free_space(), found.available_space());
+        let available_bytes = found.available_space();
+        // Under a quota, Windows reports the quota as the size, but the free bytes of the whole volume. It reserves
+        // nothing for a superuser, so the available bytes are the free part of that size.
+        let free_bytes = if cfg!(windows) { available_bytes } else { found.free_space() };
         Ok(DiskSpace { total_bytes: found.total_space(), free_bytes, available_bytes })
     }
 
