@@ -6,7 +6,6 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rocketmq_auth::{AuditLog, SecurityError, TlsConfig};
 use rocketmq_env::Fs;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -14,6 +13,7 @@ use rustls::{ClientConfig, RootCertStore};
 use super::configure::client_config;
 use super::expiry::Expiries;
 use super::reload::Reloading;
+use super::suites::all_suites;
 use super::verifier::Verifier;
 
 /// How a client verifies a server's certificate.
@@ -168,7 +168,7 @@ impl fmt::Debug for TlsClient {
 }
 
 fn config_of(options: TlsClientOptions<'_>) -> Result<ClientConfig, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(all_suites());
     let verifier = match options.verification {
         Verification::None => Verifier::believing(&provider),
         how => {

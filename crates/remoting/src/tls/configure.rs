@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use rocketmq_auth::{ClientAuth, SecurityError, TlsConfig};
 use rustls::client::ResolvesClientCert;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme, SupportedProtocolVersion, version};
 
 use super::pem_files::PemFiles;
 use super::self_signed::process_identity;
+use super::suites::all_suites;
 use super::verifier::Verifier;
 
 pub(super) fn server_config(config: &TlsConfig, files: &PemFiles) -> Result<ServerConfig, SecurityError> {
@@ -51,7 +52,7 @@ fn is_selected(names: &[String], name: &str) -> bool {
 }
 
 fn provider(config: &TlsConfig) -> Arc<CryptoProvider> {
-    let mut provider = ring::default_provider();
+    let mut provider = all_suites();
     provider.cipher_suites.retain(|suite| {
         suite.suite().as_str().is_some_and(|name| is_selected(&config.ciphers, &name.replace("TLS13_", "TLS_")))
     });

@@ -12,6 +12,7 @@ mod reload;
 mod self_signed;
 mod server;
 mod session;
+mod suites;
 mod verifier;
 
 pub use client::{TlsClient, TlsClientOptions, TlsError, Verification};
