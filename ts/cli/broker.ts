@@ -58,7 +58,7 @@ const SECURITY_FLAGS = {
   '--secure': 'create an administrator and a certificate, enforce TLS, and print the client options',
   '--auth': 'require users and permissions; the first user is ROCKETMQ_ACCESS_KEY with ROCKETMQ_SECRET_KEY',
   '--acl-file <file>': 'require users, and import a plain_acl.yml',
-  '--allow-unsecured': 'serve the restored or taken-over data of a secured server without its protection',
+  '--allow-unsecured': 'open a secured cluster, or restored or taken-over data, on purpose',
   '--allow-tunnels': "let clients with --tunnel reach the whole cluster through the name server's port",
   '--name-server-ca <file>': 'use TLS to the servers of -n or --peers, with these CAs'
 }

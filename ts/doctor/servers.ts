@@ -11,6 +11,7 @@ import type { Finding } from './finding.js'
 import { fault, ok, warning } from './finding.js'
 import { isLoopback } from './loopback.js'
 import { outsideAddresses } from './outside.js'
+import { unequalProtection } from './protection.js'
 import { backupOf, certificateOf, mixedVersions, unequalSettings, versionOf } from './upkeep.js'
 
 /** Delayed messages follow the broker's clock, which is known only to the second. */
@@ -121,6 +122,7 @@ export async function examineBrokers(admin: Admin, brokers: readonly BrokerData[
     ...examined.flatMap(each => judge(each, admin.requests.instance.config.tunnel)),
     ...mixedVersions(responding),
     ...outsideAddresses(responding),
+    ...unequalProtection(responding),
     ...unequalSettings(configured),
     ...backups
   ]

@@ -49,7 +49,7 @@ export class Broker {
    * Opens and recovers the store. Resolves once the broker is listening and has tried to register with its name
    * servers.
    * @throws ConfigError if an option is unknown or invalid, or the settings contain PEM data or a name server URL with
-   *   a password, or a directory that comes from a secured server would start unsecured or lacks its certificate
+   *   a password, or a secured node or a directory that comes from one would start unsecured or lacks its certificate
    * @throws ServerError if a setting is invalid, the directory is locked or not writable, or the port is in use
    */
   static start(options: BrokerOptions = {}): Promise<Broker> {
@@ -76,12 +76,12 @@ export class Broker {
       const givenText =
         configText +
         brokerConf({ ...tls, ...auth, namesrvCredentials: nameServerCredentials, grpcPort }) +
-        brokerConf(config)
+        brokerConf({ allowUnsecured: own.allowUnsecured || undefined, ...config })
       checkSecrets(givenText)
       sizeByContainer()
       const store = locateStore({ configText: givenText }, readBrokerConf(givenText).storePathRootDir)
       const located = givenText + brokerConf(store.settings)
-      const inherited = checkStart(store, located, own.allowUnsecured)
+      const inherited = checkStart(store, located)
       // A group that was added after a restore has no settings of its own, and takes those of the first.
       const restored = restoredDefaults(store.root) || restoredDefaults(group?.nodeDir ?? store.root)
       const conf = restored + inherited.defaults + (await directoryDefaults(readBrokerConf(located))) + located

@@ -1,4 +1,7 @@
-/** A directory that a restore or a take-over has made is protected as the server that it comes from. */
+/**
+ * A directory that a restore or a take-over has made is protected as the server that it comes from, and a node of a
+ * cluster as at its last start.
+ */
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -61,28 +64,22 @@ export interface Inheritance {
  *
  * @throws ConfigError if a broker with the settings `conf` would be protected less, or lack a file
  */
-export function inheritSecurity(root: string, conf: string, allowUnsecured: boolean): Inheritance {
+export function inheritSecurity(root: string, conf: string): Inheritance {
   const record = readRecord(root)
   const inherits = record?.inherits ?? {}
   if (record === undefined || Object.keys(inherits).length === 0) return { defaults: '', warnings: [] }
+  const allowUnsecured = isOn(conf, 'allowUnsecured')
   const unset = allowUnsecured ? {} : leftUnset(inherits, conf)
   const located = Object.entries(unset).map(([key, value]) => [key, key in FILES ? resolve(root, value) : value])
   const defaults = brokerConf(Object.fromEntries(located) as SecuritySettings)
 
   const given = securityOf(defaults + conf)
-  const lacking = DEMANDS.filter(({ key }) => key in inherits && !(key in given))
-    // Permissions need users, and the same flag gives both, so only the first of them is named.
-    .filter(({ key }) => key !== 'authorizationEnabled' || 'authenticationEnabled' in given)
-  const names = lacking.map(({ name }) => name).join(' and ')
-  if (lacking.length > 0 && allowUnsecured)
-    return { defaults, warnings: [`this data comes from a server that required ${names}, and is now served without`] }
-  if (lacking.length > 0) {
-    const flags = lacking.map(({ flag }) => flag).join(' ')
-    const options = lacking.map(({ option }) => option).join(' and ')
-    throw new ConfigError(
-      `${originOf(root, record)} that required ${names}: start it with ${options} (${flags}), ${OR_OPEN}`
-    )
+  const lack = findLack(inherits, given)
+  if (lack !== undefined && allowUnsecured) {
+    const warning = `this data comes from a server that required ${lack.names}, and is now served without`
+    return { defaults, warnings: [warning] }
   }
+  if (lack !== undefined) throw new ConfigError(`${originOf(root, record)} that required ${lack.names}: ${lack.remedy}`)
 
   const missing = missingFiles(root, unset)
   if (missing.length === 0) return { defaults, warnings: [] }
@@ -92,6 +89,30 @@ export function inheritSecurity(root: string, conf: string, allowUnsecured: bool
     `${originOf(root, record)} whose TLS needs ${paths}, which this machine lacks: copy what is missing, ` +
       `or start it with ${options}, ${OR_OPEN}`
   )
+}
+
+/**
+ * The broker keeps a node out that checks less than its cluster, but only once it knows that cluster's checks, and it
+ * cannot close the name server beside it.
+ *
+ * @throws ConfigError if a node of a cluster with the settings `conf` would check less than at its last start
+ */
+export function checkLastStart(root: string, conf: string): void {
+  if (!isOn(conf, 'enableControllerMode') || isOn(conf, 'allowUnsecured')) return
+  const lack = findLack(readRecord(root)?.security ?? {}, securityOf(conf))
+  if (lack !== undefined) throw new ConfigError(`the node in ${root} has required ${lack.names} so far: ${lack.remedy}`)
+}
+
+/** What the `given` settings do not demand, although `before` did. */
+function findLack(before: SecuritySettings, given: SecuritySettings): { names: string; remedy: string } | undefined {
+  const lacking = DEMANDS.filter(({ key }) => key in before && !(key in given))
+    // Permissions need users, and the same flag gives both, so only the first of them is named.
+    .filter(({ key }) => key !== 'authorizationEnabled' || 'authenticationEnabled' in given)
+  if (lacking.length === 0) return undefined
+  const flags = lacking.map(({ flag }) => flag).join(' ')
+  const options = lacking.map(({ option }) => option).join(' and ')
+  const names = lacking.map(({ name }) => name).join(' and ')
+  return { names, remedy: `start it with ${options} (${flags}), ${OR_OPEN}` }
 }
 
 /** The inherited settings that apply by themselves to a start with the settings `conf`. */
@@ -110,6 +131,7 @@ function leftUnset(inherits: SecuritySettings, conf: string): SecuritySettings {
  * @throws ConfigError if it has peers, and `conf` has no credentials
  */
 export function inheritNameServerCredentials(root: string, conf: string, hasPeers: boolean): string {
+  if (isOn(conf, 'allowUnsecured')) return ''
   const record = readRecord(root)
   if (record?.inherits?.[NAME_SERVER_CREDENTIALS] === undefined || readSetting(conf, NAME_SERVER_CREDENTIALS)) return ''
   if (hasPeers) {
@@ -121,6 +143,10 @@ export function inheritNameServerCredentials(root: string, conf: string, hasPeer
   // A random name too, so that it is that of no user.
   const [accessKey, secretKey] = [`broker-${randomBytes(4).toString('hex')}`, randomBytes(16).toString('hex')]
   return brokerConf({ [NAME_SERVER_CREDENTIALS]: JSON.stringify({ accessKey, secretKey }) })
+}
+
+function isOn(conf: string, key: string): boolean {
+  return readSetting(conf, key)?.toLowerCase() === 'true'
 }
 
 function originOf(root: string, { madeBy }: DirectoryRecord): string {

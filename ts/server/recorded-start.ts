@@ -6,17 +6,19 @@ import { claimLog } from '../data-directory/log.js'
 import { readRecord, recordedPaths, updateRecord } from '../data-directory/record.js'
 import { ConfigError, toError } from '../errors.js'
 import { readBrokerConf, readSecurity } from '../native.js'
-import { type Inheritance, inheritSecurity } from './inherited-security.js'
+import { type Inheritance, checkLastStart, inheritSecurity } from './inherited-security.js'
 
 /**
  * Runs before anything listens or writes.
  *
- * @throws ConfigError if a restored or taken-over directory would lose its protection or its log
+ * @throws ConfigError if a node of a cluster or a restored or taken-over directory would lose its protection or its log
  */
-export function checkStart(store: StorePaths, conf: string, allowUnsecured: boolean): Inheritance {
+export function checkStart(store: StorePaths, conf: string): Inheritance {
   const record = readRecord(store.root)
   if (record?.madeBy === 'restore' && record.security === undefined) checkRestoredLog(store)
-  return inheritSecurity(store.root, conf, allowUnsecured)
+  const inheritance = inheritSecurity(store.root, conf)
+  checkLastStart(store.root, inheritance.defaults + conf)
+  return inheritance
 }
 
 /**

@@ -89,7 +89,7 @@ export class Server {
     const brokerName =
       readSetting(restored, 'brokerName') || (isInCluster ? undefined : recordedName(store.root, hasNameServer))
     const options = await asClusterNode({ ...own, configText: brokerConf({ brokerName }) + own.configText })
-    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock, allowUnsecured } = options
+    const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     // Before the name server starts, which needs these settings too, and must not run for a broker that is refused.
     const configText = await securedConf(options, store, hasNameServer)
     // Each broker adds the restored settings of its own group. Those of the first group also stand for the node.
@@ -130,7 +130,7 @@ export class Server {
       const brokers = await NodeBrokers.start(
         plans,
         options.position,
-        { configText, config: { namesrvAddr }, onEvent, onRecovery, clock, allowUnsecured },
+        { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
         nameServer?.native
       )
       return new Server(brokers, nameServer, namesrvAddr, store, temporary, clock)
@@ -228,9 +228,9 @@ async function securedConf(
 ): Promise<string> {
   const { checkStart } = await import('./recorded-start.js')
   const { inheritNameServerCredentials } = await import('./inherited-security.js')
-  const given = mergedConf(options, store)
-  const conf = checkStart(store, given, options.allowUnsecured).defaults + given
-  if (!hasNameServer || options.allowUnsecured) return conf
+  const given = mergedConf(options, store) + brokerConf({ allowUnsecured: options.allowUnsecured || undefined })
+  const conf = checkStart(store, given).defaults + given
+  if (!hasNameServer) return conf
   return conf + inheritNameServerCredentials(store.root, conf, options.peers.length > 0)
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rocketmq_broker_core::metrics::lookup::stats_data;
 use rocketmq_broker_core::metrics::runtime_info::runtime_info;
 use rocketmq_broker_core::metrics::{clients, consume_stats, queues, tables};
+use rocketmq_broker_core::ops::admin::cluster::check_protected;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::KVTable;
 use rocketmq_codec::excerpt;
@@ -64,6 +65,9 @@ pub(super) fn get_broker_runtime_info(Call { front, core, request, out, .. }: Ca
     let mut table = runtime_info(core)?;
     table.insert("stateKeeper".to_owned(), front.state.keeper());
     table.extend(front.state.check_fields().map(|(key, value)| (key.to_owned(), value)));
+    if let Err(refusal) = check_protected(core) {
+        table.insert("keptOut".to_owned(), refusal.remark);
+    }
     if let Some((file, seconds)) = front.certificates.expiries().into_iter().min_by_key(|(_, seconds)| *seconds) {
         table.insert("certificateFile".to_owned(), file);
         table.insert("certificateExpiryTimestamp".to_owned(), (seconds * 1_000).to_string());

@@ -1,0 +1,33 @@
+/** Compares what the nodes of a cluster demand of their clients. */
+import { type Finding, fault, warning } from './finding.js'
+
+interface Responding {
+  readonly address: string
+  readonly runtime: Readonly<Record<string, string>>
+}
+
+/** By their names in a broker's statistics. */
+const DESCRIPTIONS: Readonly<Record<string, string>> = { tls: 'TLS', clientCertificates: 'client certificates' }
+
+/** Names the nodes that are kept out, and those that serve although others check more. */
+export function unequalProtection(brokers: readonly Responding[]): Finding[] {
+  return brokers.flatMap(({ address, runtime }) => {
+    const { keptOut, ownChecks, stateKeeper } = runtime
+    if (keptOut !== undefined) return [fault(`${address} checks less than its cluster`, keptOut)]
+    if (ownChecks === undefined) return []
+    const ofCluster = brokers.filter(other => other.runtime['stateKeeper'] === stateKeeper).flatMap(checksOf)
+    const lacking = [...new Set(ofCluster)].filter(check => !ownChecks.split(',').includes(check))
+    if (lacking.length === 0) return []
+    const names = lacking.map(check => DESCRIPTIONS[check] ?? check).join(' and ')
+    return [
+      warning(
+        `${address} does not require ${names}, although other nodes of its cluster do`,
+        'restart it with their flags; until then, clients can use it to get around them'
+      )
+    ]
+  })
+}
+
+function checksOf({ runtime }: Responding): string[] {
+  return runtime['ownChecks']?.split(',').filter(check => check !== '') ?? []
+}
