@@ -104,6 +104,11 @@ export function pause(ms: number): Promise<void> {
   return new Promise(resolve => timers.setTimeout(resolve, ms))
 }
 
+/** As {@link pause}, but it does not keep the process alive. */
+export function pauseInBackground(ms: number): Promise<void> {
+  return new Promise(resolve => void timers.setTimeout(resolve, ms).unref())
+}
+
 /** Like `setImmediate`, but fake timers do not replace it, even if they were installed before this package was loaded. */
 export function inNextTurn(task: () => void): void {
   void scheduler.yield().then(task)

@@ -11,7 +11,16 @@ const PAUSE_MS = 100
  * Repeats a request after a lost connection or a retryable refusal, for `patienceMs` from its first failure and at
  * least once. Then it rejects with the last error. The request has to notice an aborted signal itself.
  */
-export async function waitOut<T>(patienceMs: number, request: (isRepeat: boolean) => Promise<T>): Promise<T> {
+export function waitOut<T>(patienceMs: number, request: (isRepeat: boolean) => Promise<T>): Promise<T> {
+  return repeatWhile(mayPass, patienceMs, request)
+}
+
+/** As {@link waitOut}, for the errors that `isPassing` accepts. */
+export async function repeatWhile<T>(
+  isPassing: (error: unknown, isRepeat: boolean) => boolean,
+  patienceMs: number,
+  request: (isRepeat: boolean) => Promise<T>
+): Promise<T> {
   let deadlineMs: number | undefined
   for (;;) {
     const isRepeat = deadlineMs !== undefined
@@ -19,7 +28,7 @@ export async function waitOut<T>(patienceMs: number, request: (isRepeat: boolean
       return await request(isRepeat)
     } catch (error) {
       deadlineMs ??= timers.now() + patienceMs
-      if (!mayPass(error, isRepeat) || timers.now() >= deadlineMs) throw error
+      if (!isPassing(error, isRepeat) || timers.now() >= deadlineMs) throw error
     }
     await pause(PAUSE_MS)
   }

@@ -1,10 +1,8 @@
 /** Repeats a change while its master moves. Masters move in the first seconds of a cluster and in every restart. */
 import type { WaitOptions } from '../../client/name-server-api.js'
+import { repeatWhile } from '../../client/wait-out.js'
 import { BrokerError, ClientErrorCode, ConnectionError, RouteError, hasCause } from '../../errors.js'
 import { ResponseCode } from '../../remoting/request-code.js'
-import { pause, timers } from '../../timers.js'
-
-const POLL_MS = 100
 
 /** How long {@link whileMasterMoves} goes on, and when it begins. */
 export interface Patience extends WaitOptions {
@@ -22,23 +20,12 @@ export interface Patience extends WaitOptions {
  * @param attempt has to look up the masters itself. A refused attempt may have taken effect, so it must be safe to
  * repeat.
  */
-export async function whileMasterMoves<T>(patience: Patience, attempt: (isRepeat: boolean) => Promise<T>): Promise<T> {
-  let deadlineMs: number | undefined
-  for (;;) {
-    const isRepeat = deadlineMs !== undefined
-    try {
-      return await attempt(isRepeat)
-    } catch (error) {
-      const isMove =
-        hasCause(error, 'notMaster') ||
-        (patience.awaitsMissingMaster === true && lacksMaster(error)) ||
-        (isRepeat && isBetweenMasters(error))
-      deadlineMs ??= timers.now() + patience.timeoutMs
-      if (!isMove || timers.now() >= deadlineMs) throw error
-    }
-    // The next attempt notices an aborted signal.
-    await pause(POLL_MS)
-  }
+export function whileMasterMoves<T>(patience: Patience, attempt: (isRepeat: boolean) => Promise<T>): Promise<T> {
+  const isMove = (error: unknown, isRepeat: boolean): boolean =>
+    hasCause(error, 'notMaster') ||
+    (patience.awaitsMissingMaster === true && lacksMaster(error)) ||
+    (isRepeat && isBetweenMasters(error))
+  return repeatWhile(isMove, patience.timeoutMs, attempt)
 }
 
 function lacksMaster(error: unknown): boolean {

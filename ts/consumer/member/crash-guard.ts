@@ -1,11 +1,10 @@
 import { failedMessage } from '../../diagnostics.js'
 import { ClientStateError, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { timers } from '../../timers.js'
+import { pauseInBackground, timers } from '../../timers.js'
 import { retriesUsed } from '../config/attempts.js'
 import type { GroupMember } from './group-member.js'
 import type { Crashes } from '../offsets/store.js'
-import { pause } from '../queues/hand-over.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
 
 /**
@@ -85,7 +84,7 @@ export class CrashGuard {
     report(suspicion(count), 'holding back other messages', failedMessage([message]))
     // A process that dies soon after each start for another reason does so during this wait, and the message is not
     // blamed.
-    if (count + 1 >= limit) await pause(Math.min(2 * ageMs, CAUTION_MS))
+    if (count + 1 >= limit) await pauseInBackground(Math.min(2 * ageMs, CAUTION_MS))
     const run = this.#turn.then(() => this.#runAlone(message, queue, count + 1))
     this.#turn = Promise.allSettled([run])
     await run

@@ -9,9 +9,8 @@ import type { PendingQueue } from '../queues/assignment.js'
 import type { GroupMember } from './group-member.js'
 import type { QueueReader } from '../queues/reader.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
-import { timers } from '../../timers.js'
+import { pauseInBackground, timers } from '../../timers.js'
 import { abortable } from '../../client/abortable.js'
-import { pause } from '../queues/hand-over.js'
 import { IDLE_MS, failingTopicsOf, hangsOnShared, hasSlowCall, isSuspended, reachedLimit } from './held-up.js'
 import type { SharedQueue } from './popping.js'
 
@@ -233,7 +232,7 @@ function storedOffset(
   mq: MessageQueue,
   signal: AbortSignal | undefined
 ): Promise<number> {
-  const read = Promise.race([offsets.read(mq), pause(config.mqClientApiTimeout).then(() => -1)])
+  const read = Promise.race([offsets.read(mq), pauseInBackground(config.mqClientApiTimeout).then(() => -1)])
   return abortable('reading an offset', read, signal).catch(() => -1)
 }
 

@@ -2,9 +2,9 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, toError } from '../../errors.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import { compareMessageQueues } from '../../message/message-queue.js'
+import { pauseInBackground } from '../../timers.js'
 import { Continuity } from './continuity.js'
 import type { Claim, HandOver } from './hand-over.js'
-import { pause } from './hand-over.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { QueueReader, ReaderStart } from './reader.js'
 
@@ -277,7 +277,7 @@ export class Assignment {
         if (!isWanted()) break
         pending.error = toError(error)
         report(pending.error, `finding the start offset of ${mq.toString()}`)
-        await pause(RETRY_MS)
+        await pauseInBackground(RETRY_MS)
       }
     }
     if (interrupted !== undefined) abandon(interrupted.reader)

@@ -4,7 +4,7 @@ import type { MessageQueue } from '../../message/message-queue.js'
 import type { OffsetStore } from '../offsets/store.js'
 import type { QueueLock, QueueLocks } from './queue-locks.js'
 import type { StartOffset } from '../offsets/start-offset.js'
-import { timers } from '../../timers.js'
+import { pauseInBackground, timers } from '../../timers.js'
 
 /** The time a member has to learn of a revoked queue and commit its offset, before the next owner reads the offset and pulls. */
 const HAND_OVER_MS = 500
@@ -62,7 +62,7 @@ export class TimedHandOver implements HandOver {
     // Looked up before the wait, even if another member commits later: the end of the queue means its end now.
     const offset = await this.#startOffset.find(mq, isExclusive && !others)
     if (!others) return offset
-    await pause(HAND_OVER_MS)
+    await pauseInBackground(HAND_OVER_MS)
     const stored = isWanted() ? await this.#offsets.readFromStore(mq, isExclusive) : -1
     return stored >= 0 ? stored : offset
   }
@@ -96,7 +96,7 @@ export class LockedHandOver implements HandOver {
         stallsAtMs = Infinity
         onStalled(new TimeoutError(LOCK_IS_HELD, USUAL_LOCK_WAIT_MS))
       }
-      await pause(backoff.ms)
+      await pauseInBackground(backoff.ms)
     }
     return -1
   }
@@ -108,9 +108,4 @@ export class LockedHandOver implements HandOver {
   release(mq: MessageQueue): Promise<void> {
     return this.#locks.unlock(mq)
   }
-}
-
-/** Does not keep the process alive. */
-export function pause(ms: number): Promise<void> {
-  return new Promise(resolve => void timers.setTimeout(resolve, ms).unref())
 }
