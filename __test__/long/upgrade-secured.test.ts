@@ -13,13 +13,15 @@ const previous = process.env['PREVIOUS_RELEASE']
 const skip = process.platform === 'win32' || (previous === undefined && 'PREVIOUS_RELEASE is not set')
 
 test('a secured cluster is upgraded node by node, and no node gets in without --auth', { skip }, async () => {
-  await using site = await Site.plan({ ...SECURED, flags: [], groups: 2 })
+  await using site = await Site.plan({ ...SECURED, flags: [], groups: 2, client: { credentials: keyOf('nodes') } })
   const { admin, nodes } = site
   const secured = [...site.asCluster, '--auth']
   await Promise.all(nodes.map(node => node.start(secured, join(previous!, 'dist/cli/main.js'))))
   await site.ready()
   await site.createTopic('Events')
-  const client = { credentials: keyOf('root'), sendMsgTimeout: 30_000, onError: () => undefined }
+  await admin.access.createUser('boss', superUser('boss'))
+  await admin.access.deleteUser('root')
+  const client = { credentials: keyOf('boss'), sendMsgTimeout: 30_000, onError: () => undefined }
   await using producer = await startProducer(site, client)
 
   let sent = 0
@@ -45,6 +47,7 @@ test('a secured cluster is upgraded node by node, and no node gets in without --
 
   for (const { address } of nodes)
     await until('it knows', async () => (await admin.brokers.runtime(address))['clusterChecks'] === 'users,permissions')
+  for (const { address } of nodes) assert.ok(!(await accepts(site, address, 'root')), 'the deleted administrator')
   const bodies = new Set<string>()
   for await (const message of admin.messages.read('Events')) bodies.add(message.body.toString())
   assert.equal(bodies.size, sent)

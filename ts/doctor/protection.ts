@@ -18,7 +18,7 @@ export function unequalProtection(brokers: readonly Responding[]): Finding[] {
     const ofCluster = brokers.filter(other => other.runtime['stateKeeper'] === stateKeeper).flatMap(checksOf)
     const lacking = [...new Set(ofCluster)].filter(check => !ownChecks.split(',').includes(check))
     if (lacking.length === 0) return []
-    const names = lacking.map(check => DESCRIPTIONS[check] ?? check).join(' and ')
+    const names = new Intl.ListFormat('en-GB').format(lacking.map(check => DESCRIPTIONS[check] ?? check))
     return [
       warning(
         `${address} does not require ${names}, although other nodes of its cluster do`,

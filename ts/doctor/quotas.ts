@@ -22,7 +22,7 @@ function findingsOf(usage: QuotaUsage): Finding[] {
   const raise = `raise it with rocketmq-native quotas set --${flag}`
   if (quota === 'maxBytes' && isRefusing) {
     const remedy = `purge it (with --include-waiting if delayed messages fill it), shorten its retention, or ${raise}`
-    return [fault(`${who} is full and refuses sends, with dropOldest only delayed ones (${figures})`, remedy)]
+    return [fault(`${who} is full and refuses sends, or only delayed ones if it drops its oldest (${figures})`, remedy)]
   }
   const advice = `if that is not intended, ${raise}`
   if (isRefusing) return [warning(`requests of ${who} are refused by its quota (${figures})`, advice)]

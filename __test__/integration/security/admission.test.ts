@@ -49,6 +49,10 @@ async function startNodes(options: ServerOptions) {
       const address = servers[index]!.brokerAddress
       await until('it says why it is not ready', async () => KEPT_OUT.test((await readiness(index)).reason ?? ''))
       await assert.rejects(stranger.access.users({ brokers: [address] }), KEPT_OUT)
+      await until('the controllers rank it last', async () => {
+        const { replicas } = await operator.replicas.get('broker-a')
+        return replicas.some(replica => replica.address === address && replica.alive && replica.impaired)
+      })
       await assert.rejects(operator.replicas.handOver('broker-a', { to: address }))
     },
     async [Symbol.asyncDispose](): Promise<void> {

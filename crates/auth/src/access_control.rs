@@ -80,6 +80,25 @@ impl AccessControl {
         })
     }
 
+    /// For the first start of a replica after an upgrade, before [`open`](Self::open). Releases before 0.7.0 kept no
+    /// note of a deleted administrator, but a replica's users lack the one of its settings only after a deletion.
+    pub fn note_earlier_deletion(config: &AclConfig, fs: &Arc<dyn Fs>, directory: &Path) -> Result<(), SecurityError> {
+        let Some(configured) = config.init_user.as_ref().filter(|_| config.manages_users()) else { return Ok(()) };
+        let mut file = UserFile::new(Arc::clone(fs), directory.to_owned());
+        let users = file.load()?;
+        let has_other_administrator = users.iter().any(|user| user.is_super);
+        if has_other_administrator && users.get(&configured.access_key).is_none() {
+            file.imported.insert(configured.access_key.clone());
+            file.save(&users)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the settings name this user as the administrator.
+    fn is_configured(&self, name: &str) -> bool {
+        self.config.init_user.as_ref().is_some_and(|configured| configured.access_key == name)
+    }
+
     /// For a node whose first broker has this name: where its set of nodes differs from the cluster, the set's version
     /// applies.
     #[must_use]
@@ -129,9 +148,8 @@ impl AccessControl {
             || caller.is_some_and(|caller| self.users().reauthenticate(caller).is_ok_and(|caller| caller.is_super));
         let name = change.apply(&mut users, by_super_user)?;
         self.nodes.complete(&mut users);
-        let is_configured = self.config.init_user.as_ref().is_some_and(|it| it.access_key == name);
         // Any super user may be the administrator in the settings of another node.
-        let was_administrator = before.get(&name).is_some_and(|user| user.is_super || is_configured);
+        let was_administrator = before.get(&name).is_some_and(|user| user.is_super || self.is_configured(&name));
         if was_administrator && users.get(&name).is_none() {
             file.imported.insert(name.clone());
         }
@@ -291,7 +309,8 @@ impl AccessControl {
         users.by_name.extend(kept.map(|user| (user.name.clone(), Arc::clone(user))));
         let kept = before.differences.iter().filter(|(name, _)| !scope.contains(name));
         users.differences.extend(kept.map(|(name, versions)| (name.clone(), versions.clone())));
-        imported.extend(file.imported.iter().filter(|name| !scope.contains(name)).cloned());
+        // The master may not know that this node's administrator was deleted.
+        imported.extend(file.imported.iter().filter(|name| !scope.contains(name) || self.is_configured(name)).cloned());
         self.nodes.complete(&mut users);
         if !file.is_outdated && imported == file.imported && encode_part(&users, &scope) == encode_part(&before, &scope)
         {

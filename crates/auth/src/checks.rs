@@ -64,9 +64,13 @@ impl Checks {
         Self(self.0 & !other.0)
     }
 
-    /// Such as `users and TLS`.
+    /// Such as `users, permissions and TLS`.
     pub fn description(self) -> String {
-        self.list(|check| check.description, " and ")
+        let all = self.list(|check| check.description, ", ");
+        match all.rsplit_once(", ") {
+            Some((first, last)) => format!("{first} and {last}"),
+            None => all,
+        }
     }
 
     /// The flags of the command line that turn them on.
@@ -134,7 +138,7 @@ mod tests {
     #[test]
     fn what_a_server_lacks_is_named_with_each_flag_once() {
         let lacking = Checks::parse("users,permissions,tls,ofALaterRelease").without(Checks::NONE);
-        assert_eq!(lacking.description(), "users and permissions and TLS");
+        assert_eq!(lacking.description(), "users, permissions and TLS");
         assert_eq!(lacking.flags(), "--auth --tls-mode enforcing");
         assert_eq!(lacking.without(checks_of("authenticationEnabled=true")).to_string(), "permissions,tls");
     }

@@ -135,7 +135,11 @@ impl Broker {
             Some(first) => Arc::clone(&first.front.state),
             None => {
                 // Only now, because the store's lock guards the user file too.
-                let access = AccessControl::open(acl.clone(), fs, &config.store.root.join("config"), &mut warnings)?;
+                let directory = config.store.root.join("config");
+                if cluster::is_upgraded_replica(core) {
+                    AccessControl::note_earlier_deletion(acl, fs, &directory)?;
+                }
+                let access = AccessControl::open(acl.clone(), fs, &directory, &mut warnings)?;
                 ClusterState::new(
                     &runtime,
                     &Arc::new(access.in_set(&config.broker_name)),

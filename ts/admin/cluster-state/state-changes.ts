@@ -12,7 +12,7 @@ import { isNativeBroker } from '../servers/runtime-info.js'
 import { type Keeper, type OutdatedBroker, type Report, compareWith, keeperOf, reportIn } from './state-copies.js'
 
 /** The part of a request's timeout for which the keeper may wait for the other nodes. */
-const REPORT_PART = 0.6
+const REPORT_PART = 0.8
 const UNREACHED = "it is down and does not follow the cluster's state yet, so repeat the change when it runs"
 
 /** The result of a change. It includes `void`, so that a program may go on returning it as a `Promise<void>`. */

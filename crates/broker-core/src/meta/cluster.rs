@@ -114,8 +114,8 @@ pub(crate) struct ClusterCopy {
     /// The latest master that this node has followed. A master that was replaced must not undo a revocation, also after
     /// a restart.
     pub(crate) origin: Origin,
-    /// What the cluster is known to demand of its clients.
-    pub(crate) checks: Checks,
+    /// What the cluster is known to demand of its clients. `None` until there was any check.
+    pub(crate) checks: Option<Checks>,
     /// Counts the changes and copies of the record and the quotas since the start, also those that changed nothing.
     #[serde(skip)]
     pub(crate) updates: u64,

@@ -30,6 +30,14 @@ pub fn check_in_sync(core: &Core) -> Result<(), String> {
     check_role(core)
 }
 
+/// Why the controllers have not given this replica a role since its start, once that has lasted for a moment.
+pub fn cause_of_no_role(core: &Core) -> Option<String> {
+    if core.meta.broker_id().is_some() {
+        return None;
+    }
+    core.stats.health.services().into_iter().find(|(service, _)| *service == "controller")?.1
+}
+
 /// Records the controller's response to a poll, once replica `id` has acted on it.
 pub fn note_assignment(core: &Core, id: i64, assigned: &Assignment) {
     let own = Condition {

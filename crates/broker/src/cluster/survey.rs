@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rocketmq_broker_core::context::Core;
 use rocketmq_broker_core::metrics::cluster::{ClusterView, ControllerState};
-use rocketmq_broker_core::metrics::in_sync::check_in_sync;
+use rocketmq_broker_core::metrics::in_sync::{cause_of_no_role, check_in_sync};
 use rocketmq_codec::body::{BrokerReplicasInfo, ReplicasInfo};
 use rocketmq_codec::request_code::{
     CONTROLLER_GET_METADATA_INFO, CONTROLLER_GET_STATUS, CONTROLLER_GET_SYNC_STATE_DATA,
@@ -47,7 +47,21 @@ pub(crate) async fn survey_node(core: &Arc<Core>, client: &Weak<Client>) -> Vec<
 /// Whether every broker in this process is [ready](ClusterView::readiness), or the first reason why not.
 pub(crate) async fn node_readiness(core: &Arc<Core>, client: &Weak<Client>) -> Result<(), String> {
     let views = survey_node(core, client).await;
-    check_groups(core, views.iter().map(|(core, view)| (core, view.readiness(core))).collect())
+    check_groups(
+        core,
+        views
+            .iter()
+            .map(|(core, view)| (core, view.readiness(core).map_err(|reason| with_lack_of_role(core, reason))))
+            .collect(),
+    )
+}
+
+/// Adds why the controllers give the broker no role, such as that they refuse its credentials.
+fn with_lack_of_role(core: &Core, reason: String) -> String {
+    match cause_of_no_role(core) {
+        Some(cause) => format!("{reason}; it has no role, because {cause}"),
+        None => reason,
+    }
 }
 
 /// Whether every broker in this process is [in sync](check_in_sync), or the first reason why not. It asks no other

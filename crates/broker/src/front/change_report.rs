@@ -12,8 +12,8 @@ use super::deferred::{respond_to, respond_when_written};
 
 /// Not Apache's: the caller asks for the keeper's report as the body, within so many milliseconds.
 pub(super) const REPORT_WITHIN_MS: &str = "reportWithinMs";
-/// A little longer than a node tries to get the state, and shorter than one waits that has passed the change on.
-const MAX_WAIT: Duration = Duration::from_secs(3);
+/// Shorter than a node waits that has passed the change on.
+const MAX_WAIT: Duration = Duration::from_millis(4_500);
 
 /// Responds when the change is confirmed. Without a report the body is empty, as that of Apache's broker is.
 pub(super) fn respond_with_report(call: &Call<'_>) -> Written {

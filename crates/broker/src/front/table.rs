@@ -81,7 +81,7 @@ impl Row {
         Self { needs_role: true, ..self }
     }
 
-    /// It tells an operator why a node waits for the cluster's state.
+    /// It tells an operator why a node waits for the cluster's state, or what a recovery would keep.
     fn before_cluster_state(self) -> Self {
         Self { needs_cluster_state: false, ..self }
     }
@@ -304,7 +304,9 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
             row(Control, UPDATE, &[Cluster], replication::exchange_broker_ha_info).on(replica_part).between_nodes()
         }
         GET_TIMER_CHECK_POINT => row(Control, GET, &[Cluster], replication::get_timer_check_point),
-        GET_BROKER_EPOCH_CACHE => row(Control, GET, &[Cluster], replication::get_broker_epoch_cache),
+        GET_BROKER_EPOCH_CACHE => {
+            row(Control, GET, &[Cluster], replication::get_broker_epoch_cache).before_cluster_state()
+        }
         NOTIFY_BROKER_ROLE_CHANGED => row(Control, UPDATE, &[Cluster], replication::notify_broker_role_changed),
         FORWARD_FOR_CLIENT => row(Control, UPDATE, &[Cluster], forward::forward_for_client),
         PREPARE_HAND_OVER => row(Control, UPDATE, &[Cluster], forward::prepare_hand_over),

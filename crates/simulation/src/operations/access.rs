@@ -89,7 +89,7 @@ impl User {
             ("username", &name),
             ("subject", &format!("User:{name}")),
             ("asMaster", &true),
-            ("reportWithinMs", &random::pick(&[0, 50, 1_000])),
+            ("reportWithinMs", &random::pick(&[0, 500, 1_500])),
         ];
         client.call(code, fields, body.to_string().as_bytes())
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rocketmq_broker_core::config::BrokerConfig;
 use rocketmq_broker_core::error::BrokerError;
+use rocketmq_broker_core::ops::admin::cluster::check_protected;
 use rocketmq_broker_core::replicas::Standing;
 use rocketmq_codec::body::{BrokerReplicasInfo, ReplicaIdentity};
 use rocketmq_codec::header::{
@@ -254,7 +255,9 @@ impl ControllerApi {
         // comes first.
         let awaits_repair = !core.meta.is_master() && core.store.damage_counts().waiting > 0;
         let is_incomplete = core.store.is_archive_incomplete() || core.store.is_copying_afresh() || awaits_repair;
-        let can_write = core.writer.replicas.fitness.can_write() && !is_incomplete;
+        // One that checks less than its cluster cannot lead at all, but an election may need its position.
+        let is_kept_out = check_protected(self.node.runtime.core()).is_err();
+        let can_write = core.writer.replicas.fitness.can_write() && !is_incomplete && !is_kept_out;
         let header = BrokerHeartbeatRequestHeader {
             cluster_name,
             broker_name,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rocketmq_codec::request_code::EXCHANGE_BROKER_HA_INFO;
+use rocketmq_codec::response_code;
 use rocketmq_codec::{Head, json};
 use rocketmq_remoting::{ByteStream, Client, OwnedCommand};
 use serde::de::DeserializeOwned;
@@ -49,7 +50,11 @@ impl MasterApi {
             accepts_forwarded: false,
             snapshots: 0.into(),
         };
-        let info = api.ha_info("address").await?;
+        let info = api.call(EXCHANGE_BROKER_HA_INFO, &[("brokerId", &api.own_id), ("part", "address")], &[]).await?;
+        if info.code == response_code::NO_PERMISSION {
+            node.state.learn_checks(&info, true);
+        }
+        let info = successful(EXCHANGE_BROKER_HA_INFO, info)?;
         crate::cluster::store_identity::check_master(node, &info)?;
         api.ha_address = parsed(&info, "masterHaAddress").ok_or("it is not the master")?;
         api.is_native = info.ext_field("tablesVersion").is_some();

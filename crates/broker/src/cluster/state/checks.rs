@@ -33,7 +33,8 @@ impl ClusterState {
         Checks::of(&self.core.config().security)
     }
 
-    /// Takes a master's response. One of an earlier release tells only whether it `authenticates`.
+    /// Takes a master's response. One of an earlier release, or one that has refused this node, tells only
+    /// whether it `authenticates`.
     pub(in crate::cluster) fn learn_checks(&self, response: &OwnedCommand, authenticates: bool) {
         // An empty node is not one that has yet to be secured, so it is measured by the master itself.
         let is_empty = self.parts.epochs.as_ref().is_some_and(|file| file.up_to(i64::MAX).is_empty());
@@ -58,7 +59,7 @@ impl ClusterState {
         }
     }
 
-    /// What this node and all running replicas check; `None` if the controllers do not say which those are.
+    /// What this node and all running replicas check; `None` if that cannot be found out now.
     async fn common_checks(&self, client: &Client, controllers: &Client) -> Option<Checks> {
         let own_addresses = self.own_addresses();
         let mut others = self.ask_for_replicas(controllers).await?;

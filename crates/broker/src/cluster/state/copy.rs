@@ -44,11 +44,14 @@ impl ClusterState {
         let timeout = timeout_of(if source.path == Path::OwnMaster { PAGE } else { part });
         let response = ask(source.client, source.address, &fields, timeout).await?;
         let origin = origin_of(&response).ok_or("it does not pass on the cluster's state")?;
+        // Also from a master whose state it does not take yet, so that a new node finds out before it is elected.
+        if origin.cluster == self.cluster() {
+            self.learn_checks(&response, response.ext_field(USERS_DIGEST).is_some());
+        }
         if !self.accepts(&origin, is_member(&response), source.path) {
             return Err(format!("it has the cluster's state from a replaced master of {}", origin.group).into());
         }
         if part == DIGESTS {
-            self.learn_checks(&response, response.ext_field(USERS_DIGEST).is_some());
             cluster::set_origin(&self.core, origin);
         }
         Ok(response)

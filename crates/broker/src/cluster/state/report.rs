@@ -21,6 +21,10 @@ use crate::cluster::calls::{Attempt, parsed, replicas_at};
 
 /// For a replica that its controller takes for dead, so that it does not hold up every change.
 const DEAD_TIMEOUT: Duration = Duration::from_millis(500);
+/// A little longer than a node tries to get the state.
+const LIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// With less, a healthy replica would be blamed for the time that the confirmation has taken.
+const MIN_TIME: Duration = Duration::from_millis(400);
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase", tag = "standing")]
@@ -57,7 +61,7 @@ impl ClusterState {
     /// Has all replicas fetch the state, waits for them until the uptime `deadline`, and returns the report as JSON.
     ///
     /// # Errors
-    /// A replica does not accept this node, so the caller has to ask it.
+    /// A replica does not accept this node, or too little time is left. The caller then has to ask them.
     pub(crate) async fn report(self: &Arc<Self>, controllers: &Client, deadline: Duration) -> Attempt<Vec<u8>> {
         let (client, members) = (self.client()?, self.members(controllers).await);
         let mut replicas = members.replicas;
@@ -73,9 +77,13 @@ impl ClusterState {
         let mut digests = Response::default();
         digests.add("epoch", self.own_epoch());
         self.add_digests(&mut digests, self.access.own_user().cloned().map(Arc::new)).await?;
+        let time = deadline.saturating_sub(self.core.connection_clock().uptime());
+        if time < MIN_TIME {
+            return Err("too little time is left".into());
+        }
         let digests = digests.fields.iter().map(|(key, value)| (&**key, &**value));
         let fields: Vec<_> = digests.chain([(PART, COMPARE)]).collect();
-        let standings = join_all(followers.iter().map(|it| self.standing_of(it, &client, &fields, deadline)));
+        let standings = join_all(followers.iter().map(|it| self.standing_of(it, &client, &fields, time)));
         let (standings, ()) = tokio::join!(standings, self.wait_for_routes());
 
         let mut replicas = Vec::new();
@@ -110,13 +118,12 @@ impl ClusterState {
         replica: &Member,
         client: &Client,
         fields: &[(&str, &str)],
-        deadline: Duration,
+        time: Duration,
     ) -> Attempt<Standing> {
         if self.own_addresses().contains(&replica.address) {
             return Ok(Standing::Current);
         }
-        let left = deadline.saturating_sub(self.core.connection_clock().uptime());
-        let timeout = if replica.is_alive { left } else { left.min(DEAD_TIMEOUT) };
+        let timeout = time.min(if replica.is_alive { LIVE_TIMEOUT } else { DEAD_TIMEOUT });
         let response = match send(client, &replica.address, fields, timeout).await {
             Ok(response) => response,
             Err(cause) => return Ok(Standing::Unknown { error: format!("the keeper does not reach it: {cause}") }),

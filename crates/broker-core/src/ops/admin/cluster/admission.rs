@@ -22,18 +22,25 @@ pub fn is_awaited(core: &Core) -> bool {
 
 /// What the cluster is known to demand of its clients.
 pub fn checks(core: &Core) -> Checks {
-    core.meta.cluster.lock().checks
+    core.meta.cluster.lock().checks.unwrap_or_default()
+}
+
+/// Whether the store has been a replica, but has never learned of any checks. If it has users, it comes from a release
+/// before 0.7.0.
+pub fn is_upgraded_replica(core: &Core) -> bool {
+    let has_epochs = core.epochs.as_ref().is_some_and(|file| !file.up_to(i64::MAX).is_empty());
+    has_epochs && core.meta.cluster.lock().checks.is_none()
 }
 
 /// Adds to what the cluster is known to demand. No other node can take anything away, so a master that has missed the
 /// news opens nothing.
 pub fn require_checks(core: &Core, checks: Checks) {
     let mut copy = core.meta.cluster.lock();
-    let all = copy.checks | checks;
+    let all = copy.checks.unwrap_or_default() | checks;
     store(core, &mut copy, all);
 }
 
-/// For a master without controllers, whose own settings say what its slaves have to check.
+/// For a start. The settings of a master without controllers say what its slaves have to check.
 pub fn set_checks(core: &Core, checks: Checks) {
     store(core, &mut core.meta.cluster.lock(), checks);
 }
@@ -45,8 +52,8 @@ fn store(core: &Core, copy: &mut ClusterCopy, mut checks: Checks) {
         checks = checks & own;
     }
     core.meta.cluster.node.lacks_checks.store(checks.without(own) != Checks::NONE, Ordering::Release);
-    if copy.checks != checks {
-        copy.checks = checks;
+    if copy.checks.unwrap_or_default() != checks {
+        copy.checks = Some(checks);
         write_copies(core);
     }
 }

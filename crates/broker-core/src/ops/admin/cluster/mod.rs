@@ -15,7 +15,9 @@ use crate::context::Core;
 use crate::meta::cluster::{ClusterCopy, ClusterRecord, Origin, TakeOver};
 use crate::meta::quotas::QuotaTable;
 use crate::persist::Written;
-pub use admission::{check_admitted, check_protected, checks, is_awaited, require_checks, set_awaited, set_checks};
+pub use admission::{
+    check_admitted, check_protected, checks, is_awaited, is_upgraded_replica, require_checks, set_awaited, set_checks,
+};
 pub(super) use change::edit;
 pub use change::{ClusterChange, change};
 
