@@ -14,6 +14,12 @@ describe('the proxy of a request', () => {
     assert.equal(proxyFor(SECURE, { HTTP_PROXY: 'plain', ALL_PROXY: 'socks5://all' }), undefined)
   })
 
+  it('has a password in which % is an escape, or else stands for itself', () => {
+    const passwords = { 'a%40b': 'a@b', '50%off': '50%off', '100%be^st': '100%be^st' }
+    for (const [typed, meant] of Object.entries(passwords))
+      assert.equal(decodeURIComponent(proxyFor(SECURE, { HTTPS_PROXY: `u:${typed}@proxy` })!.url.password), meant)
+  })
+
   it('is left out for the domains in NO_PROXY, and all below them', () => {
     for (const entry of ['*', 'example.com', '.example.com', '*.Example.com', 'a, example.com:443', SECURE.host])
       assert.ok(isDirect(SECURE.host, entry), entry)

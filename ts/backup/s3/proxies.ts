@@ -29,7 +29,17 @@ export function proxyFor(target: Target, env: NodeJS.ProcessEnv): Proxy | undefi
     throw new Error(
       `${variable} must be a URL such as http://proxy:3128; correct it, or add ${target.host} to NO_PROXY`
     )
-  return { url: new URL(withScheme), variable }
+  return { url: new URL(withValidEscapes(withScheme)), variable }
+}
+
+/** In a URL that cannot be decoded, `%` stands for itself, as in the password `50%off`. */
+function withValidEscapes(url: string): string {
+  try {
+    decodeURIComponent(url)
+    return url
+  } catch {
+    return url.replaceAll('%', '%25')
+  }
 }
 
 /** The name in lower case takes precedence. */
