@@ -1,6 +1,7 @@
 /** What a repository has: its files, and a summary of each snapshot. */
-import { OtherKey, type Repository, isFileFault } from './repository.js'
+import { NUMBER_DIGITS, OtherKey, PlainSnapshot, type Repository, UnsignedSnapshot, isFileFault } from './repository.js'
 import { type Copy, Series, inferredStore, isInferredFrom } from './series.js'
+import { UNSIGNED_VARIABLE } from './signatures.js'
 import {
   BROKERS,
   type BackupFile,
@@ -8,7 +9,9 @@ import {
   SNAPSHOTS,
   type Snapshot,
   bytesOf,
+  compareStems,
   filesOf,
+  numberOf,
   stemOf
 } from './snapshot.js'
 
@@ -29,9 +32,9 @@ export interface ListedSnapshot {
 export interface UnreadableSnapshot {
   readonly file: BackupFile
   readonly stem: string
-  readonly fault: string
-  /** Otherwise it is damaged. */
-  readonly hasOtherKey: boolean
+  readonly fault: Error
+  /** The fault with its remedy. */
+  readonly explanation: string
 }
 
 /** Whether all files that it lists are there, with their sizes. */
@@ -57,7 +60,7 @@ export class Catalog {
     for await (const file of repository.list(SNAPSHOTS)) snapshots.push(file)
     for await (const { name, bytes } of repository.list(BROKERS)) catalog.files.set(name, bytes)
     await repository.signatures?.load()
-    snapshots.sort((a, b) => (a.name < b.name ? -1 : 1))
+    snapshots.sort((a, b) => compareStems(stemOf(a.name), stemOf(b.name)))
     for (const batch of inBatches(snapshots)) {
       const outcomes = await Promise.allSettled(batch.map(file => repository.readSnapshot(file)))
       for (const [index, outcome] of outcomes.entries()) {
@@ -66,15 +69,16 @@ export class Catalog {
         else catalog.unreadable.push(asUnreadable(file, outcome.reason))
       }
     }
-    const locked = catalog.unreadable.findLast(({ hasOtherKey }) => hasOtherKey)
-    if (locked !== undefined && catalog.snapshots.length === 0)
-      throw new OtherKey(`${locked.fault}. If that key is lost, use another directory or prefix for new backups`)
+    catalog.#checkKey()
+    repository.signatures?.warnOfAccepted(snapshots.map(({ name }) => name))
     return catalog
   }
 
   /** The number of the next snapshot. */
   get nextNumber(): number {
-    const numbers = [...this.snapshots, ...this.unreadable].map(({ stem }) => Number.parseInt(stem))
+    // Anybody may have named an unreadable one, and a huge number would have no successor.
+    const plausible = this.unreadable.filter(({ stem }) => numberOf(stem) < 10 ** NUMBER_DIGITS)
+    const numbers = [...this.snapshots, ...plausible].map(({ stem }) => numberOf(stem))
     return numbers.reduce((highest, number) => Math.max(highest, number), 0) + 1
   }
 
@@ -97,6 +101,21 @@ export class Catalog {
   series(): Map<string, Series> {
     const names = new Set(this.snapshots.flatMap(({ copies }) => copies.map(({ brokerName }) => brokerName)))
     return new Map([...names].map(name => [name, new Series(this.copiesOf(name))]))
+  }
+
+  /** Explains a place of which no snapshot can be read, if the key is the cause. */
+  #checkKey(): void {
+    const faults = this.unreadable.map(({ fault }) => fault)
+    // The key has opened an unsigned one.
+    if (this.snapshots.length > 0 || faults.some(fault => fault instanceof UnsignedSnapshot)) return
+    const locked = faults.findLast(fault => fault instanceof OtherKey)
+    if (locked !== undefined)
+      throw new OtherKey(`${locked.message}. If that key is lost, use another directory or prefix for new backups`)
+    const plain = faults.findLast(fault => fault instanceof PlainSnapshot)
+    if (plain !== undefined)
+      throw new Error(
+        `${plain.message}. Leave the key out for this place, and use another directory or prefix for encrypted backups`
+      )
   }
 
   #copyOf(snapshot: string, broker: BrokerBackup): Copy {
@@ -127,9 +146,20 @@ export class Catalog {
 
 /** @throws the error, unless it concerns only this snapshot */
 function asUnreadable(file: BackupFile, error: unknown): UnreadableSnapshot {
-  const hasOtherKey = error instanceof OtherKey
-  if (!hasOtherKey && !isFileFault(error)) throw error
-  return { file, stem: stemOf(file.name), fault: error.message, hasOtherKey }
+  if (!isFileFault(error)) throw error
+  return { file, stem: stemOf(file.name), fault: error, explanation: explain(error) }
+}
+
+/** Only a damaged snapshot is of no use to anybody, so no other is to be deleted while it can be opened. */
+function explain(fault: Error): string {
+  if (fault instanceof OtherKey) return `${fault.message}, or delete that file if the key is lost`
+  if (fault instanceof PlainSnapshot) return `${fault.message}. It is no part of this backup, so move it elsewhere`
+  if (fault instanceof UnsignedSnapshot)
+    return (
+      `${fault.message}. If release 0.6.0 wrote it, set ${UNSIGNED_VARIABLE}=accept until a backup has signed it. If ` +
+      'it is none of your backups, move it elsewhere'
+    )
+  return `${fault.message}. Get another copy of it, or delete that file`
 }
 
 /**

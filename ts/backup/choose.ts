@@ -1,7 +1,9 @@
 /** Finds the snapshot that a user means. */
 import { counted, localTime } from '../format.js'
-import { type Catalog, type ListedSnapshot, isComplete } from './catalog.js'
+import { type Catalog, type ListedSnapshot, type UnreadableSnapshot, isComplete } from './catalog.js'
+import { NUMBER_DIGITS, OtherKey } from './repository.js'
 import type { Copy } from './series.js'
+import { compareStems, numberOf } from './snapshot.js'
 
 /** Times from `fromMs` up to and including `toMs`. */
 export interface Period {
@@ -27,21 +29,27 @@ export interface Choice {
   readonly ambiguous: readonly string[]
 }
 
-/**
- * The snapshots that fit a wish, complete or not, oldest first.
- *
- * @throws Error if there is none, or if the newest that fits needs another key
- */
-export function matching(catalog: Catalog, wish: Wish): ListedSnapshot[] {
+/** The snapshots that fit a wish. */
+export interface Matches {
+  /** Complete or not, oldest first. There is at least one. */
+  readonly readable: readonly ListedSnapshot[]
+  /** Those that are newer than all of these, but cannot be read. */
+  readonly passedOver: readonly UnreadableSnapshot[]
+}
+
+/** @throws Error if no snapshot that fits can be read, or if a newer one that fits needs another key */
+export function matching(catalog: Catalog, wish: Wish): Matches {
   const { snapshots, unreadable, repository } = catalog
   if (snapshots.length === 0) throw new Error(`${repository.location} has no complete backup: ${whyEmpty(catalog)}`)
-  const locked = unreadable.filter(({ hasOtherKey }) => hasOtherKey)
-  const candidates = [...snapshots, ...locked.map(each => ({ ...each, time: timeInName(each.stem), copies: [] }))]
+  const candidates = [...snapshots, ...unreadable.map(each => ({ ...each, time: timeInName(each.stem), copies: [] }))]
   const found = fitting(catalog, candidates, wish)
   const readable = snapshots.filter(snapshot => found.has(snapshot.stem))
-  const newest = locked.findLast(({ stem }) => found.has(stem) && readable.every(each => each.stem < stem))
-  if (newest !== undefined) throw new Error(`${newest.fault}, or choose another snapshot with --snapshot`)
-  if (readable.length > 0) return readable
+  const isNewest = (stem: string): boolean => readable.every(each => compareStems(each.stem, stem) < 0)
+  const passedOver = unreadable.filter(({ stem }) => found.has(stem) && isNewest(stem))
+  const locked = passedOver.findLast(({ fault }) => fault instanceof OtherKey)
+  if (locked !== undefined) throw new Error(`${locked.fault.message}, or choose another snapshot with --snapshot`)
+  if (readable.length > 0) return { readable, passedOver }
+  if (passedOver.length > 0) throw new Error(passedOver.at(-1)!.explanation)
   const [oldest, latest] = [snapshots[0]!, snapshots.at(-1)!].map(describe)
   throw new Error(
     `${repository.location} has no snapshot ${describeWish(wish)}; the oldest is ${oldest}, and the latest is ` +
@@ -51,7 +59,7 @@ export function matching(catalog: Catalog, wish: Wish): ListedSnapshot[] {
 
 /** The newest complete snapshot that fits. @throws as {@link matching}, and if none is complete */
 export function chooseSnapshot(catalog: Catalog, wish: Wish): Choice {
-  const candidates = matching(catalog, wish)
+  const candidates = matching(catalog, wish).readable
   const chosen = candidates.findLast(snapshot => isCompleteFor(snapshot, wish))
   if (chosen === undefined) throw incompleteError(catalog, candidates.at(-1)!, wish)
   const allSeries = catalog.series()
@@ -79,12 +87,19 @@ function fitting(catalog: Catalog, candidates: readonly ListedSnapshot[], { text
   if (text === undefined) return new Set(candidates.map(({ stem }) => stem))
   const allSeries = catalog.series()
   const tests: ((snapshot: ListedSnapshot) => boolean)[] = [
-    ({ stem }) => /^\d+$/.test(text) && Number.parseInt(stem) === Number(text),
+    ({ stem }) => /^\d+$/.test(text) && numberOf(stem) === Number(text),
     ({ copies }) => copies.some(({ brokerName, store }) => allSeries.get(brokerName)!.of(store) === text),
     ({ stem, time }) => (period === undefined ? isCalled(stem, text) : isWithin(period, Date.parse(time)))
   ]
-  const found = tests.map(test => candidates.filter(test)).find(({ length }) => length > 0) ?? []
+  // The number of a snapshot that is gone must not pass for a year.
+  const readings = isShortNumber(text) ? tests.slice(0, 1) : tests
+  const found = readings.map(test => candidates.filter(test)).find(({ length }) => length > 0) ?? []
   return new Set(found.map(({ stem }) => stem))
+}
+
+/** Longer ones may be times, such as 20260301143000. */
+function isShortNumber(text = ''): boolean {
+  return /^\d+$/.test(text) && text.length <= NUMBER_DIGITS
 }
 
 function isWithin({ fromMs, toMs }: Period, timeMs: number): boolean {
@@ -98,17 +113,17 @@ function timeInName(stem: string): string {
 
 /** It never advises a backup, which on the day of a restore may be one of the emptied server. */
 function whyEmpty({ unreadable, files }: Catalog): string {
-  if (unreadable.length > 0) return unreadable[0]!.fault
+  if (unreadable.length > 0) return unreadable.at(-1)!.explanation
   if (files.size > 0) return 'it has files but no snapshot, so the first backup or a copy to this place has not ended'
   return 'it does not exist, or no backup was written to it; check its name, and that its disk is mounted'
 }
 
 function describe({ stem, time }: ListedSnapshot): string {
-  return `number ${Number.parseInt(stem)} of ${localTime(Date.parse(time))}`
+  return `number ${numberOf(stem)} of ${localTime(Date.parse(time))}`
 }
 
 function describeWish({ text, period }: Wish): string {
-  if (period === undefined) return `${text}`
+  if (period === undefined || isShortNumber(text)) return `${text}`
   return period.fromMs === -Infinity ? `from ${text} or before` : `of ${text} in local time`
 }
 

@@ -51,6 +51,11 @@ export class Cipher {
     return new Cipher(encrypter, decrypter, keys, origin)
   }
 
+  /** Decrypts only what has the key that encrypts. */
+  withoutFormerKeys(): Promise<Cipher> {
+    return Cipher.open({ text: this.keys[0]!, origin: this.origin })
+  }
+
   /** For each key, a hash in hexadecimal digits that tells nothing about the bytes to anybody without that key. */
   hashes(bytes: Buffer): string[] {
     return this.keys.map(key => createHmac('sha256', key).update(bytes).digest('hex'))

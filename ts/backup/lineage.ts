@@ -32,7 +32,7 @@ export async function findLineage(source: Source, repository: Repository, series
 export async function isContinued(source: Source, repository: Repository, copy: Copy): Promise<boolean> {
   const { store, stateMs } = copy
   const { summary } = source
-  if (isComparable(source, copy)) return agrees(source, repository, copy.lastFile, 'any')
+  if (isComparable(source, copy)) return agrees(source, repository, copy.lastFile)
   if (isInferred(store) || summary.store === undefined) return true
   return logIdOf(store) === summary.store || summary.lastBackupMs === stateMs
 }
@@ -50,12 +50,12 @@ export async function findReplaced(
   { store, continues = [] }: Pick<BrokerBackup, 'store' | 'continues'>,
   forgottenStores: readonly string[]
 ): Promise<string[]> {
-  const { heads, lasts } = new Series(copies)
+  const { heads } = new Series(copies)
   const isOwn = (copy: Copy): boolean => copy.store === store || continues.includes(copy.snapshot)
   const others = heads.filter(head => !isOwn(head))
   if (others.length === 0) return []
   const isRestored = await wasRestored(source, repository, copies)
-  const earlier = new Set(lasts.filter(isOwn).flatMap(({ replaces }) => replaces))
+  const earlier = new Set(copies.filter(isOwn).flatMap(({ replaces }) => replaces))
   return others
     .filter(head => isRestored || earlier.has(head.snapshot) || forgottenStores.includes(head.store))
     .map(({ snapshot }) => snapshot)
@@ -72,7 +72,7 @@ async function wasRestored(source: Source, repository: Repository, copies: reado
   if (copies.some(({ stateMs }) => stateMs === lastBackupMs)) return true
   // A backup to another place has changed that time since, or the copy is of format 1, which lacks it.
   for (const copy of copies.toReversed())
-    if (isComparable(source, copy) && (await agrees(source, repository, copy.lastFile, 'any'))) return true
+    if (isComparable(source, copy) && (await agrees(source, repository, copy.lastFile))) return true
   return false
 }
 

@@ -1,6 +1,7 @@
 /** Copies what a repository lacks of a master's log. */
 import type { CopyContext } from './broker-copy.js'
-import { agrees, asLogFile, logStem } from './log-match.js'
+import { asLogFile, currentLogStem, keyIfAgrees, logStem } from './log-match.js'
+import { isFileFault } from './repository.js'
 import { type LogFile, folderOf } from './snapshot.js'
 import { type LogPage, OutdatedState } from './source.js'
 import { FILE_BYTES } from './uploads.js'
@@ -10,6 +11,12 @@ const LARGE_BYTES = 4 * 1024 * 1024
 /** A file below this size always is. */
 const SMALL_BYTES = 64 * 1024
 const BLANK_HEAD_BYTES = 8
+
+/** Stored files with the master's records from some position on, by their keys. */
+interface Known {
+  current?: LogFile
+  former?: LogFile
+}
 
 /**
  * The files that have the whole log, in their order.
@@ -27,30 +34,38 @@ export async function copyLog(context: CopyContext, knownEnd: number): Promise<L
   }
   const files: LogFile[] = []
   for (let start = logStart; start < logEnd; start = files.at(-1)!.end) {
-    const known = await firstThatAgrees(context, byStart.get(start) ?? [])
+    const known = await firstThatAgree(context, byStart.get(start) ?? [])
     const file = await nextFile(context, start, known)
-    const newBytes = file === known ? 0 : Math.min(file.bytes, Math.max(0, file.end - knownEnd))
+    const newBytes = file === known.current ? 0 : Math.min(file.bytes, Math.max(0, file.end - knownEnd))
     onProgress(file.end - start, newBytes)
     files.push(file)
   }
   return files
 }
 
-async function firstThatAgrees(context: CopyContext, files: readonly LogFile[]): Promise<LogFile | undefined> {
-  for (const file of files) if (await agrees(context.source, context.repository, file, 'current')) return file
-  return undefined
+async function firstThatAgree({ source, repository }: CopyContext, files: readonly LogFile[]): Promise<Known> {
+  const known: Known = {}
+  for (const file of files) {
+    const key = await keyIfAgrees(source, repository, file)
+    if (key !== undefined) known[key] ??= file
+    if (key === 'current') break
+  }
+  return known
 }
 
-async function nextFile(context: CopyContext, start: number, known: LogFile | undefined): Promise<LogFile> {
+async function nextFile(context: CopyContext, start: number, { current, former }: Known): Promise<LogFile> {
   const { source, repository, uploads, onWarning } = context
   const { brokerName } = source.summary
-  if (known !== undefined && isWorthKeeping(context, known)) return known
+  if (current !== undefined && isWorthKeeping(context, current)) return current
   const pages = await readPages(context, start)
   const { last, next: end, records } = pages.at(-1)!
   const isWaitingForRepair = records.length === 0
   const losses = pages.flatMap(({ lost }) => lost ?? [])
-  // The short file may have the only good copy of a message.
-  if (known !== undefined && (isWaitingForRepair || losses.length > 0)) return known
+  if (isWaitingForRepair || losses.length > 0) {
+    // The stored file may have the only good copy of a message.
+    const kept = current ?? (former && (await encryptAgain(context, former)))
+    if (kept !== undefined) return kept
+  }
   if (isWaitingForRepair) throw new OutdatedState(`its log is damaged at position ${end}, and waits for a repair`)
   for (const lost of losses)
     onWarning(
@@ -61,6 +76,16 @@ async function nextFile(context: CopyContext, start: number, known: LogFile | un
   const stem = logStem({ start, last, end, mark: repository.markOf(records.subarray(last - lastPageStart)) })
   const parts = pages.map(page => page.records)
   return { ...(await uploads.add(folderOf(brokerName, 'log'), stem, parts)), start, end }
+}
+
+/** `undefined` if the file cannot be read. */
+async function encryptAgain({ source, repository, uploads }: CopyContext, file: LogFile): Promise<LogFile | undefined> {
+  const content = await repository.readWhole(file).catch((error: unknown) => {
+    if (!isFileFault(error)) throw error
+  })
+  if (content === undefined) return undefined
+  const folder = folderOf(source.summary.brokerName, 'log')
+  return { ...file, ...(await uploads.add(folder, currentLogStem(repository, file, content), [content])) }
 }
 
 /**

@@ -22,6 +22,12 @@ export function logStem({ start, last, end, mark }: LogStem): string {
   return [...positions, mark].join('-')
 }
 
+/** The stem that a file with these plain bytes has under the current key. */
+export function currentLogStem(repository: Repository, file: BackupFile, content: Buffer): string {
+  const stem = parseStem(file)
+  return logStem({ ...stem, mark: repository.markOf(content.subarray(stem.last - stem.start)) })
+}
+
 /** A file of the folder `log` with its positions. */
 export function asLogFile(file: BackupFile): LogFile {
   const { start, end } = parseStem(file)
@@ -31,29 +37,38 @@ export function asLogFile(file: BackupFile): LogFile {
 /**
  * Whether a file has the master's records. Two logs that agree on one record agree before it too, so the last one
  * decides. A file that does not is of another store, or of a history that a failover or a restore has replaced.
- *
- * @param key whether the file must have the key with which new ones are written, or may have any that was given
  */
-export async function agrees(
+export async function agrees(source: Source, repository: Repository, file: BackupFile): Promise<boolean> {
+  return (await keyIfAgrees(source, repository, file)) !== undefined
+}
+
+/** Which key a file has that {@link agrees}: that with which new files are written, or another that was given. */
+export async function keyIfAgrees(
   source: Source,
   repository: Repository,
-  file: BackupFile,
-  key: 'current' | 'any'
-): Promise<boolean> {
+  file: BackupFile
+): Promise<'current' | 'former' | undefined> {
   const stem = parseStem(file)
-  if (stem.end > source.summary.logEnd) return false
-  if (stem.mark === undefined && repository.isEncrypted) return false
+  if (stem.end > source.summary.logEnd) return undefined
+  if (stem.mark === undefined && repository.isEncrypted) return undefined
   try {
     const { records, next, lost } = await source.log(stem.last, stem.end)
-    if (lost !== undefined) return await agreesBeforeLoss(source, await repository.readWhole(file), stem, stem.last)
-    if (next !== stem.end) return false
-    if (stem.mark !== undefined)
-      return key === 'any' ? repository.marksOf(records).includes(stem.mark) : repository.markOf(records) === stem.mark
+    if (lost !== undefined) {
+      if (!(await agreesBeforeLoss(source, await repository.readWhole(file), stem, stem.last))) return undefined
+      return (await repository.hasCurrentKey(file)) ? 'current' : 'former'
+    }
+    if (next !== stem.end) return undefined
+    if (stem.mark !== undefined) {
+      const index = repository.marksOf(records).indexOf(stem.mark)
+      if (index < 0) return undefined
+      return index === 0 ? 'current' : 'former'
+    }
     const start = stem.last - stem.start
-    if (start + records.length !== file.bytes) return false
-    return records.equals(await joined(repository.storage.read(file.name, { start, end: file.bytes })))
+    if (start + records.length !== file.bytes) return undefined
+    const stored = await joined(repository.storage.read(file.name, { start, end: file.bytes }))
+    return records.equals(stored) ? 'current' : undefined
   } catch (error) {
-    if (isFileFault(error)) return false
+    if (isFileFault(error)) return undefined
     throw error
   }
 }

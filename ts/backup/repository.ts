@@ -1,13 +1,13 @@
 /** The files of backups in some storage: named by their hashes, checked when they are read, and perhaps encrypted. */
 import { createHash } from 'node:crypto'
 import { type Cipher, isEncrypted } from './cipher.js'
-import { type Signatures, UNSIGNED_VARIABLE } from './signatures.js'
+import type { Signatures } from './signatures.js'
 import { type BackupFile, SNAPSHOTS, type Snapshot, filesOf, parseName } from './snapshot.js'
 import { type Content, MissingFile, type Storage } from './storage.js'
 
 /** Format 2 has stores, and objects in several parts. A release that knows only format 1 must not prune it. */
 const FORMAT = 2
-const NUMBER_DIGITS = 7
+export const NUMBER_DIGITS = 7
 const MARK_DIGITS = 32
 /** Downloads that run ahead are limited by both, so that memory is too. A larger file is streamed in its turn. */
 const AHEAD_FILES = 8
@@ -16,12 +16,18 @@ export const AHEAD_BYTES = 36 * 1024 * 1024
 /** A file does not have the bytes that were written. */
 export class DamagedFile extends Error {}
 
-/** A snapshot was written with a key that is not among those given. */
+/** A file is intact, but was written with a key that is not among those given. */
 export class OtherKey extends Error {}
 
+/** A snapshot decrypts, but nothing proves that its writer had the secret key. */
+export class UnsignedSnapshot extends Error {}
+
+/** A snapshot is not encrypted, although a key is given. Anybody who can write to the storage may have added it. */
+export class PlainSnapshot extends Error {}
+
 /** Whether an error says something about one file, and nothing about the others. */
-export function isFileFault(error: unknown): error is DamagedFile | MissingFile {
-  return error instanceof DamagedFile || error instanceof MissingFile
+export function isFileFault(error: unknown): error is Error {
+  return [DamagedFile, MissingFile, OtherKey, UnsignedSnapshot, PlainSnapshot].some(kind => error instanceof kind)
 }
 
 /** A file that is ready to be stored. */
@@ -99,19 +105,13 @@ export class Repository implements Disposable {
     return { name, bytes: lengthOf(content.parts) }
   }
 
-  /**
-   * @throws DamagedFile, also for one that lacks its signature; MissingFile; OtherKey; or Error if it is from a later
-   *   release, or if only one of it and this repository is encrypted
-   */
+  /** @throws a fault of the file, or Error if it is from a later release, or is encrypted while no key is given */
   async readSnapshot(file: BackupFile): Promise<Snapshot> {
     const path = this.storage.locate(file.name)
-    const stored = await joined(this.#readStored(file))
-    const text = (await this.#decryptSnapshot(path, stored)).toString()
-    if (this.signatures?.admit(file.name) === false)
-      throw new DamagedFile(
-        `${path} is not signed with the key, so it may be forged (if release 0.6.0 wrote it, set ` +
-          `${UNSIGNED_VARIABLE}=accept)`
-      )
+    // First, so that one which cannot be read today is signed with the others, and counts once it can be read.
+    const isAdmitted = this.signatures?.admit(file.name) ?? true
+    const text = (await this.#decryptSnapshot(file)).toString()
+    if (!isAdmitted) throw new UnsignedSnapshot(`${path} is not signed with the key, so it may be forged`)
     const snapshot = JSON.parse(text) as Snapshot & { readonly format: number }
     if (snapshot.format > FORMAT) throw new Error(`${path} was written by a later release; use that`)
     const names = filesOf(snapshot.brokers).map(({ name }) => name)
@@ -121,7 +121,7 @@ export class Repository implements Disposable {
     return snapshot
   }
 
-  /** The plain bytes of a file. @throws MissingFile, or DamagedFile after the last chunk at the latest */
+  /** The plain bytes of a file. @throws MissingFile, OtherKey, or DamagedFile after the last chunk at the latest */
   async *read(file: BackupFile): AsyncGenerator<Buffer, void, void> {
     const stored = this.#readStored(file)
     if (this.cipher === undefined) return yield* stored
@@ -134,8 +134,9 @@ export class Repository implements Disposable {
     try {
       yield* this.cipher.decrypt({ next })
     } catch (cause) {
-      const path = this.storage.locate(file.name)
-      throw storageError ?? new DamagedFile(`${path} is damaged: it was altered, or has another key`, { cause })
+      // Only the hash of the whole file tells damage from another key.
+      while ((await next()).done !== true);
+      throw storageError ?? this.#otherKey(this.cipher, file, cause)
     } finally {
       await stored.return()
     }
@@ -144,6 +145,21 @@ export class Repository implements Disposable {
   /** @throws as {@link read} */
   readWhole(file: BackupFile): Promise<Buffer> {
     return joined(this.read(file))
+  }
+
+  /** Whether the key with which new files are written opens this one. @throws MissingFile or DamagedFile */
+  async hasCurrentKey(file: BackupFile): Promise<boolean> {
+    if (this.cipher === undefined) return true
+    const chunks = new Repository(this.storage, await this.cipher.withoutFormerKeys()).read(file)
+    try {
+      await chunks.next()
+      return true
+    } catch (error) {
+      if (error instanceof OtherKey) return false
+      throw error
+    } finally {
+      await chunks.return()
+    }
   }
 
   /** The files in their order, while the next ones are downloaded. */
@@ -181,23 +197,29 @@ export class Repository implements Disposable {
     if (!name.endsWith(hash.digest('hex'))) throw new DamagedFile(`${this.storage.locate(name)} is damaged`)
   }
 
-  async #decryptSnapshot(path: string, stored: Buffer): Promise<Buffer> {
+  async #decryptSnapshot(file: BackupFile): Promise<Buffer> {
+    const path = this.storage.locate(file.name)
+    const stored = await joined(this.#readStored(file))
     if (this.cipher === undefined) {
       if (!isEncrypted(stored)) return stored
-      throw new Error(`${this.location} is encrypted; name its key with --key-file, or put it in ROCKETMQ_BACKUP_KEY`)
-    }
-    // Whoever can write to the storage could otherwise add a snapshot of their own without knowing the key.
-    if (!isEncrypted(stored))
+      // Going on without it could add plain passwords to an encrypted backup.
       throw new Error(
-        `${path} is not encrypted, but a key is given in ${this.cipher.origin}. Leave the key out for this place, and ` +
-          'use another directory or prefix for encrypted backups'
+        `${this.location} is encrypted; name its key with --key-file, or put it in ROCKETMQ_BACKUP_KEY. If this ` +
+          `backup has no key, move ${path} out of it`
       )
+    }
+    if (!isEncrypted(stored))
+      throw new PlainSnapshot(`${path} is not encrypted, but a key is given in ${this.cipher.origin}`)
     try {
       return await joined(this.cipher.decrypt([stored].values()))
     } catch (cause) {
-      const remedy = 'use the key that it was written with'
-      throw new OtherKey(`the key in ${this.cipher.origin} does not open ${path}; ${remedy}`, { cause })
+      throw this.#otherKey(this.cipher, file, cause)
     }
+  }
+
+  #otherKey({ origin }: Cipher, { name }: BackupFile, cause: unknown): OtherKey {
+    const remedy = 'add the key that it was written with'
+    return new OtherKey(`the key in ${origin} does not open ${this.storage.locate(name)}; ${remedy}`, { cause })
   }
 }
 

@@ -64,9 +64,12 @@ export class Series {
   readonly #lasts = new Map<string, Copy>()
   /** For a store, the one that continues its last copy. */
   readonly #successors = new Map<string, string>()
+  /** From all copies, because one that release 0.6.0 has written does not repeat them. */
+  readonly #replaced: ReadonlySet<string>
 
   /** @param copies oldest first */
   constructor(copies: readonly Copy[]) {
+    this.#replaced = new Set(copies.flatMap(({ replaces }) => replaces))
     for (const copy of copies) {
       // A store that is backed up again has gone on by itself, so the store that was restored from it is another one.
       this.#successors.delete(copy.store)
@@ -89,8 +92,7 @@ export class Series {
 
   /** The heads that no other store has replaced. A restore may choose by itself only if there is one. */
   get rivals(): Copy[] {
-    const replaced = new Set(this.lasts.flatMap(({ replaces }) => replaces))
-    return this.heads.filter(({ snapshot }) => !replaced.has(snapshot))
+    return this.heads.filter(({ snapshot }) => !this.#replaced.has(snapshot))
   }
 
   /** The series that a store belongs to. */

@@ -5,6 +5,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Cipher } from './cipher.js'
+import { stemOf } from './snapshot.js'
 import type { Content, Storage } from './storage.js'
 
 const FOLDER = 'signatures'
@@ -48,14 +49,25 @@ export class Signatures {
     if (this.#isSigned(snapshot)) return true
     const rule = this.rule ?? (this.#isSigned(ALL_ARE_SIGNED) ? 'refuse' : 'accept')
     if (rule === 'refuse') return false
-    if (this.#accepted.size === 0)
-      this.onNotice(
-        `warning: ${this.storage.locate()} has snapshots without a signature, as release 0.6.0 wrote them, so ` +
-          'nothing proves that they were written with the secret key. The next backup signs them. If this place was ' +
-          `signed before, somebody has removed its signatures; then set ${UNSIGNED_VARIABLE}=refuse`
-      )
     this.#accepted.add(snapshot)
     return true
+  }
+
+  /** Warns if some of these snapshots count without a signature. */
+  warnOfAccepted(snapshots: readonly string[]): void {
+    const accepted = snapshots.filter(name => this.#accepted.has(name))
+    if (accepted.length === 0) return
+    const warning = `warning: ${this.storage.locate()} has snapshots without a signature`
+    if (this.#isSigned(ALL_ARE_SIGNED))
+      return this.onNotice(
+        `${warning}, which count because of ${UNSIGNED_VARIABLE}=accept: ${accepted.map(stemOf).join(', ')}. A ` +
+          'backup with that setting signs them, so move any that you have not taken out of this place'
+      )
+    this.onNotice(
+      `${warning}, as release 0.6.0 wrote them, so nothing proves that they were written with the secret key. The ` +
+        'next backup signs them. If this place was signed before, somebody has removed its signatures; then set ' +
+        `${UNSIGNED_VARIABLE}=refuse`
+    )
   }
 
   /** If a snapshot counts without a signature, so do the files that it lists. */

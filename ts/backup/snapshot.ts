@@ -97,6 +97,16 @@ export function stemOf(name: string): string {
   return parseName(name)!.stem
 }
 
+/** The number in the stem of a snapshot, or 0 if somebody has given it a name without one. */
+export function numberOf(stem: string): number {
+  return Number.parseInt(stem) || 0
+}
+
+/** Sorts stems of snapshots by their numbers, and equal numbers by their times. */
+export function compareStems(a: string, b: string): number {
+  return numberOf(a) - numberOf(b) || Number(a > b) - Number(a < b)
+}
+
 /** The folder of a broker's files of one kind. */
 export function folderOf(brokerName: string, kind: 'state' | 'log' | 'archive'): string {
   return `${BROKERS}/${encodeURIComponent(brokerName).replaceAll('.', '%2E')}/${kind}`

@@ -11,6 +11,7 @@ import { copyBroker } from './broker-copy.js'
 import type { Catalog, ListedSnapshot } from './catalog.js'
 import { findReplaced, isContinued } from './lineage.js'
 import { laterFiles } from './prune.js'
+import { withCurrentKey } from './rekey.js'
 import { Series, logIdOf } from './series.js'
 import type { BrokerBackup, Snapshot } from './snapshot.js'
 import { OutdatedState, Source } from './source.js'
@@ -137,7 +138,8 @@ async function notCopied(
     const copy = complete ?? newest
     const { file } = catalog.snapshots.find(listed => listed.copies.includes(copy))!
     const snapshot = await catalog.repository.readSnapshot(file)
-    brokers.push({ ...snapshot.brokers.find(broker => broker.brokerName === brokerName)!, store: copy.store })
+    const repeated = { ...snapshot.brokers.find(broker => broker.brokerName === brokerName)!, store: copy.store }
+    brokers.push(await withCurrentKey(catalog, repeated, onWarning))
   }
   return brokers
 }

@@ -18,15 +18,15 @@ export interface Verified {
   readonly records: number
   /** How many records stand in for messages that the broker had lost before they were copied. */
   readonly fillers: number
-  /** What is wrong with each file that is missing or damaged, by its name. */
-  readonly faults: ReadonlyMap<string, string>
+  /** What is wrong with each file that is missing, is damaged or has another key, by its name. */
+  readonly faults: ReadonlyMap<string, Error>
 }
 
 /** Collects the files of some snapshots, and checks each of them once. */
 export class Verification {
   /** By the name of the first file. */
   readonly #items = new Map<string, Item>()
-  readonly #faults = new Map<string, string>()
+  readonly #faults = new Map<string, Error>()
   #records = 0
   #fillers = 0
 
@@ -57,7 +57,8 @@ export class Verification {
       const isExplained = wasDamaged(item.files) || item.files.some(({ name }) => this.#faults.has(name))
       if (item.kind === 'object' && !isExplained && !object.isIntact) {
         const { name } = item.files.at(-1)!
-        this.#faults.set(name, `${this.repository.storage.locate(name)} ends an object whose checksum is wrong`)
+        const path = this.repository.storage.locate(name)
+        this.#faults.set(name, new DamagedFile(`${path} ends an object whose checksum is wrong`))
       }
     }
     return { files: files.length, records: this.#records, fillers: this.#fillers, faults: this.#faults }
@@ -68,7 +69,7 @@ export class Verification {
       await check()
     } catch (error) {
       if (!isFileFault(error)) throw error
-      this.#faults.set(name, error.message)
+      this.#faults.set(name, error)
     }
   }
 

@@ -1,6 +1,7 @@
 /** The commands remove and choose only what they know to be meant, and their remedies work. */
 import assert from 'node:assert/strict'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import type { SnapshotRow } from '../../../ts/cli/backup/snapshots.js'
@@ -102,7 +103,7 @@ describe('a backup command', { concurrency: 2 }, () => {
       assert.equal(await run.exited(), 0, run.stderr)
       assert.match(run.stderr, new RegExp(`snapshot 000000${number}-`), text)
     }
-    for (const text of ['2026-02-28', '2026-02-29', '2026-03-01T18', '2026-03-22'])
+    for (const text of ['2026', '2026-02-28', '2026-02-29', '2026-03-01T18', '2026-03-22'])
       await verify(text).failsWith(/has no snapshot/)
   })
 
@@ -127,6 +128,47 @@ describe('a backup command', { concurrency: 2 }, () => {
     const refused = cli('restore', at.backup, '--data', join(at.other, 'data'))
     assert.equal(await refused.exited(), 1)
     assert.match(refused.stderr, /several stores/)
+  })
+
+  it('remembers that a store has gone back after a snapshot of release 0.6.0, which does not repeat it', async () => {
+    using at = paths()
+    await backUpEach(at.backup, 'shop', ['good', 'bad'])
+    await succeeds(['restore', at.backup, '--data', at.data, '--snapshot', '1'])
+    await using restored = await open({ dataDir: at.data })
+    await sendTexts(restored.producer, topic, ['better'])
+    for (const _ of [3, 4]) await restored.backUp(at.backup)
+    const path = join(at.backup, namesIn(at.backup, 'snapshots').at(-1)!)
+    const text = readFileSync(path, 'utf8').replace('"replaces"', '"unknown"')
+    rmSync(path)
+    writeFileSync(path.replace(/[\da-f]{64}$/, createHash('sha256').update(text).digest('hex')), text)
+    assert.deepEqual(await restoredBodies(at.backup, topic), ['good', 'better'])
+    for (const _ of [5, 6]) assert.doesNotMatch((await restored.backUp(at.backup, '--keep', '0s')).stderr, /warning/)
+  })
+
+  it('does not take a copy of an old snapshot under another name for the newest', async () => {
+    using at = paths()
+    await using source = await open({ config })
+    await source.backUp(at.backup)
+    const [first] = namesIn(at.backup, 'snapshots')
+    cpSync(join(at.backup, first!), join(at.backup, first!.replace('0000001', 'copy-0000001')))
+    assert.match((await source.backUp(at.backup)).stdout, /^0000002-/)
+    assert.match((await succeeds(['restore', at.backup, '--data', at.data])).stderr, /taking snapshot 0000002-/)
+  })
+
+  it('removes no history for the incomplete copy of an absent broker, and names the step that ends it', async () => {
+    using at = paths()
+    await backUpEach(at.backup, 'away', ['a'])
+    await using source = await open({ config })
+    await source.backUp(at.backup)
+    rmSync(join(at.backup, namesIn(at.backup, join('away', 'state'))[0]!))
+    const verify = cli('restore', at.backup, '--verify')
+    assert.equal(await verify.exited(), 1)
+    assert.match(verify.stderr, /--forget-incomplete.*--forget away/)
+    assert.match((await source.backUp(at.backup, '--forget-incomplete')).stderr, /removes nothing.*--forget away/)
+    assert.deepEqual(await numbersIn(at.backup), [1, 2, 3])
+
+    await source.backUp(at.backup, '--forget-incomplete', '--forget', 'away')
+    await succeeds(['restore', at.backup, '--verify'])
   })
 
   it('no longer warns of an emptied store once the lost one is restored', async () => {

@@ -1,10 +1,10 @@
 /** What somebody can do to an encrypted backup with its public key, and backups from before there were signatures. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { cpSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { Cli, succeeds } from '../../support/cli.js'
+import { Cli, cli, succeeds } from '../../support/cli.js'
 import { sendTexts } from '../../support/clients/clients.js'
 import { filesOf, open, paths, restoredBodies } from '../helpers/backups.js'
 
@@ -71,6 +71,57 @@ describe('an encrypted backup', () => {
     assert.deepEqual((await place.listed()).numbers, [1, 10])
   })
 
+  it('fails the verification of a day whose newest snapshot is unsigned, and never advises deleting that', async () => {
+    await using place = await setUp()
+    const forged = await place.forge(place.namesIn('snapshots')[0]!, asNinth)
+    const day = /\d{4}-\d\d-\d\d/.exec(forged)![0]
+    for (const words of [['--verify', '--snapshot', day], ['--verify'], ['--data', place.at.data]]) {
+      const { code, stderr } = await place.run(['restore', ...words], { TZ: 'UTC' })
+      assert.equal(code, words[0] === '--verify' ? 1 : 0)
+      assert.match(stderr, /0000009\S+ is not signed with the key.*UNSIGNED=accept/)
+      assert.doesNotMatch(stderr, /delete|forget-incomplete/)
+    }
+    const older = await place.run(['restore', '--verify', '--snapshot', '1'])
+    assert.equal(older.code, 0)
+    assert.match(older.stderr, /warning: \S+0000009/)
+  })
+
+  it('numbers its next snapshot whatever the refused ones are called', async () => {
+    await using place = await setUp()
+    const [real] = place.namesIn('snapshots')
+    for (const number of ['copy-0000001', '9'.repeat(30)])
+      cpSync(join(place.at.backup, real!), join(place.at.backup, real!.replace('0000001', number)))
+    assert.match((await place.source.backUp(place.at.backup, ...place.withKey)).stdout, /^0000002-/)
+  })
+
+  it('works beside a plain snapshot, while a key for a plain place is an error', async () => {
+    await using place = await setUp()
+    await place.source.backUp(place.at.data)
+    await cli('snapshots', place.at.data, ...place.withKey).failsWith(/not encrypted.*Leave the key out/)
+    cpSync(join(place.at.data, 'snapshots'), join(place.at.backup, 'snapshots'), { recursive: true })
+    const { stderr } = await place.source.backUp(place.at.backup, ...place.withKey)
+    assert.match(stderr, /warning: .* is not encrypted.*move it elsewhere/)
+    assert.deepEqual(await restoredBodies(place.at.backup, topic, ...place.withKey), ['first'])
+    await cli('snapshots', place.at.backup).failsWith(/is encrypted; name its key/)
+  })
+
+  it('of release 0.6.0 counts once it can be read, although it could not when the place was signed', async () => {
+    await using place = await setUp()
+    const [oldKey, currentKey] = [readFileSync(place.at.other, 'utf8'), (await succeeds(['backup-key'])).stdout]
+    writeFileSync(place.at.other, currentKey + oldKey)
+    for (const _ of [2, 3]) await place.source.backUp(place.at.backup, ...place.withKey)
+    rmSync(place.signatures, { recursive: true })
+    const second = join(place.at.backup, place.namesIn('snapshots')[1]!)
+    renameSync(second, place.at.data)
+    writeFileSync(second, 'damaged')
+    writeFileSync(place.at.other, currentKey)
+    await place.source.backUp(place.at.backup, ...place.withKey)
+
+    writeFileSync(place.at.other, currentKey + oldKey)
+    renameSync(place.at.data, second)
+    assert.deepEqual(await place.listed(), { numbers: [1, 2, 3, 4], stderr: '' })
+  })
+
   it('does not reuse a file that was put in the place of a real one', async () => {
     await using place = await setUp()
     const [real] = place.namesIn('log')
@@ -113,7 +164,9 @@ describe('an encrypted backup', () => {
     cpSync(place.at.data, place.signatures, { recursive: true })
     assert.deepEqual((await place.listed()).numbers, [1])
     assert.match((await place.run(backUp, { [UNSIGNED]: 'yes' })).stderr, /must be accept or refuse/)
-    await place.run(backUp, { [UNSIGNED]: 'accept' })
+    const { stderr } = await place.run(backUp, { [UNSIGNED]: 'accept' })
+    assert.match(stderr, /without a signature, which count because of \S+ 0000002-[\w-]+\. /)
+    assert.doesNotMatch(stderr, /removed its signatures/)
     assert.deepEqual(await place.listed(), { numbers: [1, 2, 3], stderr: '' })
   })
 

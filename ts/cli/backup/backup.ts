@@ -96,11 +96,23 @@ async function backUp(terminal: Terminal, repository: Repository, flags: BackupF
   reportOtherStores(terminal, catalog, listed, forgottenStores)
 
   const keepMs = keepMsOf(terminal, flags)
-  const forgetsIncomplete = flags.forgetIncomplete === true
+  const forgetsIncomplete = flags.forgetIncomplete === true && replacesIncomplete(terminal, listed)
   if (keepMs === undefined && forgottenStores.length === 0 && !forgetsIncomplete) return
   const beforeMs = Date.parse(listed.time) - (keepMs ?? Infinity)
   const pruning = { taken: listed, laterFiles: snapshot.laterFiles, beforeMs, forgottenStores, forgetsIncomplete }
   reportPruned(terminal, await prune(catalog, pruning))
+}
+
+/** While the new snapshot repeats an incomplete copy, removing the others would cost history and repair nothing. */
+function replacesIncomplete(terminal: Terminal, { copies }: ListedSnapshot): boolean {
+  const names = copies.filter(({ lacking }) => lacking > 0).map(({ brokerName }) => brokerName)
+  if (names.length === 0) return true
+  printWarning(
+    terminal,
+    `--forget-incomplete removes nothing, because the new snapshot lacks files of broker ${names.join(', ')} too. ` +
+      `Run it again when that broker is copied, or with --forget ${names.join(' ')} if it is gone for good`
+  )
+  return false
 }
 
 /** `undefined` if no snapshot is removed for its age. */

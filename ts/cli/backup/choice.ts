@@ -20,8 +20,8 @@ const UNITS_MS: readonly (readonly [RegExp, number])[] = [
   [/(?:^|[T #])\d?\d:\d\d(?:Z| ?[+-]\d\d:?\d\d| UTC)?$/, 60_000]
 ]
 
-/** A year, a month, a day or an hour. */
-const CALENDAR_PERIOD = /^(\d{4})(?:-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d?))?)?)?$/
+/** A month, a day or an hour. */
+const CALENDAR_PERIOD = /^(\d{4})-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d?))?)?$/
 /** For a day that does not exist, or an hour that summer time skips. */
 const NEVER: Period = { fromMs: Infinity, toMs: -Infinity }
 

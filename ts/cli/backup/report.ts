@@ -15,9 +15,8 @@ export function shownTime(time: string): string {
 }
 
 /** The text of a warning. */
-export function describeUnreadable({ fault, hasOtherKey }: UnreadableSnapshot): string {
-  const remedy = hasOtherKey ? 'Add its key to the others' : 'Get another copy of it'
-  return `${fault}. ${remedy}, or delete that file. Until then this snapshot is left out, and the files that it may need stay`
+export function describeUnreadable({ explanation }: UnreadableSnapshot): string {
+  return `${explanation}. Until then this snapshot is left out, and the files that it may need stay`
 }
 
 /** Warns of each broker that the snapshot has taken from an earlier one. */

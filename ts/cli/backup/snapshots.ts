@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import type { Catalog } from '../../backup/catalog.js'
+import { numberOf } from '../../backup/snapshot.js'
 import { grouped, size } from '../../format.js'
 import { show } from '../admin/command.js'
 import { table } from '../table.js'
@@ -72,7 +73,7 @@ export function rowsOf(catalog: Catalog): SnapshotRow[] {
 /** The lines for a terminal of this width. */
 export function snapshotTable(rows: readonly SnapshotRow[], width: number): string[] {
   const cells = rows.map(({ snapshot, time, brokerName, store, bytes, messages, complete }) => [
-    `${Number.parseInt(snapshot)}${complete ? '' : ' (incomplete)'}`,
+    `${numberOf(snapshot)}${complete ? '' : ' (incomplete)'}`,
     shownTime(time),
     brokerName,
     store,
