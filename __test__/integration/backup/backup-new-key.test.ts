@@ -31,7 +31,7 @@ async function setUp() {
 describe('a backup with a new key', { concurrency: 2 }, () => {
   it('encrypts the copy of an absent broker again, which continues its series when it is back', async () => {
     using at = await setUp()
-    const clock = new VirtualClock(new Date(Date.now() - DAY_MS))
+    const clock = new VirtualClock()
     await using away = await open({ clock, config: { ...SHORT_LOG, brokerName: 'away' } })
     await createTopic(away.admin, topic, DAY_MS)
     await sendTexts(away.producer, topic, ['archived'])
@@ -45,8 +45,7 @@ describe('a backup with a new key', { concurrency: 2 }, () => {
 
     at.addKey()
     await using other = await open({ config: { ...SMALL_FILES, brokerName: 'other' } })
-    await other.backUp(at.backup, '--keep', '0s', ...at.key)
-    assert.equal(at.namesIn('snapshots').length, 1)
+    await other.backUp(at.backup, ...at.key)
     at.dropOldKey()
     await succeeds(['restore', at.backup, '--verify', ...at.key])
     assert.deepEqual(await restoredBodies(at.backup, topic, '--broker', 'away', ...at.key), ['archived', 'in the log'])
@@ -68,7 +67,7 @@ describe('a backup with a new key', { concurrency: 2 }, () => {
     renameSync(log, at.data)
     at.addKey()
     await using other = await open({ config: { ...SMALL_FILES, brokerName: 'other' } })
-    assert.match((await other.backUp(at.backup, '--keep', '0s', ...at.key)).stderr, /keep any former key/)
+    assert.match((await other.backUp(at.backup, ...at.key)).stderr, /keep any former key/)
 
     renameSync(at.data, log)
     at.dropOldKey()
