@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs'
 import { Argument, type Command, InvalidArgumentError } from 'commander'
 import type { KeySource } from '../../backup/cipher.js'
 import type { Repository } from '../../backup/repository.js'
-import { UNSIGNED_VARIABLE, type UnsignedRule } from '../../backup/signatures.js'
+import type { UnsignedRule } from '../../backup/signatures.js'
 import { toError } from '../../errors.js'
 import { directoryPath } from '../arguments.js'
 import { inUtf8 } from '../encoding.js'
@@ -31,10 +31,12 @@ export function withLocation(command: Command): Command {
 export async function openLocation(terminal: Terminal, location: string, flags: KeyFlags): Promise<Repository> {
   const { openRepository } = await import('../../backup/open.js')
   const key = await keyOf(terminal, flags)
-  return openRepository(location, key && { ...key, unsigned: unsignedRuleOf(terminal) }, terminal.printErrorWrapped)
+  const encryption = key && { ...key, unsigned: await unsignedRuleOf(terminal) }
+  return openRepository(location, encryption, terminal.printErrorWrapped)
 }
 
-function unsignedRuleOf({ env }: Terminal): UnsignedRule {
+async function unsignedRuleOf({ env }: Terminal): Promise<UnsignedRule> {
+  const { UNSIGNED_VARIABLE } = await import('../../backup/signatures.js')
   const rule = env[UNSIGNED_VARIABLE]
   if (rule === undefined || rule === 'accept' || rule === 'refuse') return rule
   throw new Error(`${UNSIGNED_VARIABLE} must be accept or refuse, or be unset`)
