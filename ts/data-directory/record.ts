@@ -9,9 +9,22 @@ import { isDeepStrictEqual } from 'node:util'
 import { replaceFile } from '../durable-files.js'
 import { ServerError, toError } from '../errors.js'
 import { OWN_LOG, RECORD } from './files.js'
-import { type Protection, type SecuritySettings, asSettings, isProtection, isSettings } from './security.js'
+import {
+  type Protection,
+  type SecuritySettings,
+  asProtection,
+  asSettings,
+  isProtection,
+  isSettings
+} from './security.js'
 
 const FORMAT = 1
+
+/**
+ * A `replica` runs under a controller, as a slave or as a SYNC_MASTER. An `asyncMaster` need not have a slave, because
+ * Apache's sample file for a single broker has that role too.
+ */
+export type Role = 'single' | 'asyncMaster' | 'replica'
 
 /** The content of the file. */
 export interface DirectoryRecord {
@@ -25,6 +38,8 @@ export interface DirectoryRecord {
   readonly brokerName?: string
   /** The broker names of its node's replica groups, the first one first. */
   readonly replicaGroups?: readonly string[]
+  /** At its last start. Absent if that was one of 0.6.0. */
+  readonly role?: Role | undefined
   /** What has made the directory from the data of another server. */
   readonly madeBy?: 'restore' | 'takeOver'
   /** At its last start. Absent if it has not run since the record was made. */
@@ -77,19 +92,28 @@ function isRecord(fields: object): fields is StoredRecord {
   return hasTexts && hasSettings && [ranWith, requires].every(each => each === undefined || isProtection(each))
 }
 
-/** `requires` stays in the file, so that it still guards the directory after a return to 0.6.0. */
+/** `ranWith` says that 0.6.0 has run last, which leaves the fields of this release outdated. */
 function upgraded({ ranWith, ...record }: StoredRecord): DirectoryRecord {
   return {
     ...record,
-    ...(ranWith && { security: asSettings(ranWith) }),
+    ...(ranWith && { security: asSettings(ranWith), role: undefined }),
     ...(record.requires && { inherits: { ...asSettings(record.requires), ...record.inherits } })
   }
+}
+
+/** The name that the broker of a directory had at its last start, or else in the backup that it was restored from. */
+export function lastBrokerName(root: string): string | undefined {
+  const { brokerName, replicaGroups = [] } = readRecord(root) ?? {}
+  // A start of 0.6.0 records only the groups.
+  return replicaGroups.length === 1 ? replicaGroups[0] : brokerName
 }
 
 /** Durably changes the record, or creates it. No other process may be using the directory. */
 export async function updateRecord(root: string, changes: Partial<Omit<DirectoryRecord, 'storeId'>>): Promise<void> {
   const before = readRecord(root)
-  const after = { storeId: randomUUID(), log: OWN_LOG, ...before, ...changes }
+  const changed = { storeId: randomUUID(), log: OWN_LOG, ...before, ...changes }
+  // `requires` guards the directory if 0.6.0 starts it.
+  const after: StoredRecord = { ...changed, ...(changed.inherits && { requires: asProtection(changed.inherits) }) }
   if (isDeepStrictEqual(before, after)) return
   await replaceFile(join(root, RECORD), `${JSON.stringify({ format: FORMAT, ...after }, undefined, 2)}\n`)
 }

@@ -22,6 +22,24 @@ export function asSettings(protection: Protection | undefined): SecuritySettings
   }
 }
 
+/** What 0.6.0 understands of these settings. */
+export function asProtection(settings: SecuritySettings): Protection {
+  return {
+    users: 'authenticationEnabled' in settings,
+    permissions: 'authorizationEnabled' in settings,
+    tls: 'tls.server.mode' in settings
+  }
+}
+
+/** The settings that a cluster's checks stand for, such as `users,tls` (`crates/auth/src/checks.rs`). */
+export function settingsOfChecks(checks: string): SecuritySettings {
+  const has = (name: string): boolean => checks.split(',').includes(name)
+  return {
+    ...asSettings({ users: has('users'), permissions: has('permissions'), tls: has('tls') }),
+    ...(has('clientCertificates') && { 'tls.server.need.client.auth': 'require' })
+  }
+}
+
 /** For what was read from a file. */
 export function isProtection(value: unknown): value is Protection {
   const { users, permissions = false, tls } = { ...(value as Partial<Protection>) }

@@ -12,7 +12,6 @@ import { readOptions } from '../options.js'
 import { timers } from '../timers.js'
 import { holdProcess } from './hold-process.js'
 import { BROKER_OPTIONS, type BrokerOptions, type ConfigValue } from './options.js'
-import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
 import { sizeByContainer } from './container.js'
 import { directoryDefaults } from './small-files.js'
@@ -72,6 +71,7 @@ export class Broker {
     const { locateStore } = await import('../data-directory/locate.js')
     const { checkLog, withLogLock } = await import('../data-directory/log.js')
     const { checkStart, recordStart } = await import('./recorded-start.js')
+    const { restoredDefaults } = await import('./restored.js')
     try {
       const givenText =
         configText +

@@ -1,7 +1,4 @@
-/**
- * A directory that a restore or a take-over has made is protected as the server that it comes from, and a node of a
- * cluster as at its last start.
- */
+/** A directory that a restore or a take-over has made is protected as the server that it comes from. */
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -22,27 +19,42 @@ const SWITCHES = [
   { key: 'tls.server.mode', name: 'TLS', flag: '--tls-mode enforcing', option: "tls.mode 'enforcing'" }
 ] as const
 
+const CLIENT_AUTH = 'tls.server.need.client.auth'
+
 /** No start may turn these off. It may replace the other settings, such as the paths of files. */
 const DEMANDS = [
   ...SWITCHES,
-  { key: 'tls.server.need.client.auth', name: 'client certificates', flag: '--tls-ca', option: 'tls.ca' }
+  { key: CLIENT_AUTH, name: 'client certificates', flag: '--tls-ca', option: 'tls.ca' }
 ] as const
 
-const FILES: Readonly<Record<string, string>> = {
-  'tls.server.certPath': 'tls.cert (--tls-cert)',
-  'tls.server.keyPath': 'tls.key (--tls-key)',
-  'tls.server.trustCertPath': 'tls.ca (--tls-ca)'
+/** How a start gives a setting. */
+interface Argument {
+  readonly flag: string
+  readonly option: string
+}
+
+const FILES: Readonly<Record<string, Argument>> = {
+  'tls.server.certPath': { flag: '--tls-cert', option: 'tls.cert' },
+  'tls.server.keyPath': { flag: '--tls-key', option: 'tls.key' },
+  'tls.server.trustCertPath': { flag: '--tls-ca', option: 'tls.ca' }
 }
 
 /** Its value is not recorded, only that it had one. */
 const NAME_SERVER_CREDENTIALS = 'namesrvCredentials'
+
+const CREDENTIALS_OPTION = 'nameServerCredentials (ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY)'
 
 const OR_OPEN = 'or open it on purpose with allowUnsecured (--allow-unsecured)'
 
 /** The flags that a start with these inherited settings needs, each after a space. */
 export function flagsFor(inherits: SecuritySettings = {}): string {
   const flags = SWITCHES.filter(({ key }) => key in inherits).map(({ flag }) => ` ${flag}`)
-  return [...new Set(flags)].join('')
+  return [...new Set(flags)].join('') + (lacksCa(inherits) ? ' --tls-ca <file>' : '')
+}
+
+/** A standby that was kept out knows that its cluster requires client certificates, but not from which CAs. */
+function lacksCa(inherits: SecuritySettings): boolean {
+  return CLIENT_AUTH in inherits && !('tls.server.trustCertPath' in inherits)
 }
 
 /** The files that these settings name, and that do not exist for the directory `root`. */
@@ -51,11 +63,13 @@ export function missingFiles(root: string, settings: SecuritySettings): { key: s
   return files.map(([key, path]) => ({ key, path: resolve(root, path) })).filter(({ path }) => !existsSync(path))
 }
 
+const NOTHING: Inheritance = { defaults: '', warnings: [] }
+
 /** What a start gets from its directory. */
 export interface Inheritance {
   /** Lines of a broker.conf, which the start's own settings override. */
   readonly defaults: string
-  /** One if `allowUnsecured` opens the directory. */
+  /** Of what `allowUnsecured` has opened. */
   readonly warnings: readonly string[]
 }
 
@@ -67,8 +81,8 @@ export interface Inheritance {
 export function inheritSecurity(root: string, conf: string): Inheritance {
   const record = readRecord(root)
   const inherits = record?.inherits ?? {}
-  if (record === undefined || Object.keys(inherits).length === 0) return { defaults: '', warnings: [] }
-  const allowUnsecured = isOn(conf, 'allowUnsecured')
+  if (record === undefined || Object.keys(inherits).length === 0) return NOTHING
+  const allowUnsecured = allowsUnsecured(conf)
   const unset = allowUnsecured ? {} : leftUnset(inherits, conf)
   const located = Object.entries(unset).map(([key, value]) => [key, key in FILES ? resolve(root, value) : value])
   const defaults = brokerConf(Object.fromEntries(located) as SecuritySettings)
@@ -84,76 +98,77 @@ export function inheritSecurity(root: string, conf: string): Inheritance {
   const missing = missingFiles(root, unset)
   if (missing.length === 0) return { defaults, warnings: [] }
   const paths = missing.map(({ path }) => path).join(' and ')
-  const options = missing.map(({ key }) => FILES[key]).join(' and ')
   throw new ConfigError(
     `${originOf(root, record)} whose TLS needs ${paths}, which this machine lacks: copy what is missing, ` +
-      `or start it with ${options}, ${OR_OPEN}`
+      `or ${startWith(missing.map(({ key }) => FILES[key]!))}`
   )
 }
 
-/**
- * The broker keeps a node out that checks less than its cluster, but only once it knows that cluster's checks, and it
- * cannot close the name server beside it.
- *
- * @throws ConfigError if a node of a cluster with the settings `conf` would check less than at its last start
- */
-export function checkLastStart(root: string, conf: string): void {
-  if (!isOn(conf, 'enableControllerMode') || isOn(conf, 'allowUnsecured')) return
-  const lack = findLack(readRecord(root)?.security ?? {}, securityOf(conf))
-  if (lack !== undefined) throw new ConfigError(`the node in ${root} has required ${lack.names} so far: ${lack.remedy}`)
-}
-
 /** What the `given` settings do not demand, although `before` did. */
-function findLack(before: SecuritySettings, given: SecuritySettings): { names: string; remedy: string } | undefined {
+export function findLack(
+  before: SecuritySettings,
+  given: SecuritySettings
+): { names: string; remedy: string } | undefined {
   const lacking = DEMANDS.filter(({ key }) => key in before && !(key in given))
     // Permissions need users, and the same flag gives both, so only the first of them is named.
     .filter(({ key }) => key !== 'authorizationEnabled' || 'authenticationEnabled' in given)
   if (lacking.length === 0) return undefined
-  const flags = lacking.map(({ flag }) => flag).join(' ')
-  const options = lacking.map(({ option }) => option).join(' and ')
-  const names = lacking.map(({ name }) => name).join(' and ')
-  return { names, remedy: `start it with ${options} (${flags}), ${OR_OPEN}` }
+  return { names: lacking.map(({ name }) => name).join(' and '), remedy: startWith(lacking) }
+}
+
+function startWith(needed: readonly Argument[]): string {
+  // Commas, because the command line replaces an option after "and" with its flag, which would then be there twice.
+  const options = needed.map(({ option }) => option).join(', ')
+  return `start it with ${options} (${needed.map(({ flag }) => flag).join(' ')}), ${OR_OPEN}`
 }
 
 /** The inherited settings that apply by themselves to a start with the settings `conf`. */
 function leftUnset(inherits: SecuritySettings, conf: string): SecuritySettings {
   // Any setting of a broker.conf wins over a tls.properties, so a default would hide the operator's line in that file.
   if (readSetting(conf, 'tls.config.file')) return {}
-  const isDefault = (key: string): boolean =>
-    key !== NAME_SERVER_CREDENTIALS && !SWITCHES.some(each => each.key === key) && readSetting(conf, key) === null
+  const neverDefault = new Set<string>([NAME_SERVER_CREDENTIALS, ...SWITCHES.map(({ key }) => key)])
+  if (lacksCa(inherits)) neverDefault.add(CLIENT_AUTH)
+  const isDefault = (key: string): boolean => !neverDefault.has(key) && readSetting(conf, key) === null
   return Object.fromEntries(Object.entries(inherits).filter(([key]) => isDefault(key)))
 }
 
 /**
- * Lines of a broker.conf that keep the name server of this process closed, if the original's was. Only its own brokers
- * need its credentials unless it has peers, so those can be random.
+ * Keeps the name server of this process closed, if the original's was. Only its own brokers need its credentials unless
+ * it has peers, so those can be random. `allowUnsecured` opens it only if it has peers, or no users to administer it.
  *
  * @throws ConfigError if it has peers, and `conf` has no credentials
  */
-export function inheritNameServerCredentials(root: string, conf: string, hasPeers: boolean): string {
-  if (isOn(conf, 'allowUnsecured')) return ''
+export function inheritNameServerCredentials(root: string, conf: string, hasPeers: boolean): Inheritance {
   const record = readRecord(root)
-  if (record?.inherits?.[NAME_SERVER_CREDENTIALS] === undefined || readSetting(conf, NAME_SERVER_CREDENTIALS)) return ''
+  if (record?.inherits?.[NAME_SERVER_CREDENTIALS] === undefined || readSetting(conf, NAME_SERVER_CREDENTIALS))
+    return NOTHING
+  if (allowsUnsecured(conf) && (hasPeers || !('authenticationEnabled' in securityOf(conf)))) {
+    const warning =
+      'this data comes from a server whose name server required credentials, and anybody can now change its routes: ' +
+      `to close it, set ${CREDENTIALS_OPTION}`
+    return { defaults: '', warnings: [warning] }
+  }
   if (hasPeers) {
     throw new ConfigError(
-      `${originOf(root, record)} whose name server required credentials: give all nodes the same nameServerCredentials ` +
-        `(ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY), ${OR_OPEN}`
+      `${originOf(root, record)} whose name server required credentials: give all nodes the same ` +
+        `${CREDENTIALS_OPTION}, ${OR_OPEN}`
     )
   }
   // A random name too, so that it is that of no user.
   const [accessKey, secretKey] = [`broker-${randomBytes(4).toString('hex')}`, randomBytes(16).toString('hex')]
-  return brokerConf({ [NAME_SERVER_CREDENTIALS]: JSON.stringify({ accessKey, secretKey }) })
+  return { defaults: brokerConf({ [NAME_SERVER_CREDENTIALS]: JSON.stringify({ accessKey, secretKey }) }), warnings: [] }
 }
 
-function isOn(conf: string, key: string): boolean {
-  return readSetting(conf, key)?.toLowerCase() === 'true'
+export function allowsUnsecured(conf: string): boolean {
+  return readSetting(conf, 'allowUnsecured')?.toLowerCase() === 'true'
 }
 
 function originOf(root: string, { madeBy }: DirectoryRecord): string {
   return `${root} ${madeBy === 'restore' ? 'was restored' : 'has taken over'} from a server`
 }
 
-function securityOf(conf: string): SecuritySettings {
+/** @throws ServerError if a setting is invalid, or the `tls.properties` cannot be read */
+export function securityOf(conf: string): SecuritySettings {
   try {
     return readSecurity(conf)
   } catch (error) {

@@ -3,15 +3,16 @@ import { join } from 'node:path'
 import { OWN_LOG } from '../data-directory/files.js'
 import { type StorePaths, hasLogFiles, isSameDirectory } from '../data-directory/locate.js'
 import { claimLog } from '../data-directory/log.js'
-import { readRecord, recordedPaths, updateRecord } from '../data-directory/record.js'
+import { lastBrokerName, readRecord, recordedPaths, updateRecord } from '../data-directory/record.js'
 import { ConfigError, toError } from '../errors.js'
 import { readBrokerConf, readSecurity } from '../native.js'
-import { type Inheritance, checkLastStart, inheritSecurity } from './inherited-security.js'
+import { type Inheritance, inheritSecurity } from './inherited-security.js'
+import { checkLastStart, roleOf } from './replica-start.js'
 
 /**
  * Runs before anything listens or writes.
  *
- * @throws ConfigError if a node of a cluster or a restored or taken-over directory would lose its protection or its log
+ * @throws ConfigError if a replica or a restored or taken-over directory would lose its protection or its log
  */
 export function checkStart(store: StorePaths, conf: string): Inheritance {
   const record = readRecord(store.root)
@@ -39,10 +40,7 @@ function checkRestoredLog({ root, log }: StorePaths): void {
  * that has taken over keeps it.
  */
 export function recordedName(root: string, hasOwnNameServer: boolean): string | undefined {
-  const { brokerName, replicaGroups = [], madeBy } = readRecord(root) ?? {}
-  if (!hasOwnNameServer && madeBy === undefined) return undefined
-  // A start of 0.6.0 records only the groups.
-  return replicaGroups.length === 1 ? replicaGroups[0] : brokerName
+  return hasOwnNameServer || readRecord(root)?.madeBy !== undefined ? lastBrokerName(root) : undefined
 }
 
 /**
@@ -60,7 +58,8 @@ export async function recordStart(
     await claimLog({ root, log })
     const { brokerName } = readBrokerConf(conf)
     const replicaGroups = groups.length > 0 ? groups : [brokerName]
-    await updateRecord(root, { ...recordedPaths(root, log), brokerName, replicaGroups, security: readSecurity(conf) })
+    const start = { brokerName, replicaGroups, role: roleOf(conf), security: readSecurity(conf) }
+    await updateRecord(root, { ...recordedPaths(root, log), ...start })
     return []
   } catch (error) {
     return [`cannot record this start in ${root}, so commands may not find its log: ${toError(error).message}`]

@@ -11,7 +11,6 @@ import { NameServer } from './name-server.js'
 import { NodeBrokers, type ServerBroker } from './node-brokers.js'
 import { SERVER_OPTIONS, type ServerOptions } from './options.js'
 import { planGroups } from './replica-groups.js'
-import { restoredDefaults } from './restored.js'
 import { serverError } from './server-error.js'
 import { checkStandby } from './standby.js'
 import type { VirtualClock } from './virtual-clock.js'
@@ -80,6 +79,7 @@ export class Server {
     // A program that only has clients does not load these.
     const { locateStore } = await import('../data-directory/locate.js')
     const { recordedName } = await import('./recorded-start.js')
+    const { restoredDefaults } = await import('./restored.js')
     const temporaryDir = join(tmpdir(), `rocketmq-native-${randomUUID()}`)
     const store = locateStore(own, temporaryDir)
     const restored = restoredDefaults(store.root)
@@ -91,7 +91,7 @@ export class Server {
     const options = await asClusterNode({ ...own, configText: brokerConf({ brokerName }) + own.configText })
     const { nameServerPort, peers, advertise, onEvent, onRecovery, clock } = options
     // Before the name server starts, which needs these settings too, and must not run for a broker that is refused.
-    const configText = await securedConf(options, store, hasNameServer)
+    const { configText, warnings } = await securedConf(options, store, hasNameServer)
     // Each broker adds the restored settings of its own group. Those of the first group also stand for the node.
     const nodeText = restored + configText
     const conf = read(nodeText)
@@ -133,7 +133,8 @@ export class Server {
         { configText, config: { namesrvAddr }, onEvent, onRecovery, clock },
         nameServer?.native
       )
-      return new Server(brokers, nameServer, namesrvAddr, store, temporary, clock)
+      const located = { ...store, warnings: [...store.warnings, ...warnings] }
+      return new Server(brokers, nameServer, namesrvAddr, located, temporary, clock)
     } catch (error) {
       // This shutdown rejects only if a failure has stopped the node. That failure is then why the brokers could not start.
       const failure = await nameServer?.shutdown().then(() => undefined, toError)
@@ -220,18 +221,26 @@ function mergedConf(options: OptionsOf<typeof SERVER_OPTIONS>, store: LocatedSto
   return brokerConf(defaults) + configText + brokerConf(security) + brokerConf(given)
 }
 
-/** {@link mergedConf}, with what the directory has inherited. @throws ConfigError if that would not protect it */
+/**
+ * {@link mergedConf}, with what the directory has inherited, and with a node's certificate for its own connections.
+ *
+ * @throws ConfigError if that would not protect the directory
+ */
 async function securedConf(
   options: OptionsOf<typeof SERVER_OPTIONS>,
   store: LocatedStore,
   hasNameServer: boolean
-): Promise<string> {
+): Promise<{ configText: string; warnings: readonly string[] }> {
   const { checkStart } = await import('./recorded-start.js')
   const { inheritNameServerCredentials } = await import('./inherited-security.js')
+  const { defaultClientCertificate } = await import('./node-certificate.js')
   const given = mergedConf(options, store) + brokerConf({ allowUnsecured: options.allowUnsecured || undefined })
-  const conf = checkStart(store, given).defaults + given
-  if (!hasNameServer) return conf
-  return conf + inheritNameServerCredentials(store.root, conf, options.peers.length > 0)
+  const inherited = checkStart(store, given).defaults + given
+  const hasPeers = options.peers.length > 0
+  const conf = inherited + (hasPeers || options.join.length > 0 ? defaultClientCertificate(inherited) : '')
+  if (!hasNameServer) return { configText: conf, warnings: [] }
+  const { defaults, warnings } = inheritNameServerCredentials(store.root, conf, hasPeers)
+  return { configText: conf + defaults, warnings }
 }
 
 /** @throws ConfigError if a node has an outside port that could not serve its routes */

@@ -1,13 +1,16 @@
 /** The standby of a secured cluster takes over. */
 import assert from 'node:assert/strict'
-import { cpSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { readRecord, updateRecord } from '../../../ts/data-directory/record.js'
+import { knownSecurity } from '../../../ts/data-directory/replica.js'
 import { startServer } from '../../../ts/index.js'
 import { succeeds } from '../../support/cli.js'
 import { keyOf } from '../../support/servers/secured-setup.js'
 import { Site } from '../../support/servers/site.js'
+import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 
 const SECURED = {
   groups: 2,
@@ -51,6 +54,38 @@ describe('the standby of a secured cluster', () => {
       startServer({ ...node, dataDir: standby.dataDir, config }),
       /has taken over from a server whose name server required credentials/
     )
+  })
+
+  it('inherits the checks of its cluster, if it was kept out for lacking them', async () => {
+    await using first = await (await Site.plan({ ...SECURED, groups: 1 })).start()
+    await using second = await Site.plan({ env: SECURED.env })
+    const standby = second.nodes[0]!
+    const { dataDir } = standby
+    await standby.start([...first.asStandby, '--allow-unsecured'])
+    await first.ready([standby])
+    await standby.stop()
+    await standby.start(first.asStandby)
+    await until('it knows the checks', () => 'authenticationEnabled' in knownSecurity(dataDir))
+    await standby.stop()
+    await first.stop('SIGKILL')
+    rmSync(join(dataDir, 'config', 'users.json'), { force: true })
+
+    // As if the cluster had required client certificates too.
+    const copy = second.path('copy')
+    cpSync(dataDir, copy, { recursive: true })
+    const state = join(copy, 'config', 'clusterState.json')
+    writeFileSync(state, readFileSync(state, 'utf8').replace('users,permissions', '$&,tls,clientCertificates'))
+
+    const { stdout, stderr } = await succeeds(['site', 'take-over', dataDir, '--yes', '--force'])
+    assert.match(stdout, /--auth --peers/)
+    assert.match(stderr, /has not copied its cluster's users/)
+    await assert.rejects(startServer({ dataDir }), /has taken over from a server that required users/)
+
+    const ofCopy = await succeeds(['site', 'take-over', copy, '--yes', '--force'])
+    assert.match(ofCopy.stdout, /--auth --tls-mode enforcing --tls-ca <file>/)
+    const options = { dataDir: copy, auth: { admin: keyOf('root') }, tls: { mode: 'enforcing' } } as const
+    await assert.rejects(startServer(options), /required client certificates: start it with tls.ca/)
+    await (await startServer({ ...options, tls: { ...options.tls, ca: tlsFixture('ca.pem') } })).shutdown()
   })
 })
 

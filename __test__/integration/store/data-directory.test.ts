@@ -60,6 +60,7 @@ describe('the record of a data directory', () => {
       root: at.data,
       replicaGroups: ['shop'],
       brokerName: 'shop',
+      role: 'single',
       security: {}
     })
     renameSync(at.data, at.other)

@@ -5,6 +5,7 @@ import { groupDirectory, storedGroups } from '../../data-directory/groups.js'
 import { storeIn } from '../../data-directory/locate.js'
 import { checkedStoreIn } from '../../data-directory/log.js'
 import { readRecord } from '../../data-directory/record.js'
+import { knownSecurity } from '../../data-directory/replica.js'
 import { tryLock } from '../../native.js'
 import { flagsFor } from '../../server/inherited-security.js'
 import { FIRST_GROUP } from '../../server/peers.js'
@@ -26,9 +27,9 @@ export function rootsOf(directory: string): string[] {
 
 /** The command that starts it, without the flags that place it in a cluster. */
 export function startCommand(directory: string, knownName?: string): string {
-  const { replicaGroups = [], inherits, security } = readRecord(directory) ?? {}
+  const { replicaGroups = [], inherits } = readRecord(directory) ?? {}
   const brokerName = knownName ?? replicaGroups[0] ?? FIRST_GROUP
   const groups = Math.max(replicaGroups.length, (storedGroups(directory).at(-1) ?? 0) + 1)
   const name = brokerName === FIRST_GROUP ? '' : ` --broker-name ${quotedPath(brokerName)}`
-  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}${flagsFor({ ...inherits, ...security })}`
+  return `  rocketmq-native broker --data ${quotedPath(directory)}${name}${groups > 1 ? ` --replica-groups ${groups}` : ''}${flagsFor({ ...inherits, ...knownSecurity(directory) })}`
 }

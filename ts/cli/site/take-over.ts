@@ -4,15 +4,21 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { storeIn } from '../../data-directory/locate.js'
 import { readRecord, updateRecord } from '../../data-directory/record.js'
+import { knownSecurity } from '../../data-directory/replica.js'
 import { type SecuritySettings, asSettings } from '../../data-directory/security.js'
 import { takeOverStore } from '../../native.js'
 import { FIRST_GROUP, parsePeer } from '../../server/peers.js'
 import { readStandbyOf, readTakeOver, writeStandbyOf } from '../../server/standby.js'
 import { clock, confirm } from '../admin/command.js'
+import { printWarning } from '../backup/progress.js'
 import type { Terminal } from '../terminal.js'
 import { rootsOf, startCommand } from './stopped-node.js'
 
 const CONNECT_TIMEOUT_MS = 3_000
+
+const NO_USERS =
+  "this standby has not copied its cluster's users. Give its first start an administrator in ROCKETMQ_ACCESS_KEY and " +
+  'ROCKETMQ_SECRET_KEY, and create the others again'
 
 interface Options {
   readonly force?: true
@@ -28,13 +34,14 @@ export async function takeOver(terminal: Terminal, directory: string, options: O
   const running = options.force ? undefined : await Promise.any(controllers.map(reach)).catch(() => undefined)
   if (running !== undefined)
     throw new Error(`the first site still runs at ${running}. Nothing was changed; stop its nodes, or pass --force`)
+  const inherits = securityOf(directory)
+  if ('authenticationEnabled' in inherits && !hasUsers(directory)) printWarning(terminal, NO_USERS)
   await confirm(
     terminal,
     `Take over from ${controllers.join(';')}? What this standby has not copied will be missing.`,
     options
   )
   // First, so that no interruption leaves a store that would serve unsecured.
-  const inherits = securityOf(directory)
   for (const root of roots) await updateRecord(root, { madeBy: 'takeOver', inherits })
   // The first group comes last, because it stops the first site.
   for (const root of roots.toReversed())
@@ -48,12 +55,16 @@ export async function takeOver(terminal: Terminal, directory: string, options: O
   if (brokerName !== FIRST_GROUP) terminal.print('for a further set, add --join with the nodes of the new first set')
 }
 
-/** What the standby last ran with. One of an earlier release has no record, and only its copy of the users tells. */
+/** What the standby and its cluster demand. One of an earlier release has no record, and only its users tell. */
 function securityOf(directory: string): SecuritySettings {
   const { security, inherits } = readRecord(directory) ?? {}
-  const hasUsers = existsSync(join(directory, 'config', 'users.json'))
+  const users = security === undefined && hasUsers(directory)
   // A start that was unsecured on purpose does not end what the directory required before.
-  return { ...inherits, ...(security ?? asSettings({ users: hasUsers, tls: false })) }
+  return { ...inherits, ...asSettings({ users, tls: false }), ...knownSecurity(directory) }
+}
+
+function hasUsers(directory: string): boolean {
+  return existsSync(join(directory, 'config', 'users.json'))
 }
 
 /** It sends no request, because one that fails for its TLS or credentials would look like a lost site. */
