@@ -1,5 +1,5 @@
 /** Copies what a repository lacks of one master. */
-import { asSettings } from '../data-directory/security.js'
+import { asProtection, asSettings } from '../data-directory/security.js'
 import { unsealUsers } from '../native.js'
 import { copyArchive } from './archive-copy.js'
 import { findLineage } from './lineage.js'
@@ -35,6 +35,7 @@ export async function copyBroker(
   const { brokerName, groups, settings, hasUsers, timeMs, messages } = summary
   const running = summary.security ?? asSettings(summary.protection)
   const inherited = { ...asSettings(summary.requires), ...summary.inherits }
+  const security = { ...inherited, ...running }
   // Anybody may take this backup, so the broker gives it no passwords.
   if ('authenticationEnabled' in inherited && !('authenticationEnabled' in running))
     onWarning(
@@ -58,8 +59,9 @@ export async function copyBroker(
     messages,
     groups: groups.length > 0 ? groups : [brokerName],
     settings,
-    security: { ...inherited, ...running },
-    protection: summary.protection,
+    // Left out for a broker of an earlier release, so that a restore can say what this backup does not tell.
+    security: summary.security && security,
+    protection: asProtection(security),
     keys: keys === undefined ? undefined : (JSON.parse(keys) as Record<string, string>),
     state: await uploads.add(folder, 'state', [source.state]),
     users: users === undefined ? undefined : await uploads.add(folder, 'users', [Buffer.from(users)]),

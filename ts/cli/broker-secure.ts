@@ -20,7 +20,9 @@ const SERVER_NAME = 'localhost'
 
 const CERTIFICATE_SETTING = 'tls.server.certPath'
 
-/** `credentials.json` */
+const CREDENTIALS = 'credentials.json'
+
+/** The content of that file. */
 interface Secrets {
   readonly admin: ServerCredentials
   readonly nameServer: ServerCredentials
@@ -30,6 +32,7 @@ interface Secrets {
 export class SecureSetup {
   readonly #directory: string
   readonly #secrets: Secrets
+  /** Whether this start has generated the administrator. */
   readonly #isNew: boolean
   /** The generated certificate; `undefined` if the operator has configured another one. */
   readonly #certificate: string | undefined
@@ -48,8 +51,9 @@ export class SecureSetup {
   static async open(options: ServerOptions, isRequested: boolean): Promise<SecureSetup | undefined> {
     const { root } = locateStore(options, DEFAULT_DATA_DIR)
     const directory = resolve(root, SECURITY)
-    const isNew = !['credentials.json', 'client.env'].some(name => existsSync(join(directory, name)))
-    const inherits = readRecord(root)?.inherits ?? {}
+    const hasStarted = existsSync(join(directory, 'client.env'))
+    const isNew = !hasStarted && !existsSync(join(directory, CREDENTIALS))
+    const { madeBy, inherits = {} } = readRecord(root) ?? {}
     const isOpenOnPurpose = options.allowUnsecured === true && inherits[CERTIFICATE_SETTING] !== undefined
     if ((isNew || isOpenOnPurpose) && !isRequested) return undefined
     if (isNew) await create(directory, advertisedHosts(options))
@@ -59,7 +63,12 @@ export class SecureSetup {
       readBrokerConf(options.configText ?? '').hasTlsFiles ||
       (cert ?? key ?? configFile) !== undefined ||
       (inherited !== undefined && resolve(root, inherited) !== join(directory, 'server.pem'))
-    return new SecureSetup(directory, await readSecrets(join(directory, 'credentials.json')), isNew, hasOwnCertificate)
+    const secrets = await readSecrets(join(directory, CREDENTIALS))
+    // The flag promises a client.env that works, but the original's administrator may have changed since its set-up.
+    const mayBeOutdated = isRequested && madeBy === 'restore' && !isNew && !hasStarted
+    if (mayBeOutdated && !(await isAdministrator(directory, secrets.admin)))
+      return new SecureSetup(directory, await replaceAdministrator(directory, secrets), true, hasOwnCertificate)
+    return new SecureSetup(directory, secrets, isNew, hasOwnCertificate)
   }
 
   /** The generated super user. */
@@ -71,7 +80,7 @@ export class SecureSetup {
   apply(options: ServerOptions): ServerOptions {
     const generated = this.#certificate && { cert: this.#certificate, key: join(this.#directory, 'server.key') }
     // Only at first: an administrator that was deleted later must not return.
-    const needsAdmin = this.#isNew || !existsSync(join(this.#directory, '..', 'config', 'users.json'))
+    const needsAdmin = this.#isNew || !existsSync(usersFile(this.#directory))
     const { configText = '', nameServers = readBrokerConf(configText).namesrvAddrs } = options
     // External name servers do not know the generated credentials.
     const defaults = nameServers.length > 0 ? '' : `namesrvCredentials=${JSON.stringify(this.#secrets.nameServer)}\n`
@@ -124,19 +133,55 @@ function advertisedHosts({ configText = '', host, advertise, outsideAddress }: S
 
 /** The directory appears with all of its files or not at all. */
 async function create(directory: string, hosts: readonly string[]): Promise<void> {
-  // A user that exists keeps its password, such as one that was restored from a backup.
-  const usersFile = join(directory, '..', 'config', 'users.json')
-  const users = existsSync(usersFile) ? await readFile(usersFile, 'utf8') : ''
-  let name = 'admin'
-  for (let number = 2; users.includes(`"${name}"`); number++) name = `admin${number}`
-  const secrets: Secrets = { admin: randomCredentials(name), nameServer: randomCredentials('broker') }
+  const secrets: Secrets = { admin: await newAdministrator(directory), nameServer: randomCredentials('broker') }
   const { certificate, key } = createSelfSigned([...new Set([SERVER_NAME, '127.0.0.1', '::1', ...hosts])])
   await mkdir(dirname(directory), { recursive: true })
   const temporary = await mkdtemp(`${directory}-`)
   await writePrivate(join(temporary, 'server.pem'), certificate)
   await writePrivate(join(temporary, 'server.key'), key)
-  await writePrivate(join(temporary, 'credentials.json'), `${JSON.stringify(secrets, undefined, 2)}\n`)
+  await writeSecrets(join(temporary, CREDENTIALS), secrets)
   await renameFile(temporary, directory)
+}
+
+/** Keeps the certificate and the name server's credentials. */
+async function replaceAdministrator(directory: string, before: Secrets): Promise<Secrets> {
+  const secrets = { ...before, admin: await newAdministrator(directory) }
+  const path = join(directory, CREDENTIALS)
+  await writeSecrets(`${path}.tmp`, secrets)
+  await renameFile(`${path}.tmp`, path)
+  return secrets
+}
+
+/** It has a name that is free, because a user that exists keeps its password, and a deleted one stays deleted. */
+async function newAdministrator(directory: string): Promise<ServerCredentials> {
+  const users = await readUsers(directory)
+  let name = 'admin'
+  for (let number = 2; users.includes(`"${name}"`); number++) name = `admin${number}`
+  return randomCredentials(name)
+}
+
+async function isAdministrator(directory: string, { accessKey, secretKey }: ServerCredentials): Promise<boolean> {
+  const text = await readUsers(directory)
+  try {
+    const { users } = JSON.parse(text) as { users: Record<string, unknown>[] }
+    const { password, userType, userStatus } = users.find(({ username }) => username === accessKey) ?? {}
+    return password === secretKey && userType === 'Super' && userStatus === 'enable'
+  } catch {
+    // Without the file the start creates this user. It reports a damaged one, and without quoting a password.
+    return true
+  }
+}
+
+function usersFile(directory: string): string {
+  return join(directory, '..', 'config', 'users.json')
+}
+
+async function readUsers(directory: string): Promise<string> {
+  return existsSync(usersFile(directory)) ? await readFile(usersFile(directory), 'utf8') : ''
+}
+
+function writeSecrets(path: string, secrets: Secrets): Promise<void> {
+  return writePrivate(path, `${JSON.stringify(secrets, undefined, 2)}\n`)
 }
 
 function randomCredentials(accessKey: string): ServerCredentials {

@@ -13,6 +13,7 @@ import { TemporaryDirectory } from '../../support/owned.js'
 import { SMALL_FILES } from '../../support/servers/retention.js'
 import { keyOf, setUpSecured } from '../../support/servers/secured-setup.js'
 import { tlsFixture } from '../../support/tls.js'
+import { until } from '../../support/until.js'
 
 const ROOT_ENV = { ROCKETMQ_ACCESS_KEY: 'root', ROCKETMQ_SECRET_KEY: keyOf('root').secretKey }
 const STRANGER = { tls: { rejectUnauthorized: false } }
@@ -66,7 +67,7 @@ describe('a server that --secure has set up', () => {
       await succeeds(['backup', at.backup], clientEnv(at.data))
     }
     const { stderr } = await succeeds(['restore', at.backup, '--data', at.restored])
-    assert.doesNotMatch(stderr, /not in the backup/)
+    assert.doesNotMatch(stderr, /not in the backup|earlier release/)
     if (process.platform !== 'win32') assert.equal(statSync(join(at.restored, 'security/server.key')).mode & 0o077, 0)
     {
       await using restored = broker(at.restored)
@@ -76,6 +77,29 @@ describe('a server that --secure has set up', () => {
     }
     await using opened = broker(at.restored, '--allow-unsecured')
     await succeeds(['send', '-t', 'Orders', 'hello', '-n', (await opened.untilServing()).nameServer])
+  })
+
+  it('gets a new administrator from --secure only if the generated one no longer works', async () => {
+    using at = paths()
+    {
+      await using original = broker(at.data, '--secure')
+      await original.untilServing()
+      const env = clientEnv(at.data)
+      await succeeds(['backup', at.backup], env)
+      const { stdout } = await succeeds(['users', 'update', 'admin', '--generate-password'], env)
+      await succeeds(['backup', at.backup], { ...env, ROCKETMQ_SECRET_KEY: stdout.trim().split(/\s+/).at(-1)! })
+    }
+    async function administratorOf(data: string): Promise<string | undefined> {
+      await using restored = broker(data, '--secure')
+      await restored.untilServing()
+      await succeeds(['users', 'ls'], { ...clientEnv(data), ROCKETMQ_TLS_CA: clientEnv(at.data)['ROCKETMQ_TLS_CA']! })
+      return clientEnv(data)['ROCKETMQ_ACCESS_KEY']
+    }
+    const unchanged = `${at.restored}-unchanged`
+    await succeeds(['restore', at.backup, '--snapshot', '1', '--data', unchanged])
+    assert.equal(await administratorOf(unchanged), 'admin')
+    await succeeds(['restore', at.backup, '--data', at.restored])
+    assert.deepEqual([await administratorOf(at.restored), await administratorOf(at.restored)], ['admin2', 'admin2'])
   })
 
   it("keeps the operator's certificate in place of the generated one, and leaves its key out of the backup", async () => {
@@ -140,6 +164,11 @@ describe('a restored server', () => {
     await tryStart({ dataDir, tls: { ...ENFORCING, ca: file('moved.pem') } })
 
     renameSync(file('moved.pem'), file('ca.pem'))
+    renameSync(at.tls, `${at.tls}-away`)
+    await using refused = broker(dataDir, '--tls-mode', 'enforcing')
+    await until('the refusal', () => refused.stderr.includes('on purpose'))
+    assert.match(refused.stderr, /start it with tls.cert, tls.key, tls.ca \(--tls-cert --tls-key --tls-ca\)/)
+    renameSync(`${at.tls}-away`, at.tls)
     const refusal = /required client certificates/
     await assert.rejects(tryStart({ dataDir, tls: { ...ENFORCING, clientAuth: 'none' } }), refusal)
     writeFileSync(file('tls.properties'), 'tls.server.mode=enforcing\n')
@@ -169,6 +198,39 @@ describe('a restored server', () => {
     await changeNameServer(restored.nameServerAddress, { credentials: keyOf('root') })
   })
 
+  it('keeps its name server closed with allowUnsecured while it has users, and warns otherwise', async () => {
+    using at = paths()
+    {
+      await using original = await start({ auth: { admin: keyOf('root') }, nameServerCredentials: keyOf('nodes') })
+      await succeeds(['backup', at.backup, '-n', original.nameServerAddress], ROOT_ENV)
+    }
+    await succeeds(['restore', at.backup, '--data', at.data])
+    const { requires } = JSON.parse(readFileSync(join(at.data, 'directory.json'), 'utf8')) as { requires: object }
+    assert.deepEqual(requires, { users: true, permissions: true, tls: false }, 'for a start of 0.6.0')
+    {
+      await using withUsers = await start({ dataDir: at.data, auth: {}, allowUnsecured: true })
+      await assert.rejects(changeNameServer(withUsers.nameServerAddress, {}), /requires credentials/)
+    }
+    await using open = await start({ dataDir: at.data, allowUnsecured: true })
+    assert.match(open.warnings.join('\n'), /name server required credentials, and anybody can now change/)
+    await changeNameServer(open.nameServerAddress, {})
+  })
+
+  it('keeps a name that it was given after the restore', async () => {
+    using at = paths()
+    {
+      await using original = await start({ config: { ...SMALL_FILES, brokerName: 'one' } })
+      await succeeds(['backup', at.backup, '-n', original.nameServerAddress])
+    }
+    await succeeds(['restore', at.backup, '--data', at.data])
+    const names: string[] = []
+    for (const brokerName of [undefined, 'two', undefined]) {
+      await using server = await start({ dataDir: at.data, config: { brokerName } })
+      names.push(server.brokers[0]!.brokerName)
+    }
+    assert.deepEqual(names, ['one', 'two', 'two'])
+  })
+
   it('is guarded as before if its snapshot or its record is of 0.6.0', async () => {
     using at = paths()
     {
@@ -180,7 +242,9 @@ describe('a restored server', () => {
     const snapshot = await backups.readSnapshot((await Catalog.load(backups)).snapshots[0]!.file)
     const brokers = snapshot.brokers.map(({ security: _security, ...earlier }) => ({ ...earlier, protection }))
     await backups.addSnapshot(2, { ...snapshot, brokers })
-    assert.match((await succeeds(['restore', at.backup, '--data', at.data])).stdout, /--tls-mode enforcing/)
+    const { stdout, stderr } = await succeeds(['restore', at.backup, '--data', at.data])
+    assert.match(stdout, /--tls-mode enforcing/)
+    assert.match(stderr.replaceAll(/\s+/g, ' '), /does not tell whether .* client certificates.* name server/)
     await assert.rejects(tryStart({ dataDir: at.data }), /required TLS:/)
 
     const record = join(at.data, 'directory.json')

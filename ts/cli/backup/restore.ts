@@ -24,6 +24,11 @@ interface RestoreFlags extends TopicFlags, KeyFlags, Omit<IfNewFlags, 'nameServe
 /** The default of `diskSpaceCleanForciblyRatio`. */
 const FORCED_CLEANING_PERCENT = 85
 
+const UNKNOWN_SECURITY =
+  'this backup is of an earlier release, and does not tell whether the original had a certificate of its own, ' +
+  'required client certificates, or had credentials for its name server. Give the broker what it had: ' +
+  '--tls-cert and --tls-key, --tls-ca, ROCKETMQ_NAMESRV_ACCESS_KEY and ROCKETMQ_NAMESRV_SECRET_KEY, or --secure'
+
 const NOTES = `
 Fills an empty data directory, and checks each file as it arrives. Start a
 broker on it, alone or as a node of a new cluster. Retention counts from then.
@@ -100,6 +105,9 @@ async function restoreDirectory(
   const brokers = chooseNode(whole, flags.broker)
   const snapshot = { ...whole, brokers }
   warnOfGaps(terminal, snapshot, flags.broker)
+  const inherits = securityOf(brokers)
+  if (Object.keys(inherits).length > 0 && brokers.some(({ security }) => security === undefined))
+    printWarning(terminal, UNKNOWN_SECURITY)
   if (extent === 'settings') {
     await restoreNode(catalog.repository, snapshot, data, () => undefined, extent)
     return terminal.print(
@@ -111,7 +119,6 @@ async function restoreDirectory(
   terminal.printErrorWrapped(`restoring ${what}, into ${data}`)
   await withProgress(terminal, ({ update }) => restoreNode(catalog.repository, snapshot, data, update))
   await warnOfFullDisk(terminal, data)
-  const inherits = securityOf(brokers)
   for (const { key, path } of missingFiles(data, inherits))
     printWarning(terminal, `${path} is not in the backup, and the broker needs it: copy it there, or set ${key}`)
   const security = flagsFor(inherits)
