@@ -26,13 +26,9 @@ export function hasFollowed(root: string): boolean {
   return existsSync(join(root, REPLICA_IDENTITY)) || Boolean(origin?.group)
 }
 
-/** Whether a slave or a backup has copied its log. The first of them makes a master give its log an id. */
-export function wasCopied(root: string): boolean {
-  return Boolean(readTable<{ logId?: string | null }>(root, 'changeLog.json').logId)
-}
-
-export function wasBackedUp(root: string): boolean {
-  return Boolean(readTable<{ timeMs?: number | null }>(root, 'lastBackup.json').timeMs)
+/** Whether a slave has copied its log. Release 0.6.0 did not record that. */
+export function hasHadSlave(root: string): boolean {
+  return readTable<{ hasHadSlave?: boolean }>(root, 'changeLog.json').hasHadSlave === true
 }
 
 /** Falls back to the `.bak`, as the broker does. If both are damaged, the broker reports that when it opens the store. */

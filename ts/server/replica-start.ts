@@ -4,7 +4,7 @@
  * Nor can it close the name server beside it.
  */
 import { type Role, readRecord } from '../data-directory/record.js'
-import { hasFollowed, knownSecurity, wasBackedUp, wasCopied } from '../data-directory/replica.js'
+import { hasFollowed, hasHadSlave, knownSecurity } from '../data-directory/replica.js'
 import { ConfigError } from '../errors.js'
 import { readBrokerConf, readSetting } from '../native.js'
 import { allowsUnsecured, findLack, securityOf } from './inherited-security.js'
@@ -26,13 +26,7 @@ export function checkLastStart(root: string, conf: string): void {
   // 0.6.0 records no role.
   const lastRole = record?.role ?? (hasFollowed(root) ? 'replica' : 'asyncMaster')
   const roles = new Set([lastRole, roleOf(conf)])
-  const isReplica = roles.has('replica') || (roles.has('asyncMaster') && hasHadSlave(root, conf))
+  const isReplica = roles.has('replica') || (roles.has('asyncMaster') && hasHadSlave(root))
   const lack = isReplica ? findLack(before, securityOf(conf)) : undefined
   if (lack !== undefined) throw new ConfigError(`the node in ${root} has required ${lack.names} so far: ${lack.remedy}`)
-}
-
-/** A backup leaves the same trace as a slave. Then only the replicas' credentials tell, which no backup needs. */
-function hasHadSlave(root: string, conf: string): boolean {
-  if (!wasCopied(root)) return false
-  return !wasBackedUp(root) || Boolean(readSetting(conf, 'innerClientAuthenticationCredentials'))
 }

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { Network } from '../../../ts/cluster/network.js'
-import { knownSecurity, wasCopied } from '../../../ts/data-directory/replica.js'
+import { hasFollowed, hasHadSlave, knownSecurity } from '../../../ts/data-directory/replica.js'
 import { type Server, type ServerOptions, startServer } from '../../../ts/index.js'
 import { succeeds } from '../../support/cli.js'
 import { TemporaryDirectory } from '../../support/owned.js'
@@ -42,18 +42,18 @@ describe('a start without the users of the last one', () => {
     {
       await using first = await start(master, MASTER, AUTH)
       await using _ = await start(slave, SLAVE, { ...AUTH, nameServers: [first.nameServerAddress] })
-      await until('the slave has copied the tables', () => wasCopied(master) && wasCopied(slave))
+      await until('the slave has copied the tables', () => hasHadSlave(master) && hasFollowed(slave))
     }
     for (const dataDir of [master, slave]) {
       for (const config of [MASTER, {}]) await assert.rejects(run(dataDir, config), REFUSAL)
-      asOfEarlierRelease(dataDir)
-      await assert.rejects(run(dataDir, {}), REFUSAL)
     }
+    asOfEarlierRelease(slave)
+    await assert.rejects(run(slave, {}), REFUSAL)
     {
       await using secured = await start(master, MASTER, AUTH)
       await backUp(secured, join(directory.path, 'backup'))
     }
-    await assert.rejects(run(master, MASTER), REFUSAL)
+    await assert.rejects(run(master, {}), REFUSAL)
     await run(master, MASTER, { allowUnsecured: true })
     await run(master, MASTER)
   })

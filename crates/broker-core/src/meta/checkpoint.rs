@@ -15,6 +15,9 @@ struct Content {
     position: Option<i64>,
     /// Random, and the same on all replicas of one log.
     log_id: Option<String>,
+    /// Whether a slave has followed this store. `ts/data-directory/replica.ts` reads it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_had_slave: bool,
 }
 
 /// The position of the tables in the change log. The offsets have their own, because they are written less often.
@@ -63,11 +66,17 @@ impl TableCheckpoint {
         id
     }
 
+    /// For a master. From now on it is no single server, which may be started without its protection.
+    pub(crate) fn note_slave(&self) {
+        self.current.lock().has_had_slave = true;
+        self.writer.unpark();
+    }
+
     /// Writes the id of the log if the file lacks it, and leaves the position as it is. Blocks.
     pub(crate) fn save_log_id(&self) -> std::io::Result<()> {
         let file = self.file.lock();
         let saved = self.saved.lock().clone();
-        let content = Content { log_id: self.log_id(), position: saved.position };
+        let content = Content { log_id: self.log_id(), ..saved.clone() };
         if content != saved {
             file.persist(&json::to_vec_pretty(&content)).map_err(std::io::Error::other)?;
             *self.saved.lock() = content;
@@ -77,7 +86,7 @@ impl TableCheckpoint {
 
     /// For a slave whose log the master's continues.
     pub(crate) fn adopt(&self, log_id: Option<String>, position: i64) {
-        *self.current.lock() = Content { position: Some(position), log_id };
+        *self.current.lock() = Content { position: Some(position), log_id, has_had_slave: false };
     }
 
     /// Calls `persist_tables`, never concurrently, and then writes the position. Returns whether all is on disk. Blocks.

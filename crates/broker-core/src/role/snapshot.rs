@@ -29,6 +29,7 @@ pub fn build(core: &Core, part: &str, connection: u64, body: &[u8]) -> std::io::
             // Every later change is in the log. Under a controller, the role alone decides that.
             if !core.config().replication.controller_mode {
                 core.meta.journal.add_follower(connection);
+                core.meta.checkpoint.note_slave();
             }
             let tables = Tables { log_id: Some(core.meta.checkpoint.name_log()), ..Tables::of(core) };
             serde_json::to_writer(&mut bytes, &tables)?;
