@@ -31,7 +31,9 @@ export function hasHadSlave(root: string): boolean {
   return readTable<{ hasHadSlave?: boolean }>(root, 'changeLog.json').hasHadSlave === true
 }
 
-/** Falls back to the `.bak`, as the broker does. If both are damaged, the broker reports that when it opens the store. */
+/**
+ * Falls back to the `.bak`, as the broker does. If both are damaged, the broker reports that when it opens the store.
+ */
 function readTable<Table extends object>(root: string, name: string): Partial<Table> {
   for (const file of [name, `${name}.bak`]) {
     try {

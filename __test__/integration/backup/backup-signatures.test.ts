@@ -39,7 +39,9 @@ async function setUp() {
       const rows = JSON.parse(stdout) as { snapshot: string }[]
       return { numbers: rows.map(({ snapshot }) => Number.parseInt(snapshot)), stderr }
     },
-    /** Adds a file like an existing one, which is encrypted to the public key. The test reads the model with the key. */
+    /**
+     * Adds a file like an existing one, which is encrypted to the public key. The test reads the model with the key.
+     */
     async forge(model: string, change: (name: string) => string, edit = (plain: Buffer) => plain): Promise<string> {
       const age = await import('age-encryption')
       const [encrypter, decrypter] = [new age.Encrypter(), new age.Decrypter()]

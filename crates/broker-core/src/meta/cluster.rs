@@ -115,6 +115,7 @@ pub(crate) struct ClusterCopy {
     /// a restart.
     pub(crate) origin: Origin,
     /// What the cluster is known to demand of its clients. `None` until there was any check.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) checks: Option<Checks>,
     /// Counts the changes and copies of the record and the quotas since the start, also those that changed nothing.
     #[serde(skip)]
