@@ -68,7 +68,6 @@ interface Timers {
 
 function onScheduler(repeats: boolean): SetTimer {
   // The cast is safe because callers use only `unref()` and `close()`, which both kinds of timer have.
-  // The cast is safe because callers use only `unref()` and `close()`, which both kinds of timer have.
   return (task, ms, ...args) => new SchedulerTimeout(() => task(...args), ms, repeats) as unknown as NodeJS.Timeout
 }
 
