@@ -16,7 +16,8 @@ export function unequalProtection(brokers: readonly Responding[]): Finding[] {
     if (keptOut !== undefined) return [fault(`${address} checks less than its cluster`, keptOut)]
     if (ownChecks === undefined) return []
     const ofCluster = brokers.filter(other => other.runtime['stateKeeper'] === stateKeeper).flatMap(checksOf)
-    const lacking = [...new Set(ofCluster)].filter(check => !ownChecks.split(',').includes(check))
+    const own = checksOf({ address, runtime })
+    const lacking = [...new Set(ofCluster)].filter(check => !own.includes(check))
     if (lacking.length === 0) return []
     const names = new Intl.ListFormat('en-GB').format(lacking.map(check => DESCRIPTIONS[check] ?? check))
     return [

@@ -83,7 +83,10 @@ impl AccessControl {
     /// For the first start of a replica after an upgrade, before [`open`](Self::open). Releases before 0.7.0 kept no
     /// note of a deleted administrator, but a replica's users lack the one of its settings only after a deletion.
     pub fn note_earlier_deletion(config: &AclConfig, fs: &Arc<dyn Fs>, directory: &Path) -> Result<(), SecurityError> {
-        let Some(configured) = config.init_user.as_ref().filter(|_| config.manages_users()) else { return Ok(()) };
+        if !config.manages_users() {
+            return Ok(());
+        }
+        let Some(configured) = &config.init_user else { return Ok(()) };
         let mut file = UserFile::new(Arc::clone(fs), directory.to_owned());
         let users = file.load()?;
         let has_other_administrator = users.iter().any(|user| user.is_super);

@@ -56,7 +56,8 @@ struct Accounts {
 }
 
 fn apply_to(account: &Account, table: &QuotaTable) {
-    let default = table.get(&Subject::Default).filter(|_| matches!(account.subject, Subject::User(_)));
+    let is_of_user = matches!(account.subject, Subject::User(_));
+    let default = if is_of_user { table.get(&Subject::Default) } else { None };
     account.apply(table.get(&account.subject).unwrap_or(&Quota::default()), default);
 }
 
