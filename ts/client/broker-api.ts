@@ -370,6 +370,7 @@ export class BrokerApi {
     message: MessageExt,
     retry: {
       delayLevel: number
+      delayMs?: number | undefined
       maxReconsumeTimes: number | undefined
       failure?: string | undefined
       copyId?: string

@@ -17,12 +17,14 @@ export interface Features {
   readonly isOwn: boolean | undefined
   /** Set if it compresses the connections that ask for that. */
   readonly compresses?: true
+  /** The longest exact delay of a retry, in milliseconds. Absent if its retries have only delay levels. */
+  readonly maxRetryDelayMs?: number
 }
 
 /** The features in the response to a heartbeat. Brokers up to 5dd27e00 respond as Apache's 5.x does. */
 export function featuresIn({ version, extFields }: RemotingCommand): Features {
   if (isBefore5(version)) return { isBefore5: true, takesSharedFrames: false, checksOrder: false, isOwn: false }
-  const { sharedSends, checksOrder, wireCompression } = extFields
+  const { sharedSends, checksOrder, wireCompression, maxRetryDelayMs } = extFields
   if (sharedSends === undefined)
     return { isBefore5: false, takesSharedFrames: false, checksOrder: false, isOwn: undefined }
   return {
@@ -30,7 +32,8 @@ export function featuresIn({ version, extFields }: RemotingCommand): Features {
     takesSharedFrames: sharedSends === 'true',
     checksOrder: checksOrder === 'true',
     isOwn: true,
-    ...(wireCompression === 'true' && { compresses: true })
+    ...(wireCompression === 'true' && { compresses: true }),
+    ...(maxRetryDelayMs !== undefined && { maxRetryDelayMs: Number(maxRetryDelayMs) })
   }
 }
 

@@ -57,9 +57,9 @@ describe('a message that the listener fails at', () => {
         throw new Error('no')
       }
     })
-    await retries.pass(server, [30, 60], () => storedMs.length)
+    await retries.pass(server, [25, 50], () => storedMs.length)
     const pauses = storedMs.slice(1).map((ms, index) => Math.floor((ms - storedMs[index]!) / 1_000))
-    assert.ok(pauses[0]! >= 30 && pauses[0]! < 60 && pauses[1]! >= 60 && pauses[1]! < 90, pauses.join())
+    assert.ok(pauses[0]! >= 25 && pauses[0]! < 30 && pauses[1]! >= 50 && pauses[1]! < 60, pauses.join())
     const { deadLetterTopic } = consumer.consumer
     await using dead = await TestConsumer.start(server, { topic: deadLetterTopic, consumerGroup: 'undertakers' })
     await dead.untilReceived(1)

@@ -57,7 +57,8 @@ export function failureReasons(server: () => Pick<Server, 'nameServerAddress'>, 
     await admin.groups.create('WhyGroup', { retryMaxTimes: 1 })
     const begin = Date.now()
     const { letter, carried, clientId } = await fail('WhyGroup', throwing)
-    const { timestamp, ...failure } = letter.failure!
+    const { timestamp, stack, ...failure } = letter.failure!
+    assert.match(stack!, /^at .*failure-reasons\.[jt]s/)
     assert.deepEqual(failure, { name: 'TypeError', message: 'try 1\u0001\u0002 ✓', clientId })
     assert.ok(timestamp >= begin && timestamp <= Date.now())
     assert.deepEqual(carried, [undefined, storesRetryReasons ? 'try 0\u0001\u0002 ✓' : undefined])

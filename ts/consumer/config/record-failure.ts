@@ -8,11 +8,14 @@ import { isError } from '../../realm.js'
 const MAX_DEPTH = 4
 const MAX_PARTS = 4
 
-/** Returns the name and message to store as a failure's reason, or undefined to store none. It must be synchronous. */
+/**
+ * Returns the name and message to store as a failure's reason, or undefined to store none. A stack is stored only if it
+ * returns one. It must be synchronous.
+ */
 export type FailureRedactor = (
   error: Error,
   message: MessageExt
-) => Pick<MessageFailure, 'name' | 'message'> | undefined
+) => Pick<MessageFailure, 'name' | 'message' | 'stack'> | undefined
 
 /** @throws ConfigError if the option is neither a boolean nor a function */
 export function parseRecordFailure(key: string, given: boolean | FailureRedactor): boolean | FailureRedactor {
@@ -35,17 +38,39 @@ export function failureOf(
 ): MessageFailure | undefined {
   if (error === undefined || recordFailure === false) return undefined
   try {
-    const reason =
-      recordFailure === true ? { name: String(error.name), message: withCauses(error) } : recordFailure(error, message)
+    const reason = recordFailure === true ? reasonOf(error) : recordFailure(error, message)
     if (reason === undefined) return undefined
     if (typeof reason?.name !== 'string' || typeof reason.message !== 'string') {
       throw new ConfigError(`option recordFailure must return { name, message } or undefined, not ${quoted(reason)}`)
     }
-    return { name: reason.name, message: reason.message, timestamp: Date.now(), clientId: instance.clientId }
+    // A redactor may return the error itself, whose stack repeats a message that it has changed.
+    const stack = !isError(reason) && typeof reason.stack === 'string' ? reason.stack : ''
+    const { name, message: text } = reason
+    return { name, message: text, ...(stack !== '' && { stack }), timestamp: Date.now(), clientId: instance.clientId }
   } catch (thrown) {
     report(toError(thrown), 'recording the reason for a failure')
     return undefined
   }
+}
+
+function reasonOf(error: Error): ReturnType<FailureRedactor> {
+  const parts = [framesOf(error)]
+  let { cause } = error
+  for (let depth = 0; depth < MAX_DEPTH && isError(cause); depth++, { cause } = cause) {
+    const frames = framesOf(cause)
+    if (frames !== '') parts.push(`caused by ${String(cause.name)}`, frames)
+  }
+  return { name: String(error.name), message: withCauses(error), stack: parts.join('\n').trim() }
+}
+
+/** A stack begins with the error's message, which is stored apart and may have lines that look like frames. */
+function framesOf({ stack, message }: Error): string {
+  if (typeof stack !== 'string') return ''
+  const lines = stack.replace(String(message), '').split('\n')
+  return lines
+    .filter(line => /^\s+at /.test(line))
+    .map(line => line.trim())
+    .join('\n')
 }
 
 /** `fetch()` always says "fetch failed", and a failed connection to a host with several addresses says nothing itself. */

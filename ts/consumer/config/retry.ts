@@ -15,8 +15,8 @@ export interface RetryOptions {
    * The delay before the next delivery, in milliseconds, or a function that returns it. `attempt` is 1 after the first
    * failure.
    *
-   * In pull mode it is rounded up to one of the broker's delay levels. For an orderly listener it is exact, but
-   * clamped to between 10 ms and 30 s. With POP it is capped at 12 hours.
+   * It is capped at 3 days in pull mode (the broker's `timerMaxDelaySec`), and at 12 hours with POP. For an orderly
+   * listener it is clamped to between 10 ms and 30 s. In pull mode, Apache's broker rounds it up to a delay level.
    *
    * @default 10 s, 30 s, 1 min and so on; `suspendCurrentQueueTimeMillis` for an orderly listener
    */

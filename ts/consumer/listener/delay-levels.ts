@@ -3,6 +3,7 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ProtocolError, asRocketMQError } from '../../errors.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { cachedPerBroker } from '../member/broker-setting.js'
+import type { Retry } from '../member/send-back.js'
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 /** Apache's default (`store/config/MessageStoreConfig.java`). */
@@ -18,8 +19,25 @@ export function levelFor(levels: readonly number[], ms: number): number {
   return levels.indexOf(Math.min(Math.max(...levels), ...levels.filter(level => level >= ms))) + 1
 }
 
+/**
+ * Turns a back-off into the delay of a retry on a broker: exact where that has timers for retries, and otherwise one of
+ * its levels. An exact delay has a level too, for the case that the timers refuse it.
+ */
+export function retryDelays(
+  instance: ClientInstance,
+  report: ErrorReporter
+): (brokerName: string, ms: number) => Promise<Pick<Retry, 'delayLevel' | 'delayMs'>> {
+  const levelsOf = delayLevels(instance, report)
+  return async (brokerName, ms) => {
+    const address = instance.routes.masterAddress(brokerName)
+    const maxMs = address === undefined ? undefined : instance.features.latest(address)?.maxRetryDelayMs
+    if (maxMs === undefined) return { delayLevel: levelFor(await levelsOf(brokerName), ms) }
+    return { delayLevel: levelFor(DEFAULT_LEVELS, ms), delayMs: Math.min(Math.ceil(ms), maxMs) }
+  }
+}
+
 /** The `messageDelayLevel` of each broker, fetched when a back-off needs it. */
-export function delayLevels(instance: ClientInstance, report: ErrorReporter): (broker: string) => Promise<number[]> {
+function delayLevels(instance: ClientInstance, report: ErrorReporter): (broker: string) => Promise<number[]> {
   async function fetch(address: string): Promise<number[]> {
     const { body } = await instance.brokerApi.invoke(address, RequestCode.GET_BROKER_CONFIG, {}, instance.waitOptions())
     const levels = parseLevels(/^messageDelayLevel=(.*)$/m.exec(body.toString())?.[1] ?? '')

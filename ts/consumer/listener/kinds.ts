@@ -6,12 +6,12 @@ import { failureOf } from '../config/record-failure.js'
 import { backoffOf } from '../config/retry.js'
 import type { ConsumerKind, GroupMember } from '../member/group-member.js'
 import type { ConsumerHooks } from '../member/hooks.js'
-import { DEAD_LETTER, sendCopyOrReference } from '../member/send-back.js'
+import { DEAD_LETTER, sendCopyOrReference, sendMessageBack } from '../member/send-back.js'
 import type { CallGate } from './call-gate.js'
 import type { ConsumeServiceOptions } from './concurrent-service.js'
 import { ConsumeConcurrentlyService } from './concurrent-service.js'
 import { queueOf } from './consume-directly.js'
-import { delayLevels, levelFor } from './delay-levels.js'
+import { retryDelays } from './delay-levels.js'
 import { watchEnabled } from './enabled-watch.js'
 import type { LaneServiceOptions } from './lane-service.js'
 import type { ListenerServiceOptions } from './listener-service.js'
@@ -87,12 +87,12 @@ function sendingBack(
   member: GroupMember,
   config: PushConsumerConfig
 ): (message: MessageExt, delayLevel: number, error: Error) => Promise<void> {
-  const levelsOf = delayLevels(member.instance, member.report)
+  const delayOf = retryDelays(member.instance, member.report)
   return async (message, delayLevel, error) => {
     const ms = delayLevel === 0 ? backoffOf(config.retry, message, member.report) : undefined
     const brokerName = member.instance.routes.brokerNameOf(queueWithNamespace(config.namespace, queueOf(message)))
-    const level = ms === undefined ? delayLevel : levelFor(await levelsOf(brokerName), ms)
-    await member.sendMessageBack(message, level, { error })
+    const delay = ms === undefined ? { delayLevel } : await delayOf(brokerName, ms)
+    await sendMessageBack(member, message, { ...delay, failure: failureOf(member, message, error) })
   }
 }
 

@@ -5,7 +5,7 @@ import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
-import { encodeFailure } from '../../message/failure.js'
+import { encodeFailure, withoutStack } from '../../message/failure.js'
 import { MAX_PROPERTIES_BYTES, MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
 import { createUniqueId } from '../../message/message-id.js'
 import type { MessageExt } from '../../message/message-ext.js'
@@ -56,7 +56,7 @@ const STALE_PROPERTIES = [
 export interface Retry {
   /** −1 for the dead letter queue, 0 for the next level in turn. */
   readonly delayLevel: number
-  /** Replaces the delay level with a timer. Only a copy can have one. */
+  /** Replaces the delay level with a timer. Apache's broker ignores it in a send-back request. */
   readonly delayMs?: number | undefined
   readonly failure: MessageFailure | undefined
 }
@@ -95,15 +95,15 @@ export interface SendBackContext {
 export async function sendMessageBack(
   context: SendBackContext,
   message: MessageExt,
-  { delayLevel, failure }: Retry,
+  wanted: Retry,
   signal?: AbortSignal
 ): Promise<void> {
   const { maxReconsumeTimes: limit } = context.config
-  const retry = { delayLevel: limit >= 0 && !hasAttempt(message, limit, 'next') ? DEAD_LETTER : delayLevel, failure }
+  const retry = limit >= 0 && !hasAttempt(message, limit, 'next') ? { ...wanted, delayLevel: DEAD_LETTER } : wanted
   // Brokers do not accept a send-back for a logical queue.
   if (isLogical(message.brokerName)) return sendCopy(context, message, retry)
   // Apache's broker ignores the failure in a send-back request, so only a copy takes it to the dead letter queue.
-  if (failure !== undefined && signal?.aborted !== true && (await isLastAttempt(context, message, retry))) {
+  if (retry.failure !== undefined && signal?.aborted !== true && (await isLastAttempt(context, message, retry))) {
     return sendCopyOrReference(context, message, retry)
   }
   try {
@@ -145,12 +145,12 @@ async function isLastAttempt({ retryLimit }: SendBackContext, message: MessageEx
 async function sendReference(
   { instance, config }: SendBackContext,
   message: MessageExt,
-  { delayLevel, failure }: Retry,
+  { delayLevel, delayMs, failure }: Retry,
   signal?: AbortSignal
 ): Promise<void> {
   const address = instance.requireMaster(message.brokerName)
   const stored = config.namespace === undefined ? message : message.withTopic(wireTopic(config, message))
-  const retry = { delayLevel, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
+  const retry = { delayLevel, delayMs, maxReconsumeTimes: ownLimit(config), failure: failure && encodeFailure(failure) }
   const limits = patient(TIMEOUT_MS, signal)
   await once(message, (copyId, retryAge) =>
     instance.brokerApi.consumerSendMessageBack(
@@ -224,10 +224,10 @@ function propertiesOfCopy(message: MessageExt, topic: string, { delayLevel, dela
   if (failure !== undefined) properties.delete(MessageConst.FAILURE)
   let encoded = ''
   for (const [name, value] of properties) encoded += encodeProperty(name, value)
-  if (failure !== undefined) {
-    const withFailure = encoded + encodeProperty(MessageConst.FAILURE, encodeFailure(failure))
-    // The message matters more than its reason.
-    if (Buffer.byteLength(withFailure) + BROKER_PROPERTIES_BYTES <= MAX_PROPERTIES_BYTES) return withFailure
+  // The message matters more than its reason, and that more than its stack.
+  for (const reason of failure === undefined ? [] : [failure, withoutStack(failure)]) {
+    const withReason = encoded + encodeProperty(MessageConst.FAILURE, encodeFailure(reason))
+    if (Buffer.byteLength(withReason) + BROKER_PROPERTIES_BYTES <= MAX_PROPERTIES_BYTES) return withReason
   }
   return checkPropertiesLength(encoded)
 }

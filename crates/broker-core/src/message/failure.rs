@@ -3,7 +3,7 @@
 use rocketmq_codec::message::{MAX_PROPERTIES_BYTES, properties};
 
 const PROPERTY: &str = "__FAILURE";
-/// More than the client's largest encoded failure.
+/// `ts/message/failure.ts` keeps within it.
 const MAX_BYTES: usize = 10 * 1024;
 /// Left free for the properties that delayed delivery adds.
 const SCHEDULING_PROPERTIES_BYTES: usize = 1024;

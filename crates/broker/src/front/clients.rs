@@ -29,16 +29,18 @@ pub(super) fn heart_beat(mut call: Call<'_>) -> Handled {
     let sub_change = Some(ops::clients::heartbeat::register(core, &client, &heartbeat)?);
     // A whitelist that lets an unsigned client send has the codes of Apache's requests.
     let shared_sends = Some(user.is_some() || !front.access.config().authentication_enabled);
+    let config = core.config();
     let response = HeartbeatResponseHeader {
         support_heartbeat_v2: Some(true),
         sub_change,
         shared_sends,
         checks_order: Some(true),
+        max_retry_delay_ms: config.timer_wheel_enable.then(|| config.timer_max_delay_sec.saturating_mul(1_000)),
     };
     let binding = user.and(call.connection.channel_binding()).copied();
     acknowledge(call, ops::clients::heartbeat::ticket(core, &heartbeat), |frame| {
         frame.header(&response);
-        if core.config().wire_compression {
+        if config.wire_compression {
             frame.ext_bool("wireCompression", true);
         }
         if let Some(binding) = binding {

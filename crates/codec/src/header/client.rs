@@ -38,5 +38,7 @@ headers! {
         shared_sends: Option<bool> = "sharedSends",
         /// An extension: whether the broker checks the [`Sequence`](crate::message::Sequence) of a send.
         checks_order: Option<bool> = "checksOrder",
+        /// An extension: the longest `delayMs` of a send-back. Absent without timers.
+        max_retry_delay_ms: Option<i64> = "maxRetryDelayMs",
     }
 }

@@ -155,6 +155,8 @@ headers! {
         retry_age: Option<i64> = "retryAge",
         /// As in [`SendMessageRequestHeaderV2`].
         copy_id: Option<Cow<'a, str>> = "copyId",
+        /// An extension: the exact delay of the retry, in milliseconds. `delay_level` applies if no timer can take it.
+        delay_ms: Option<i64> = "delayMs",
     }
 }
 

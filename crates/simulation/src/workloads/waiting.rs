@@ -80,6 +80,9 @@ impl Waiting {
         if level > 0 && random::one_in(2) {
             // What consumers do if a send-back fails. Their copy has the properties of an earlier retry.
             Message::new(TOPICS[1], &name, 0).with("DELAY", level).with("WAIT", false).send(client)?;
+        } else if level > 0 && random::one_in(2) {
+            let delay_ms = DELAY_LEVELS_MS[random::index(DELAY_LEVELS_MS.len())];
+            client.call(CONSUMER_SEND_MSG_BACK, &[fields, &[("delayMs", &delay_ms)]].concat(), &[])?;
         } else {
             client.call(CONSUMER_SEND_MSG_BACK, fields, &[])?;
         }

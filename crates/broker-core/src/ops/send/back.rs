@@ -24,6 +24,39 @@ use crate::pipeline::writer::Ticket;
 
 /// The delay level of the first retry (`DefaultMQPushConsumer`: 10 s).
 const FIRST_RETRY_LEVEL: i32 = 3;
+/// The properties that a message may have from a delay level or a timer.
+const EARLIER_WAIT: [&str; 8] = [
+    name::DELAY,
+    name::TIMER_DELIVER_MS,
+    name::TIMER_DELAY_SEC,
+    name::TIMER_OUT_MS,
+    name::TIMER_ENQUEUE_MS,
+    name::TIMER_DEQUEUE_MS,
+    name::TIMER_ROLL_TIMES,
+    name::REAL_TOPIC,
+];
+
+/// How long a retry waits.
+#[derive(Clone, Copy)]
+enum Delay {
+    Level(i32),
+    Millis(i64),
+}
+
+impl Delay {
+    fn write_to(self, text: &mut String) {
+        match self {
+            Self::Level(level) => properties::set(text, name::DELAY, &level.to_string()),
+            Self::Millis(delay_ms) => {
+                // What is left of an earlier wait would replace this one, or count as it.
+                for earlier in EARLIER_WAIT {
+                    properties::remove(text, earlier);
+                }
+                properties::set(text, name::TIMER_DELAY_MS, &delay_ms.to_string());
+            }
+        }
+    }
+}
 
 /// Stores a copy of a failed message for the group's retry topic, or as a dead letter if it has no attempts left. Also
 /// returns the size of the copy in bytes.
@@ -65,14 +98,14 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         false => message.reconsume_times,
     };
     let retry = used.saturating_add(1);
-    let copy = |topic, queue_id, delay_level: i32| {
+    let copy = |topic, queue_id, delay: Option<Delay>| {
         let mut text = message.properties.to_string();
         properties::set(&mut text, name::RETRY_TOPIC, origin);
-        if delay_level > 0 {
+        if delay.is_some() {
             retries::mark_as_sent(&mut text, &retry_topic);
         }
         properties::set(&mut text, name::WAIT, "false");
-        properties::set(&mut text, name::DELAY, &delay_level.to_string());
+        delay.unwrap_or(Delay::Level(0)).write_to(&mut text);
         if properties::get(&text, name::ORIGIN_MESSAGE_ID).is_none() {
             properties::append(&mut text, name::ORIGIN_MESSAGE_ID, &message.offset_message_id());
         }
@@ -100,17 +133,20 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
     // Lite consumers read no retry topic, but their group may have other members.
     let is_read = LiteGroup::of(&group).is_none_or(|lite| lite.parent != origin)
         || core.clients.consumers.subscribes(&back.group, retry_topic.name());
-    let mut is_retried = false;
+    let mut retried_after = None;
     if has_attempts && is_read && queues > 0 && level > 0 {
         let queue_id = (message.queue_offset % i64::from(queues)) as i32;
-        match delivery.schedule(copy(retry_topic.name(), queue_id, level)) {
-            Ok(()) => is_retried = true,
+        let mut schedule = |delay| delivery.schedule(copy(retry_topic.name(), queue_id, Some(delay))).map(|()| delay);
+        // Timers may be disabled, or too many may be due at that time.
+        let timed = back.delay_ms.and_then(|delay_ms| schedule(Delay::Millis(delay_ms)).ok());
+        match timed.map_or_else(|| schedule(Delay::Level(level)), Ok) {
+            Ok(delay) => retried_after = Some(delay),
             Err(NotAdded::Transient(refusal)) => return Err(refusal),
             // No later attempt would store this retry, so the message becomes a dead letter.
             Err(NotAdded::Permanent(_)) => {}
         }
     }
-    let topic = if is_retried {
+    let topic = if retried_after.is_some() {
         meta.topics.inherit_retention(&retry_topic, origin);
         Arc::clone(&retry_topic)
     } else if origin == dlq {
@@ -118,16 +154,16 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         return Ok((Ticket::default(), 0));
     } else {
         let dead_letters = meta.topics.ensure(&dlq, names::DLQ_QUEUES, false, 0)?;
-        if delivery.add(copy(&dlq, 0, 0)).is_err() {
+        if delivery.add(copy(&dlq, 0, None)).is_err() {
             // Its properties may leave no room for more.
-            delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, 0) })?;
+            delivery.add(InnerMessage { properties: message.properties.to_string(), ..copy(&dlq, 0, None) })?;
         }
         dead_letters
     };
     let ticket = delivery.store()?.and(meta.topics.wait_of(&topic).into());
     let bytes = delivery.batch.records.byte_len();
     if delivery.batch.duplicates.is_empty() {
-        count_send_back(core, &back.group, origin, if is_retried { level } else { 0 }, bytes);
+        count_send_back(core, &back.group, origin, retried_after, bytes);
     }
     Ok((ticket, bytes))
 }
@@ -145,6 +181,7 @@ pub(crate) fn to_dead_letters(core: &Core, group: &str, offset: i64, failure: Op
         failure: failure.map(Into::into),
         retry_age: None,
         copy_id: None,
+        delay_ms: None,
     };
     store_copy(core, &back).map(|(ticket, _)| ticket)
 }
@@ -152,16 +189,16 @@ pub(crate) fn to_dead_letters(core: &Core, group: &str, offset: i64, failure: Op
 /// Counts a message that a group sent back to a delay level or as a dead letter. The delay queue's counter is updated
 /// too. A dead letter does not count toward its topic, and neither kind toward the broker's incoming messages
 /// (`AbstractSendMessageProcessor#consumerSendMsgBack`).
-fn count_send_back(core: &Core, group: &str, topic: &str, delay_level: i32, bytes: usize) {
+fn count_send_back(core: &Core, group: &str, topic: &str, retried_after: Option<Delay>, bytes: usize) {
     if let Some(topic) = core.meta.topics.select(topic) {
         topic.stats().count_group(group, |group| {
             group.send_backs.add(1, 1, 0);
-            if delay_level <= 0 {
+            if retried_after.is_none() {
                 group.dead_letters.add(1, 1, 0);
             }
         });
     }
-    if delay_level > 0
+    if let Some(Delay::Level(delay_level)) = retried_after
         && let Some(waits_in) = core.meta.topics.select(names::RMQ_SYS_SCHEDULE_TOPIC)
     {
         let levels = i32::try_from(core.store.config().message_delay_levels.len()).unwrap_or(i32::MAX);

@@ -13,6 +13,7 @@ use super::Timers;
 use super::log::{DAMAGED_LOG, Unit, magic, unit_at};
 
 use crate::message::batch::InnerMessage;
+use crate::message::origin::Origin;
 use crate::names;
 use crate::pipeline::delivery::{CHUNK, Delivery, read_record};
 use crate::pipeline::routing::{requested_ms, slot_start_ms};
@@ -144,7 +145,7 @@ impl Timers {
 }
 
 /// What a marker recalls, as `topic+id`.
-fn recalled_by(marker: &MessageRecord<'_>) -> Option<String> {
+pub(super) fn recalled_by(marker: &MessageRecord<'_>) -> Option<String> {
     Some(format!("{}+{}", properties::get(&marker.properties, name::REAL_TOPIC)?, recalled_id(marker)?))
 }
 
@@ -210,10 +211,12 @@ pub(crate) fn roll_times(message: &MessageRecord<'_>) -> i64 {
     times.map_or(0, i64::from)
 }
 
-/// What all copies of a timer message have in common.
+/// What all copies of a timer message have in common. The retries of one message differ only by group and attempt.
 pub(super) fn identity(message: &MessageRecord<'_>) -> String {
     let names = [name::UNIQ_KEY, name::TIMER_OUT_MS, name::TIMER_DEL_UNIQKEY];
-    format!("{:?} {} {}", properties::get_each(&message.properties, names), message.born_timestamp, message.body_crc)
+    let MessageRecord { born_timestamp, body_crc, reconsume_times, .. } = message;
+    let (values, topic) = (properties::get_each(&message.properties, names), Origin::of(message).place);
+    format!("{values:?} {born_timestamp} {body_crc} {topic} {reconsume_times}")
 }
 
 /// Whether the key index shows that a message was already delivered or rolled.

@@ -195,6 +195,7 @@ fn send_headers_decode_and_encode_like_apaches() {
             failure: None,
             retry_age: None,
             copy_id: None,
+            delay_ms: None,
         },
         None,
         false

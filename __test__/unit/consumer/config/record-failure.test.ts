@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { type FailureRedactor, failureOf } from '../../../../ts/consumer/config/record-failure.js'
+import { decodeFailure, encodeFailure } from '../../../../ts/message/failure.js'
+
+/** The stack as a dead letter has it. */
+function stackOf(error: Error, recordFailure: true | FailureRedactor = true) {
+  const context = { instance: { clientId: 'client' }, config: { recordFailure }, report: assert.fail }
+  return decodeFailure(encodeFailure(failureOf(context, undefined as never, error)!))!.stack
+}
+
+function withFrames(error: Error, ...frames: string[]) {
+  return Object.assign(error, { stack: [`${error.name}: ${error.message}`, ...frames].join('\n    at ') })
+}
+
+describe('the stack of a failure', () => {
+  it('has the frames of the error and of its causes, without their messages', () => {
+    const cause = withFrames(new TypeError('secret'), 'connect (db.js:1:1)')
+    const error = withFrames(new Error('child said\n    at secret', { cause }), 'book (a.js:2:3)', 'main (a.js:9:1)')
+    assert.equal(stackOf(error), 'at book (a.js:2:3)\nat main (a.js:9:1)\ncaused by TypeError\nat connect (db.js:1:1)')
+  })
+
+  it('is bounded, and never costs the reason', () => {
+    assert.equal(stackOf(withFrames(new Error('long'), 'x'.repeat(10_000)))!.length, 4_096)
+    assert.equal(stackOf(withFrames(new Error('large'), '栈'.repeat(10_000))), undefined)
+    const cycle = withFrames(new Error('cycle'), 'here')
+    assert.equal(stackOf(Object.assign(cycle, { cause: cycle }))!.match(/here/g)!.length, 5)
+  })
+
+  it('is stored with a redactor only if that chooses one', () => {
+    const error = () => withFrames(new Error('secret'), 'here')
+    assert.equal(
+      stackOf(error(), ({ name }) => ({ name, message: '' })),
+      undefined
+    )
+    assert.equal(
+      stackOf(error(), given => Object.assign(given, { message: '' })),
+      undefined
+    )
+    assert.equal(
+      stackOf(error(), ({ name }) => ({ name, message: '', stack: 'at chosen' })),
+      'at chosen'
+    )
+  })
+})
