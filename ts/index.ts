@@ -306,3 +306,4 @@ export type {
   StoreStats,
   StoredQueue
 } from './store/types.js'
+export type { NextTimers, NextTimersOptions, WaitingTimer } from './admin/messages/timers.js'

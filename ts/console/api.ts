@@ -2,7 +2,7 @@ import type { Admin } from '../admin/admin.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { listBrokers, showFailover } from './brokers.js'
 import { listDeadLetters, replay, showDeadLetters } from './dead-letters.js'
-import { listDelayed } from './delayed.js'
+import { cancelDelayed, listDelayed } from './delayed.js'
 import { listGroups, showGroup } from './groups.js'
 import { listLiteTopics, tailLiteTopic } from './lite-topics.js'
 import { listMessages, showMessage, messageStatus } from './messages.js'
@@ -62,6 +62,7 @@ export function apiOf(admin: Admin, monitor: Monitor): Api {
     writes: new Map<string, Write>([
       ['/api/dead-letters/replay', (query, options, report) => replay(admin, query, options, report)],
       ['/api/messages/publish', (query, options, _report, body) => publish(admin, query, body, options)],
+      ['/api/delayed/cancel', (query, options) => cancelDelayed(admin, query, options)],
       ['/api/schedules/set', (query, _options, _report, body) => setSchedule(admin, query, body)],
       ['/api/schedules/change', query => changeSchedule(admin, query)],
       ['/api/offsets/reset', (query, options) => reset(admin, query, options)]

@@ -1,30 +1,30 @@
 import type { Admin } from '../admin/admin.js'
+import { isRecallable } from '../admin/messages/timers.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import type { QueueStats } from '../admin/topics/topics.js'
 import { RouteError, toError } from '../errors.js'
 import type { MessageExt } from '../message/message-ext.js'
-import { rowOf } from './messages.js'
+import { messageAt, rowOf } from './messages.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Query } from './query.js'
 import type { DelayedPage, DelayedRow } from './types.js'
 import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../message/topics.js'
 
-/** Timer messages are stored in send order, delivered ones among them, so only this many of the newest are read. */
-const TIMER_MESSAGES = 500
 /** The default delay levels (`store/config/MessageStoreConfig.java#messageDelayLevel`). */
 const USUAL_LEVELS = '1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h'
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /** The result of one broker. */
-type Found = Pick<DelayedPage, 'rows' | 'counts'>
+type Found = Pick<DelayedPage, 'rows' | 'counts'> & { readonly isPartial?: boolean }
 
-/** Pending delayed messages: the next ones of each delay level, and the most recently sent timers. */
+/** The delayed messages that are due next. */
 export async function listDelayed(admin: Admin, query: Query, options: AdminCallOptions): Promise<DelayedPage> {
   const [levels, timers] = await Promise.all([
     queuesOf(admin, SCHEDULE_TOPIC, options),
     queuesOf(admin, TIMER_TOPIC, options)
   ])
   const brokers = new Set(levels.map(({ queue }) => queue.brokerName))
+  const search = query.optional('search')?.toLowerCase() ?? ''
   const errors: string[] = []
   const found = await Promise.all(
     [
@@ -32,7 +32,7 @@ export async function listDelayed(admin: Admin, query: Query, options: AdminCall
         const own = levels.filter(({ queue }) => queue.brokerName === brokerName)
         return readLevels(admin, brokerName, own, options)
       }),
-      ...timers.map(timer => readTimers(admin, timer, options))
+      ...timers.map(({ queue }) => readTimers(admin, queue.brokerName, search, options))
     ].map(request =>
       request.catch((error: unknown): Found => {
         errors.push(toError(error).message)
@@ -40,11 +40,11 @@ export async function listDelayed(admin: Admin, query: Query, options: AdminCall
       })
     )
   )
-  const search = query.optional('search')?.toLowerCase() ?? ''
   const rows = found.flatMap(part => part.rows).filter(({ target }) => target.toLowerCase().includes(search))
   return {
     rows: rows.sort((a, b) => a.due - b.due).slice(0, PAGE_ROWS),
     counts: found.flatMap(part => part.counts),
+    isPartial: found.some(part => part.isPartial),
     errors
   }
 }
@@ -94,23 +94,28 @@ async function readLevels(
   }
 }
 
-/** The timers of one broker. A long timer is stored again periodically, and a recall is a message too. */
-async function readTimers(
-  admin: Admin,
-  { queue, minOffset, maxOffset }: QueueStats,
-  options: AdminCallOptions
-): Promise<Found> {
-  const rows = new Map<string, DelayedRow>()
-  const from = Math.max(minOffset.toNumber(), maxOffset.toNumber() - TIMER_MESSAGES)
-  for await (const message of admin.messages.readRange(queue, from, maxOffset, options)) {
-    const recalled = message.getProperty('TIMER_DEL_UNIQKEY')
-    const due = Number(message.getProperty('TIMER_OUT_MS'))
-    if (recalled !== undefined) rows.delete(recalled.slice(recalled.lastIndexOf('+') + 1))
-    else if (due > Date.now()) rows.set(message.msgId, delayed(message, due))
+/** The timers of one broker. */
+async function readTimers(admin: Admin, brokerName: string, search: string, options: AdminCallOptions): Promise<Found> {
+  const [{ timers, isPartial }, counts, config] = await Promise.all([
+    admin.messages.nextTimers(brokerName, { ...options, max: PAGE_ROWS, search }),
+    admin.brokers.timers(brokerName, options),
+    admin.brokers.config(brokerName, options)
+  ])
+  const recalls = config['recallMessageEnable'] === 'true'
+  return {
+    rows: timers.map(({ message, dueAt }) => ({
+      ...delayed(message, dueAt),
+      ...(isRecallable(message) && { canCancel: recalls })
+    })),
+    counts: counts.filter(({ count }) => count > 0).map(({ topic, count }) => ({ brokerName, what: topic, count })),
+    isPartial
   }
-  const { brokerName } = queue
-  const counts = (await admin.brokers.timers(brokerName, options)).filter(({ count }) => count > 0)
-  return { rows: [...rows.values()], counts: counts.map(({ topic, count }) => ({ brokerName, what: topic, count })) }
+}
+
+/** Recalls the timer message at a position. */
+export async function cancelDelayed(admin: Admin, query: Query, options: AdminCallOptions): Promise<object> {
+  await admin.messages.recall(await messageAt(admin, query, options), options)
+  return {}
 }
 
 function delayed(message: MessageExt, due: number): DelayedRow {

@@ -12,6 +12,7 @@ import { stateOf } from './monitor.js'
 import { PAGE_ROWS } from './page-rows.js'
 import { matching, orFailed, pageOf } from './pages.js'
 import type { Query } from './query.js'
+import { finishedRate } from './rates.js'
 import type { GroupDetails, GroupMember, GroupPage, GroupRow, MessageRow } from './types.js'
 
 const GROWTH_MS = 5 * 60_000
@@ -52,7 +53,8 @@ export async function showGroup(
   options: AdminCallOptions
 ): Promise<GroupDetails> {
   const group = query.text('group')
-  const { progress, members, infos } = await readGroup(admin, group, undefined, options)
+  const snapshot = await readGroup(admin, group, undefined, options)
+  const { progress, members, infos } = snapshot
   const { reported, deadLetters } = progress
   const queues = reported.broadcasting ? [] : reported.queues.toSorted((a, b) => b.lag.compare(a.lag))
   const [oldest, failures] = await Promise.all([
@@ -66,11 +68,12 @@ export async function showGroup(
     return { clientId, address, language, activity: { queues: info.queues.length, ...deliveriesOf(group, [member]) } }
   })
   const topics = [...queues.map(({ queue }) => queue), ...(members?.subscriptions ?? [])].map(({ topic }) => topic)
+  const { times, values: lags } = monitor.history.curve(group)
   return {
-    state: stateOf(reported),
+    state: stateOf(reported, finishedRate(group, snapshot, monitor.groups.get(group)?.trend[0])),
     ...(reported.limits && { limits: reported.limits }),
     problems: monitor.groups.get(group)?.problems ?? [],
-    curve: monitor.history.curve(group),
+    curve: { times, lags },
     topics: [...new Set(topics)].filter(topic => !topic.startsWith(RETRY_PREFIX)).sort(),
     queues: {
       total: queues.length,

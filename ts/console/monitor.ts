@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../admin/admin.js'
 import { addressOf } from '../admin/servers/broker-address.js'
 import type { GroupLag } from '../admin/groups/lag.js'
-import { expiredOf, isUnknownGroup, oldestAgeOf } from '../admin/groups/lag-figures.js'
+import { expiredOf, isUnknownGroup, oldestAgeOf, skippedOf } from '../admin/groups/lag-figures.js'
 import { examineCluster } from '../doctor/cluster.js'
 import type { Finding } from '../doctor/finding.js'
 import { unexamined } from '../doctor/finding.js'
@@ -13,7 +13,8 @@ import { isLite, lossFindings } from '../doctor/progress.js'
 import { examineTopic } from '../doctor/topic.js'
 import { TimeoutError, toError } from '../errors.js'
 import { isError } from '../realm.js'
-import { LagHistory } from './lag-history.js'
+import { History } from './history.js'
+import { SendRate, finishedRate } from './rates.js'
 import type { GroupHealth, GroupState, Problem } from './types.js'
 
 const PERIOD_MS = 10_000
@@ -38,7 +39,10 @@ export interface GroupSample {
 
 /** Periodically runs the checks of `doctor` on the cluster and on every group, and records lag. */
 export class Monitor {
-  readonly history = new LagHistory()
+  /** The lag of each group. */
+  readonly history = new History()
+  /** The rates `sent` and `finished` of the whole cluster. */
+  readonly traffic = new History()
   /** A group that could not be read in the last round has no entry. */
   readonly groups = new Map<string, GroupSample>()
   /** The groups when they could last be listed. */
@@ -50,12 +54,14 @@ export class Monitor {
   /** When the last round ended; undefined during the first one. */
   checkedAt: number | undefined
   readonly #admin: Admin
+  readonly #sendRate: SendRate
   readonly #stop = new AbortController()
   readonly #stopped: Promise<void>
   #wake = new AbortController()
 
   constructor(admin: Admin) {
     this.#admin = admin
+    this.#sendRate = new SendRate(admin)
     this.#stopped = this.#run(this.#stop.signal)
   }
 
@@ -75,12 +81,21 @@ export class Monitor {
     while (!signal.aborted) {
       this.#wake = new AbortController()
       const start = performance.now()
+      // The checks report a broker that does not respond, and the chart has a gap then.
+      const sent = this.#sendRate.next(signal).catch(() => undefined)
       await Promise.all([this.#checkCluster(), this.#checkGroups(signal)])
+      this.#recordTraffic(await sent)
       this.checkedAt = Date.now()
       const took = performance.now() - start
       const pauseMs = Math.max(PERIOD_MS - took, took * PAUSE_FACTOR)
       await pause(pauseMs, undefined, { signal: this.#wake.signal }).catch(() => undefined)
     }
+  }
+
+  #recordTraffic(sent: number | undefined): void {
+    const finished = [...this.groups.values()].reduce((sum, { state }) => sum + state.consumeTps, 0)
+    const rates = { sent: sent ?? NaN, finished: this.error === undefined ? finished : NaN }
+    this.traffic.add(Date.now(), new Map(Object.entries(rates)))
   }
 
   async #checkCluster(): Promise<void> {
@@ -148,7 +163,7 @@ export class Monitor {
     const before = trend.length === TREND_SAMPLES ? trend[0] : undefined
     const problems = await groupProblems(this.#admin, group, snapshot, { before, disabledAt })
     return {
-      state: stateOf(snapshot.progress.reported),
+      state: stateOf(snapshot.progress.reported, finishedRate(group, snapshot, trend[0])),
       health: healthOf(group, snapshot, problems),
       problems,
       trend: [...trend, snapshot.progress].slice(-TREND_SAMPLES)
@@ -190,13 +205,14 @@ function healthOf(group: string, { progress, infos }: GroupSnapshot, problems: r
 }
 
 /** The lag figures that the page shows. */
-export function stateOf({ queues, lag, inflight, consumeTps, broadcasting }: GroupLag): GroupState {
-  if (broadcasting) return { lag: null, inflight: null, consumeTps, behindMs: null, expired: 0 }
+export function stateOf({ queues, lag, inflight, broadcasting }: GroupLag, finishedTps: number): GroupState {
+  const figures = { consumeTps: finishedTps, skipped: skippedOf(queues) }
+  if (broadcasting) return { lag: null, inflight: null, behindMs: null, expired: 0, ...figures }
   return {
     lag: lag.toNumber(),
     inflight: queues.some(({ inflightUnknown }) => inflightUnknown) ? null : inflight.toNumber(),
-    consumeTps,
     behindMs: oldestAgeOf(queues) ?? null,
-    expired: expiredOf(queues)
+    expired: expiredOf(queues),
+    ...figures
   }
 }

@@ -4,7 +4,7 @@ import { PAGE_ROWS } from './page-rows.js'
 import type { Overview, Problem } from './types.js'
 
 /** The findings of the monitor's last round, faults first. It sends no requests. */
-export function showOverview({ cluster, groups, names, error, checkedAt }: Monitor): Overview {
+export function showOverview({ cluster, groups, names, error, checkedAt, traffic }: Monitor): Overview {
   const samples = [...groups.values()]
   // An unreachable server has its own finding, with better advice.
   const isExplained = cluster.some(({ level }) => level === 'fault')
@@ -18,6 +18,7 @@ export function showOverview({ cluster, groups, names, error, checkedAt }: Monit
   )
   const sum = (figure: (sample: (typeof samples)[number]) => number | null): number | null =>
     error === undefined ? samples.reduce((all, sample) => all + (figure(sample) ?? 0), 0) : null
+  const { times, values: sent } = traffic.curve('sent')
   return {
     checkedAt: checkedAt ?? null,
     problems: [...faults!, ...warnings!].slice(0, PAGE_ROWS),
@@ -27,6 +28,7 @@ export function showOverview({ cluster, groups, names, error, checkedAt }: Monit
     groups: names.length,
     members: sum(({ health }) => health.members),
     lag: sum(({ state }) => state.lag),
-    deadLetters: sum(({ health }) => health.deadLetters)
+    deadLetters: sum(({ health }) => health.deadLetters),
+    traffic: { times, sent, finished: traffic.curve('finished').values }
   }
 }

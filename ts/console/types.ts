@@ -41,6 +41,7 @@ export interface Overview {
   readonly members: number | null
   readonly lag: number | null
   readonly deadLetters: number | null
+  readonly traffic: Traffic
 }
 
 /** One process of a broker, master or slave. */
@@ -155,12 +156,14 @@ export interface GroupState {
   readonly lag: number | null
   /** The part of the lag that members have fetched; null if it is unknown. */
   readonly inflight: number | null
-  /** Messages delivered per second, over the last minute. */
+  /** Messages that it has finished per second, over the last minute. */
   readonly consumeTps: number
   /** Age of the oldest waiting message; 0 when nothing waits, null when it is unknown. */
   readonly behindMs: number | null
   /** Messages that retention deleted before the group consumed them. */
   readonly expired: number
+  /** Messages that its filter has passed over since the start of their broker. */
+  readonly skipped: number
 }
 
 /** What the checks of a group found. */
@@ -188,6 +191,19 @@ export interface GroupRow {
 export interface GroupPage extends Page<GroupRow> {
   /** Why figures are missing. */
   readonly error?: string
+}
+
+/** Samples of a figure; a value is null where it is not known. */
+export interface Curve {
+  readonly times: readonly number[]
+  readonly values: readonly (number | null)[]
+}
+
+/** Messages per second over time, each averaged over a minute. A message counts as finished once in each group. */
+export interface Traffic {
+  readonly times: readonly number[]
+  readonly sent: Curve['values']
+  readonly finished: Curve['values']
 }
 
 /** A curve; a lag is null where it is not known. */
@@ -365,6 +381,8 @@ export interface DelayedRow extends MessageRow {
   readonly due: number
   /** The topic that it goes to. */
   readonly target: string
+  /** Whether its broker recalls messages. Absent for a retry and for a delay level, which no broker recalls. */
+  readonly canCancel?: boolean
 }
 
 /** Pending delayed messages and their counts. */
@@ -372,6 +390,8 @@ export interface DelayedPage {
   /** Those that were read, sorted by due time. */
   readonly rows: readonly DelayedRow[]
   readonly counts: readonly DelayedCount[]
+  /** Whether timer messages that are due earlier may be missing. */
+  readonly isPartial: boolean
   /** The errors of brokers that could not be read. */
   readonly errors: readonly string[]
 }

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { type Browser, type Page, chromium } from 'playwright-core'
 import type { Console } from '../../../ts/console/console.js'
+import type { Overview } from '../../../ts/console/types.js'
 import { Admin, type Producer, type Server, startServer } from '../../../ts/index.js'
-import { startConsole } from '../../support/checks/console.js'
+import { ask, startConsole } from '../../support/checks/console.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 import { findChromium } from '../helpers/browser.js'
@@ -29,7 +30,7 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
   const asked = new Set<string>()
 
   before(async () => {
-    server = await startServer()
+    server = await startServer({ config: { recallMessageEnable: true } })
     producer = await startProducer(server)
     consumer = await TestConsumer.start(server, {
       topic: TOPIC,
@@ -108,6 +109,7 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     await page.getByRole('link', { name: /^TypeError/ }).click()
     await page.getByRole('link', { name: /^<img/ }).click()
     assert.equal(await page.getByLabel('Failure reason').locator('.body').textContent(), TRAP)
+    assert.match((await page.getByLabel('Stack').textContent())!, /^at listener .*console-page/)
     isRefused = false
     await page.getByRole('button', { name: 'Replay', exact: true }).click()
     await page.getByText('Replayed 1 of 1').waitFor()
@@ -128,6 +130,26 @@ describe('the page of the console', { skip: executablePath === undefined && 'the
     await page.getByText('No pending dead letters.').waitFor()
     await consumer.untilReceived(3)
     assert.deepEqual(consumer.bodies, [TRAP, 'one', 'two'])
+  })
+
+  it('cancels a delayed message after a question', async () => {
+    await producer.send({ topic: 'PageTimers', keys: 'order-7', body: 'x', delayMs: 600_000 })
+    await page.goto(`${served.url}/#/delayed?search=PageTimers`)
+    const questions: string[] = []
+    page.once('dialog', dialog => {
+      questions.push(dialog.message())
+      void dialog.accept()
+    })
+    await page.getByRole('button', { name: 'Cancel' }).click()
+    await page.getByText('No delayed messages.').waitFor()
+    assert.deepEqual(questions, ['Cancel message order-7? Topic PageTimers will never get it.'])
+  })
+
+  it('charts the messages that are sent and finished', async () => {
+    await page.goto(served.url)
+    await page.locator('.curve').getByText('Finished').waitFor()
+    const { traffic } = JSON.parse((await ask(`${served.url}/api/overview`)).text) as Overview
+    assert.ok(traffic.sent.at(-1)! >= 0 && traffic.sent.at(-1) !== null && traffic.finished.at(-1) !== null)
   })
 
   it('tails a topic, and publishes to it', async () => {

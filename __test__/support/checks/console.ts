@@ -165,6 +165,23 @@ export function describeConsole(name: string, nameServer: () => string): void {
       assert.deepEqual(counts.map(({ what, count }) => `${what}: ${count}`).toSorted(), ['5m: 1', 'ConsoleLater: 1'])
     })
 
+    it('cancels a timer message if its broker recalls messages', async () => {
+      await producer.send({ topic: 'ConsoleCancelled', body: 'timer', delayMs: 60_000 })
+      const list = async () => (await get<DelayedPage>('/api/delayed?search=cancelled')).rows
+      const { canCancel, topic, brokerName, queueId, queueOffset } = await until(
+        'it waits',
+        async () => (await list())[0]
+      )
+      const position = new URLSearchParams({ topic, brokerName, queueId: `${queueId}`, queueOffset: `${queueOffset}` })
+      const { text } = await ask(
+        `${page.url}/api/delayed/cancel?${position}`,
+        { 'x-console-token': await tokenOf(page) },
+        'POST'
+      )
+      assert.equal(!text.includes('"error"'), canCancel, text)
+      await until('the list agrees', async () => (await list()).length === (canCancel ? 0 : 1))
+    })
+
     it('shows why it cannot answer', async () => {
       const failures = [
         ['/api/topic?topic=Nowhere', 404, /topic Nowhere does not exist/],

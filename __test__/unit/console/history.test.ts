@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { LagHistory } from '../../../ts/console/lag-history.js'
+import { History } from '../../../ts/console/history.js'
 
 const PERIOD_MS = 10_000
 
 describe('the lag of groups over time', () => {
   it('is a curve with holes where a group was not there', () => {
-    const history = new LagHistory()
+    const history = new History()
     history.add(1, new Map([['old', 5]]))
     history.add(
       2,
@@ -16,21 +16,21 @@ describe('the lag of groups over time', () => {
       ])
     )
     history.add(3, new Map([['new', 2]]))
-    assert.deepEqual(history.curve('old'), { times: [1, 2, 3], lags: [5, 6, null] })
-    assert.deepEqual(history.curve('new'), { times: [1, 2, 3], lags: [null, 1, 2] })
-    assert.deepEqual(history.curve('other'), { times: [], lags: [] })
+    assert.deepEqual(history.curve('old'), { times: [1, 2, 3], values: [5, 6, null] })
+    assert.deepEqual(history.curve('new'), { times: [1, 2, 3], values: [null, 1, 2] })
+    assert.deepEqual(history.curve('other'), { times: [], values: [] })
   })
 
   it('keeps the last two hours', () => {
-    const history = new LagHistory()
+    const history = new History()
     for (let look = 0; look < 1_000; look++) history.add(look * PERIOD_MS, new Map([['group', look]]))
-    const { times, lags } = history.curve('group')
+    const { times, values } = history.curve('group')
     assert.deepEqual([times.length, times[0], times.at(-1)], [720, 280 * PERIOD_MS, 999 * PERIOD_MS])
-    assert.deepEqual([lags[0], lags.at(-1)], [280, 999])
+    assert.deepEqual([values[0], values.at(-1)], [280, 999])
   })
 
   it('tells how much a lag grew over a time, once that time has passed', () => {
-    const history = new LagHistory()
+    const history = new History()
     history.add(0, new Map([['group', 100]]))
     history.add(PERIOD_MS, new Map([['group', 130]]))
     assert.equal(history.growth('group', 2 * PERIOD_MS), undefined)
@@ -40,9 +40,9 @@ describe('the lag of groups over time', () => {
   })
 
   it('forgets groups that are gone', () => {
-    const history = new LagHistory()
+    const history = new History()
     history.add(0, new Map([['gone', 1]]))
     for (let look = 1; look <= 720; look++) history.add(look, new Map())
-    assert.deepEqual(history.curve('gone'), { times: [], lags: [] })
+    assert.deepEqual(history.curve('gone'), { times: [], values: [] })
   })
 })

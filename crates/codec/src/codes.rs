@@ -223,6 +223,8 @@ pub mod request_code {
     pub const READ_BACKUP: i32 = 21_054;
     /// Not Apache's.
     pub const CHANGE_CLUSTER_STATE: i32 = 21_055;
+    /// Not Apache's.
+    pub const LIST_TIMERS: i32 = 21_056;
     pub const UPDATE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_001;
     pub const REMOVE_COLD_DATA_FLOW_CTR_CONFIG: i32 = 2_002;
     pub const GET_COLD_DATA_FLOW_CTR_INFO: i32 = 2_003;

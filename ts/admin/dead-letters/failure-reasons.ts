@@ -42,3 +42,8 @@ export async function countReasons(
   }
   return [...reasons.values()].sort((a, b) => b.count - a.count)
 }
+
+/** The frames of a failure's stack, indented as Node.js prints them. */
+export function stackLines(failure: MessageFailure | undefined): string[] {
+  return failure?.stack?.split('\n').map(line => (line.startsWith('at ') ? `    ${line}` : `  ${line}`)) ?? []
+}

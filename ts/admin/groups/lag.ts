@@ -34,6 +34,11 @@ export interface QueueLag {
    * group's offset moves past them. Absent when there are none.
    */
   readonly expired?: Long
+  /**
+   * Messages that the group's filter has passed over since the broker's start. Absent when there are none, and on
+   * Apache's broker.
+   */
+  readonly skipped?: Long
   /** Set when the broker does not report `pullOffset` and `inflight` (4.x). */
   readonly inflightUnknown?: true
   /** Set for a lite group. The row then has the sums over its lite topics on one broker, and its offsets are no positions in the queue. */
@@ -48,7 +53,7 @@ export interface GroupLag {
   readonly lag: Long
   /** The part of `lag` that members have fetched. */
   readonly inflight: Long
-  /** Messages delivered per second, over the last minute. */
+  /** Messages that members have fetched per second, over the last minute. They may finish fewer. */
   readonly consumeTps: number
   /** Set when the connected members broadcast. Each keeps its own offsets, so these figures do not show their progress. */
   readonly broadcasting?: true
@@ -271,6 +276,7 @@ function parseQueueLag(queue: MessageQueue, value: unknown): QueueLag {
     lag: distance(consumerOffset, brokerOffset),
     inflight,
     lastTimestamp: stats.number('lastTimestamp'),
+    ...(stats.members['skipped'] !== undefined && { skipped: stats.long('skipped') }),
     ...(stats.members['pullOffset'] === undefined && { inflightUnknown: true })
   }
 }

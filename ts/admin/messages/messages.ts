@@ -24,6 +24,8 @@ import { checkedGroup } from '../groups/group-settings.js'
 import type { OffsetAdmin } from '../groups/offsets.js'
 import { queueOf, readQueue } from '../requests/read-queue.js'
 import { GroupRedelivery, republish, sendCopy, sendMessage } from './redelivery.js'
+import type { NextTimers, NextTimersOptions } from './timers.js'
+import { nextTimers, recallTimer } from './timers.js'
 import type { ReplayOptions, ReplaySelection } from '../dead-letters/replay.js'
 import { replayDeadLetters } from '../dead-letters/replay.js'
 import type { AdminCallOptions, AdminRequests } from '../requests/requests.js'
@@ -234,6 +236,24 @@ export class MessageAdmin {
     const { topic = checkMessage(message).topic } = options
     checkSendTopic(topic)
     return (await sendCopy(this.#requests, checkMessage(message), topic, '', options)).msgId
+  }
+
+  /**
+   * The timer messages on a broker that are due next, retries with a back-off among them.
+   *
+   * @param brokerName such as `broker-a`
+   */
+  nextTimers(brokerName: string, options: NextTimersOptions = {}): Promise<NextTimers> {
+    return nextTimers(this.#requests, brokerName, options)
+  }
+
+  /**
+   * Cancels a message of `nextTimers()`, as its producer could with `recallMessage()`.
+   *
+   * @throws InvalidArgumentError for a retry; BrokerError if it is due already, or `recallMessageEnable` is false
+   */
+  async recall(message: MessageExt, options: AdminCallOptions = {}): Promise<void> {
+    await recallTimer(this.#requests, checkMessage(message), options)
   }
 
   /** The dead letters of a group that were not replayed, oldest first on each broker. `failure` says why each one failed. */

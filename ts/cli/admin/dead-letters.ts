@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { FailureReason } from '../../admin/dead-letters/failure-reasons.js'
-import { countReasons, failureText, reasonOf } from '../../admin/dead-letters/failure-reasons.js'
+import { countReasons, failureText, reasonOf, stackLines } from '../../admin/dead-letters/failure-reasons.js'
 import { originOf } from '../../admin/messages/message-content.js'
 import { toError } from '../../errors.js'
 import { counted, grouped } from '../../format.js'
@@ -205,7 +205,7 @@ async function listLetters(terminal: Terminal, admin: Admin, group: string, opti
   const rows = top.map(({ count, latest, reason }) => [grouped(count), clock(latest?.timestamp ?? 0), reason])
   for (const line of table(['COUNT', 'LAST FAILED', 'REASON'], rows, terminal.width)) terminal.print(line)
   if (reasons.length > top.length) terminal.print(`and ${counted(reasons.length - top.length, 'more reason')}`)
-  for (const { reason } of reasons) {
+  for (const { reason, latest } of reasons) {
     for (const wasReplayed of [false, true]) {
       const letters = shown.filter(
         ({ failure, offsetMsgId }) => reasonOf(failure) === reason && replayed.has(offsetMsgId) === wasReplayed
@@ -213,6 +213,7 @@ async function listLetters(terminal: Terminal, admin: Admin, group: string, opti
       if (letters.length === 0) continue
       terminal.print()
       terminal.print(wasReplayed ? `${reason} (already replayed)` : reason)
+      if (!wasReplayed) for (const line of stackLines(latest)) terminal.print(line)
       listMessages(terminal, options, letters, true)
     }
   }

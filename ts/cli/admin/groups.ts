@@ -24,8 +24,10 @@ import {
   withAdmin,
   yesOption
 } from './command.js'
+import type { Attempts, GroupActivity } from './group-activity.js'
+import { attemptsText, readActivity, readAttempts } from './group-activity.js'
 import { listGroups } from './group-list.js'
-import { type GroupReport, lagLines, readGroup } from './lag.js'
+import { type GroupReport, forEachGroup, lagLines, readGroup } from './lag.js'
 import { whereOf } from './topics.js'
 
 interface Options extends AdminCommandOptions {
@@ -43,6 +45,14 @@ interface Options extends AdminCommandOptions {
   readonly keepOffsets?: true
 }
 
+const LIST_NOTES = `
+ATTEMPTS is how often the connected members deliver a message that keeps
+failing, and RETRIES is one less. "(group)" marks the group's own setting,
+which applies unless a consumer sets its attempts. SKIPPED counts the messages
+that the group's filter has passed over since the broker's start.`
+
+const OVERRIDDEN = 'RETRIES does not apply to members that have their own ATTEMPTS'
+
 /** `rocketmq-native groups` */
 export function groupsCommand(terminal: Terminal): Command {
   const groups = new Command('groups')
@@ -53,6 +63,7 @@ export function groupsCommand(terminal: Terminal): Command {
     adminCommand('ls', 'list consumer groups')
       .option('--all', 'include system groups')
       .option('-c, --cluster <name>', 'cluster name; needed if there are several')
+      .addHelpText('after', LIST_NOTES)
       .action((options: Options) => list(terminal, options))
   )
   groups.addCommand(
@@ -112,46 +123,79 @@ function settings(command: Command): Command {
     )
 }
 
+type ListedGroup = GroupConfig & GroupActivity
+
 async function list(terminal: Terminal, options: Options): Promise<void> {
   await withAdmin(terminal, options, async admin => {
-    const load = (report: ReportGap): Promise<GroupConfig[]> => listGroups(admin, options, report)
-    await show(terminal, options, load, (configs, width) => {
-      return settingLines('no groups', 'GROUP', configs, ({ group }) => group, width)
-    })
+    const load = async (report: ReportGap): Promise<ListedGroup[]> => {
+      let isComplete = true
+      const configs = await listGroups(admin, options, line => {
+        isComplete = false
+        report(line)
+      })
+      // A broker that hangs would cost a timeout for every group.
+      if (!isComplete) return configs
+      const found = new Map<string, GroupActivity>()
+      await forEachGroup(configs, async config => void found.set(config.group, await readActivity(admin, config)))
+      return configs.map(config => ({ ...config, ...found.get(config.group) }))
+    }
+    await show(terminal, options, load, listLines)
   })
 }
 
-function settingLines<Config extends GroupConfig>(
+function listLines(groups: readonly ListedGroup[], width: number): string[] {
+  // Otherwise RETRIES says it all.
+  const hasOwnAttempts = groups.some(({ attempts }) => attempts?.some(({ setBy }) => setBy === 'consumer') ?? true)
+  const columns: Column<ListedGroup>[] = [
+    ['GROUP', ({ group }) => group],
+    ...SWITCH_COLUMNS,
+    ['RETRIES', retriesText],
+    ...OPTIONAL_COLUMNS,
+    [
+      'ATTEMPTS',
+      ({ attempts }) => (hasOwnAttempts ? (attempts ?? [undefined]).map(attemptsText).join(', ') : undefined)
+    ],
+    ['SKIPPED', ({ skipped }) => (skipped ? grouped(skipped) : undefined)]
+  ]
+  return columnLines('no groups', columns, groups, width)
+}
+
+function retriesText({ attempts, retryMaxTimes }: ListedGroup): string {
+  if (attempts === undefined) return grouped(retryMaxTimes)
+  return attempts.map(({ count }) => (count === null ? 'unlimited' : grouped(count - 1))).join(', ')
+}
+
+/** A title, and the cell of a row. A column without any cell is left out. */
+type Column<Row> = readonly [string, (row: Row) => string | undefined]
+
+const SWITCH_COLUMNS: readonly Column<GroupConfig>[] = [
+  ['ENABLED', ({ consumeEnable }) => (consumeEnable ? 'yes' : 'no')],
+  ['ORDERLY', ({ consumeMessageOrderly }) => (consumeMessageOrderly ? 'yes' : 'no')]
+]
+
+const OPTIONAL_COLUMNS: readonly Column<GroupConfig>[] = [
+  ['LIMITS', config => limitsText(config) || undefined],
+  ['LITE PARENT', ({ liteParent }) => liteParent],
+  ['LITE MODE', ({ liteParent, liteMode }) => liteParent && liteMode]
+]
+
+const BROKER_COLUMNS: readonly Column<BrokerGroupConfig>[] = [
+  ['BROKER', ({ brokerName }) => brokerName],
+  ...SWITCH_COLUMNS,
+  ['RETRIES', ({ retryMaxTimes }) => grouped(retryMaxTimes)],
+  ...OPTIONAL_COLUMNS
+]
+
+function columnLines<Row>(
   empty: string,
-  title: string,
-  configs: readonly Config[],
-  nameOf: (config: Config) => string,
+  columns: readonly Column<Row>[],
+  rows: readonly Row[],
   width: number
 ): string[] {
-  const hasLite = configs.some(({ liteParent }) => liteParent !== undefined)
-  const hasLimits = configs.some(config => limitsText(config) !== '')
-  const rows = configs.map(config => [
-    nameOf(config),
-    config.consumeEnable ? 'yes' : 'no',
-    config.consumeMessageOrderly ? 'yes' : 'no',
-    grouped(config.retryMaxTimes),
-    ...(hasLimits ? [limitsText(config) || '-'] : []),
-    ...(hasLite ? [config.liteParent ?? '-', config.liteMode ?? '-'] : [])
-  ])
-  return tableOr(
-    empty,
-    [
-      title,
-      'ENABLED',
-      'ORDERLY',
-      'RETRIES',
-      ...(hasLimits ? ['LIMITS'] : []),
-      ...(hasLite ? ['LITE PARENT', 'LITE MODE'] : [])
-    ],
-    rows,
-    width,
-    { minor: ['ORDERLY', 'RETRIES'] }
-  )
+  const used = columns.filter(([, cell]) => rows.some(row => cell(row) !== undefined))
+  const cells = rows.map(row => used.map(([, cell]) => cell(row) ?? '-'))
+  const titles = used.map(([title]) => title)
+  return tableOr(empty, titles, cells, width, { minor: ['ORDERLY', 'RETRIES'] })
 }
 
 type BrokerGroupConfig = GroupConfig & { readonly brokerName: string }
@@ -160,6 +204,8 @@ interface GroupDetails {
   readonly members: GroupMembers | null
   readonly lag: GroupReport
   readonly configs: readonly BrokerGroupConfig[]
+  /** Of the members that respond, by client id. */
+  readonly attempts: ReadonlyMap<string, Attempts>
 }
 
 async function describe(terminal: Terminal, group: string, options: Options): Promise<void> {
@@ -175,20 +221,23 @@ async function describe(terminal: Terminal, group: string, options: Options): Pr
         readGroup(admin, group),
         forEachBroker(admin, undefined, add, report)
       ])
-      return { members: members ?? null, lag, configs: configs.sort((a, b) => compareText(a.brokerName, b.brokerName)) }
+      const [config] = configs.sort((a, b) => compareText(a.brokerName, b.brokerName))
+      const attempts = members && config ? await readAttempts(admin, config, members) : new Map<string, Attempts>()
+      return { members: members ?? null, lag, configs, attempts }
     }
-    await show(terminal, options, load, ({ members, lag, configs }, width) => [
+    await show(terminal, options, load, ({ members, lag, configs, attempts }, width) => [
       ...(members === null
         ? [
             lag.queues.some(({ lite }) => lite)
               ? 'its members are unknown; "lite show" prints the subscribers of a name'
               : 'no members are connected'
           ]
-        : memberLines(members, width)),
+        : memberLines(members, attempts, width)),
       '',
       ...lagLines(lag, width),
       '',
-      ...settingLines('no broker has settings for this group', 'BROKER', configs, ({ brokerName }) => brokerName, width)
+      ...columnLines('no broker has settings for this group', BROKER_COLUMNS, configs, width),
+      ...([...attempts.values()].some(({ setBy }) => setBy === 'consumer') ? ['', OVERRIDDEN] : [])
     ])
   })
 }
@@ -199,11 +248,20 @@ const CONSUMER_KINDS: Readonly<Record<string, string>> = {
   CONSUME_POP: 'POP consumers'
 }
 
-function memberLines({ connections, subscriptions, consumeType, messageModel }: GroupMembers, width: number): string[] {
+function memberLines(
+  { connections, subscriptions, consumeType, messageModel }: GroupMembers,
+  attempts: ReadonlyMap<string, Attempts>,
+  width: number
+): string[] {
   return [
     ...table(
-      ['MEMBER', 'ADDRESS', 'LANGUAGE'],
-      connections.map(({ clientId, clientAddr, language }) => [clientId, clientAddr, language]),
+      ['MEMBER', 'ADDRESS', 'LANGUAGE', 'ATTEMPTS'],
+      connections.map(({ clientId, clientAddr, language }) => [
+        clientId,
+        clientAddr,
+        language,
+        attemptsText(attempts.get(clientId))
+      ]),
       width
     ),
     '',

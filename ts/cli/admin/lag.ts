@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { GroupLag, QueueLag } from '../../admin/groups/lag.js'
-import { blockingLimit, expiredOf, isUnknownGroup, oldestAgeOf } from '../../admin/groups/lag-figures.js'
+import { blockingLimit, expiredOf, isUnknownGroup, oldestAgeOf, skippedOf } from '../../admin/groups/lag-figures.js'
 import { asArgument, counted, grouped, span } from '../../format.js'
 import { toError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
@@ -133,7 +133,11 @@ async function readOverview(admin: Admin, topic: string | undefined, report: Rep
   return rows.sort((a, b) => b.lag - a.lag || compareText(a.group, b.group))
 }
 
-async function forEachGroup(groups: readonly string[], visit: (group: string) => Promise<void>): Promise<void> {
+/** Visits a few at a time. */
+export async function forEachGroup<Group>(
+  groups: readonly Group[],
+  visit: (group: Group) => Promise<void>
+): Promise<void> {
   for (let at = 0; at < groups.length; at += GROUPS_AT_ONCE) {
     await Promise.all(groups.slice(at, at + GROUPS_AT_ONCE).map(visit))
   }
@@ -202,6 +206,7 @@ export function lagLines(report: GroupReport, width: number): string[] {
     behind(each.lag.toNumber(), each.oldestAgeMs)
   ])
   const expired = expiredOf(queues)
+  const skipped = skippedOf(queues)
   const limit = blockingLimit(report)
   const parent = queues.find(({ lite }) => lite)?.queue.topic
   return [
@@ -209,11 +214,12 @@ export function lagLines(report: GroupReport, width: number): string[] {
       minor: ['FETCHED', 'END']
     }),
     '',
-    `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, ${consumeTps.toFixed(1)} messages/s`,
+    `lag ${grouped(lag.toNumber())}, fetched ${fetched(queues)}, fetching ${consumeTps.toFixed(1)} messages/s`,
     ...(parent === undefined ? [] : [`summed over its lite topics, which "lite ls -t ${asArgument(parent)}" lists`]),
     ...(limit === undefined ? [] : [limitNote(limit)]),
     ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
     ...(expired > 0 ? [expiredNote(expired)] : []),
+    ...(skipped > 0 ? [`its filter has skipped ${counted(skipped, 'message')} since the broker's start`] : []),
     ...(deadLetters === 0 ? [] : [deadLetters === null ? UNCOUNTED : counted(deadLetters, 'dead letter')])
   ]
 }

@@ -1,10 +1,11 @@
 import { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
-import { failureText } from '../../admin/dead-letters/failure-reasons.js'
+import { failureText, stackLines } from '../../admin/dead-letters/failure-reasons.js'
 import type { MessageStatus } from '../../admin/status/types.js'
 import { statusText } from '../../admin/status/types.js'
 import type { MessageTrack } from '../../admin/status/track.js'
 import { previewOf, readableBody } from '../../console/readable-body.js'
+import type { MessageFailure } from '../../message/failure.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
 import { nonBlank, whole } from '../arguments.js'
@@ -157,9 +158,14 @@ function messageLines(message: MessageExt): string[] {
   const width = Math.max(...Object.keys(fields).map(name => name.length))
   return [
     ...Object.entries(fields).map(([name, value]) => `${name.padEnd(width)}  ${value}`),
+    ...stackSection(failure),
     '',
     ...bodyLines(message.body)
   ]
+}
+
+function stackSection(failure: MessageFailure | undefined): string[] {
+  return failure?.stack === undefined ? [] : ['', failureText(failure), ...stackLines(failure)]
 }
 
 /** As the console shows it. */
@@ -202,7 +208,10 @@ function statusLines(statuses: readonly MessageStatus[], width: number): string[
     statusText(each),
     each.failure === undefined ? '-' : failureText(each.failure)
   ])
-  return table(['ID', 'GROUP', 'STATE', 'LAST ERROR'], rows, width, { whole: 'ID' })
+  const lines = table(['ID', 'GROUP', 'STATE', 'LAST ERROR'], rows, width, { whole: 'ID' })
+  const failures = statuses.flatMap(({ failure }) => failure ?? [])
+  const newest = failures.sort((a, b) => b.timestamp - a.timestamp)[0]
+  return [...lines, ...stackSection(newest)]
 }
 
 async function resend(terminal: Terminal, id: string, options: Options): Promise<void> {

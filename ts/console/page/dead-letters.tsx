@@ -5,7 +5,7 @@ import type { DeadLetterDetails, DeadLetterRow, Page } from '../types.js'
 import { ago, count } from './format.js'
 import { MessageTable, shortError } from './message-table.js'
 import type { Column } from './parts.js'
-import { Alert, Facts, Pages, Rest, Search, Table } from './parts.js'
+import { Alert, Facts, Pages, Rest, Search, Stack, Table } from './parts.js'
 import { href } from './route.js'
 import { Replay } from './replay.js'
 import { address } from './server.js'
@@ -125,6 +125,7 @@ function DeadLettersOf({ group, query }: { readonly group: string; readonly quer
               </small>
             )}
           </h2>
+          <Stack failure={data.reasons.rows.find(row => row.reason === reason)?.latest} />
           <Replay
             key={reason}
             group={group}

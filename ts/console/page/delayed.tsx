@@ -1,11 +1,13 @@
 import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
 import type { DelayedPage, DelayedRow } from '../types.js'
 import { span } from '../../format.js'
 import { count, time } from './format.js'
 import { messageLink } from './message-table.js'
 import type { Column } from './parts.js'
-import { Facts, Alert, Search, Table } from './parts.js'
-import { address } from './server.js'
+import { Facts, Alert, ReadOnly, Search, Table } from './parts.js'
+import { address, isWritable, post } from './server.js'
+import { useAction } from './use-action.js'
 import { useApi } from './use-api.js'
 
 const COLUMNS: readonly Column<DelayedRow>[] = [
@@ -28,14 +30,31 @@ const COLUMNS: readonly Column<DelayedRow>[] = [
 /** Pending delayed messages. */
 export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Element {
   const search = query.get('search') ?? ''
-  const { data, error } = useApi<DelayedPage>(address('/api/delayed', { search }), 5_000)
+  const [changes, setChanges] = useState(0)
+  const { data, error } = useApi<DelayedPage>(address('/api/delayed', { search }), 5_000, changes)
+  const action = useAction<unknown>()
+  const cancel = ({ topic, brokerName, queueId, queueOffset, target, keys, msgId }: DelayedRow): void => {
+    if (!confirm(`Cancel message ${keys || msgId}? Topic ${target} will never get it.`)) return
+    const request = post(address('/api/delayed/cancel', { topic, brokerName, queueId, queueOffset }))
+    action.run(request.finally(() => setChanges(last => last + 1)))
+  }
+  const cancelColumn: Column<DelayedRow> = {
+    title: 'Action',
+    cell: row =>
+      row.canCancel && (
+        <button type="button" disabled={action.isRunning} onClick={() => cancel(row)}>
+          Cancel
+        </button>
+      )
+  }
+  const canCancel = data?.rows.some(row => row.canCancel) === true
   return (
     <>
       <h1>Delayed messages</h1>
       <div class="tools">
         <Search view="delayed" label="Search topics" query={query} />
       </div>
-      <Alert error={error} />
+      <Alert error={error ?? action.error} />
       {data?.errors.map(each => (
         <Alert key={each} error={each} />
       ))}
@@ -48,14 +67,22 @@ export function Delayed({ query }: { readonly query: URLSearchParams }): JSX.Ele
         />
       )}
       <Table
-        columns={COLUMNS}
+        columns={canCancel && isWritable ? [...COLUMNS, cancelColumn] : COLUMNS}
         rows={data?.rows}
         keyOf={({ topic, brokerName, queueId, queueOffset }) => `${topic}@${brokerName}:${queueId}:${queueOffset}`}
         empty="No delayed messages."
       />
-      <p class="quiet">
-        The list has the next messages of each delay level, and the pending ones among the last 500 timer messages.
-      </p>
+      {data?.isPartial && (
+        <p class="quiet">
+          Timer messages that are due earlier may be missing. Apache's broker shows only the last 500 that were sent.
+        </p>
+      )}
+      {data?.rows.some(row => row.canCancel === false) && (
+        <p class="quiet">
+          A message can be cancelled if its broker has <code>recallMessageEnable=true</code>.
+        </p>
+      )}
+      {canCancel && !isWritable && <ReadOnly action="cancel a message" />}
     </>
   )
 }

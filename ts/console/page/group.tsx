@@ -2,8 +2,8 @@ import type { JSX } from 'preact'
 import { limitsText } from '../../client/group-limits.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import type { Failed, GroupDetails, GroupMember, GroupQueue, MessageRow } from '../types.js'
+import { Chart } from './chart.js'
 import { age, count, rate } from './format.js'
-import { LagCurve } from './lag-curve.js'
 import { MessageTable } from './message-table.js'
 import type { Column } from './parts.js'
 import { Facts, Alert, Rest, Table } from './parts.js'
@@ -74,8 +74,9 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
               ['Fetched', count(data.state.inflight)],
               ['Oldest waiting', age(data.state.behindMs)],
               ...(data.state.expired > 0 ? [['Expired unconsumed', count(data.state.expired)] as const] : []),
+              ...(data.state.skipped > 0 ? [['Skipped by its filter', count(data.state.skipped)] as const] : []),
               ...(data.limits === undefined ? [] : [['Limits per broker', limitsFact(data.limits)] as const]),
-              ['Out/s', rate(data.state.consumeTps)],
+              ['Finished/s', rate(data.state.consumeTps)],
               ['Failed/s', rate(data.failedTps)],
               [
                 'Members',
@@ -122,7 +123,11 @@ export function Group({ group }: { readonly group: string }): JSX.Element {
           />
           <Rest of={data.members} />
           <h2>Lag over time</h2>
-          <LagCurve curve={data.curve} />
+          <Chart
+            times={data.curve.times}
+            lines={[{ label: 'Lag', color: '--accent', values: data.curve.lags }]}
+            format={count}
+          />
           <h2>Queues</h2>
           <Table
             columns={QUEUE_COLUMNS}

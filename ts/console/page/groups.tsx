@@ -16,7 +16,7 @@ const COLUMNS: readonly Column<GroupRow>[] = [
   { title: '5 min change', kind: 'number', isMinor: true, cell: ({ growth }) => <Growth growth={growth} /> },
   { title: 'Oldest waiting', kind: 'number', isMinor: true, cell: ({ state }) => age(state?.behindMs ?? null) },
   {
-    title: 'Out/s',
+    title: 'Finished/s',
     kind: 'number',
     isMinor: true,
     cell: ({ state }) => (state === undefined ? '–' : rate(state.consumeTps))
@@ -27,6 +27,7 @@ const COLUMNS: readonly Column<GroupRow>[] = [
     isMinor: true,
     cell: ({ health }) => (health === undefined ? '–' : rate(health.failedTps))
   },
+  { title: 'Skipped', kind: 'number', isMinor: true, cell: ({ state }) => count(state?.skipped || null) },
   {
     title: 'Dead letters',
     kind: 'number',

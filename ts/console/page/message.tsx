@@ -5,7 +5,7 @@ import { statusText } from '../../admin/status/types.js'
 import type { MessageDetails } from '../types.js'
 import { bytes, count, time } from './format.js'
 import type { Column } from './parts.js'
-import { Facts, Alert, Table } from './parts.js'
+import { Facts, Alert, Stack, Table } from './parts.js'
 import { href } from './route.js'
 import { Replay } from './replay.js'
 import { address } from './server.js'
@@ -49,6 +49,7 @@ export function Message({ query }: { readonly query: URLSearchParams }): JSX.Ele
             <section class="reason" aria-label="Failure reason">
               <strong>{data.failure.name}</strong>
               <div class="body">{data.failure.message}</div>
+              <Stack failure={data.failure} />
               <div class="quiet">
                 Failed at {time(data.failure.timestamp)} on {data.failure.clientId}
               </div>

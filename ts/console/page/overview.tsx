@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
 import { counted } from '../../format.js'
 import type { Overview as Data } from '../types.js'
-import { ago, count } from './format.js'
+import { Chart } from './chart.js'
+import { ago, count, rate } from './format.js'
 import { Alert, Facts, Rest } from './parts.js'
 import { Problems } from './problems.js'
 import { href } from './route.js'
@@ -28,7 +29,8 @@ function Findings({
   groups,
   members,
   lag,
-  deadLetters
+  deadLetters,
+  traffic
 }: Data): JSX.Element {
   if (checkedAt === null) {
     return (
@@ -50,6 +52,17 @@ function Findings({
       </p>
       <Problems problems={problems} hasLinks />
       <Rest of={{ rows: problems, total: faults + warnings }} />
+      <h2>
+        Messages per second <small>a message is finished once by each group</small>
+      </h2>
+      <Chart
+        times={traffic.times}
+        lines={[
+          { label: 'Sent', color: '--accent', values: traffic.sent },
+          { label: 'Finished', color: '--good', values: traffic.finished, isDashed: true }
+        ]}
+        format={rate}
+      />
       <h2>Consumers</h2>
       <Facts
         facts={[

@@ -1,4 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact'
+import type { MessageFailure } from '../../message/failure.js'
 import { PAGE_ROWS } from '../page-rows.js'
 import { count } from './format.js'
 import type { Page } from '../types.js'
@@ -11,6 +12,15 @@ export function Alert({ error }: { readonly error: string | undefined }): JSX.El
     <p class="failure" role="alert">
       {error}
     </p>
+  )
+}
+
+/** The stack of a failure, if it has one. */
+export function Stack({ failure }: { readonly failure: MessageFailure | undefined }): JSX.Element | null {
+  return failure?.stack === undefined ? null : (
+    <pre class="stack" tabIndex={0} aria-label="Stack">
+      {failure.stack}
+    </pre>
   )
 }
 

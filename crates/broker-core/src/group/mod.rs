@@ -18,6 +18,7 @@ mod progress;
 mod rate_window;
 pub(crate) mod retries;
 mod returns;
+pub(crate) mod skips;
 pub(crate) mod stranded;
 
 use std::sync::Arc;

@@ -1,6 +1,7 @@
 //! What groups have consumed (`AdminBrokerProcessor#getConsumeStats`, `#fetchAllConsumeStatsInBroker`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroI64;
 
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::MessageQueueKey;
@@ -32,6 +33,9 @@ struct OffsetWrapper {
     consumer_offset: i64,
     last_timestamp: i64,
     pull_offset: i64,
+    /// Not Apache's: messages that the group's filter has passed over since the broker's start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    skipped: Option<NonZeroI64>,
 }
 
 /// `ConsumeStatsList.java`.
@@ -108,7 +112,8 @@ fn consume_stats(
     // All lite topics of a parent count as its queue 0.
     if let Some(Progress { end, lag, in_flight, .. }) = lite {
         let (consumer_offset, pull_offset) = (end - lag, end - lag + in_flight);
-        let wrapper = OffsetWrapper { broker_offset: end, consumer_offset, last_timestamp: 0, pull_offset };
+        let wrapper =
+            OffsetWrapper { broker_offset: end, consumer_offset, last_timestamp: 0, pull_offset, skipped: None };
         stats.offset_table.insert(core.meta.queue_key(topic.name(), 0), wrapper);
     }
     for queue_id in topic.own_queues(&core.meta, 0..queue_nums).filter(|_| lite.is_none()) {
@@ -121,6 +126,7 @@ fn consume_stats(
             consumer_offset,
             last_timestamp: store_time(core, topic.name(), queue_id, consumer_offset - 1)?,
             pull_offset: topic.stats().pulled_to(group, queue_id).max(committed),
+            skipped: NonZeroI64::new(topic.stats().skipped(group, queue_id)),
         };
         stats.offset_table.insert(core.meta.queue_key(topic.name(), queue_id), wrapper);
     }

@@ -19,3 +19,4 @@ pub mod runtime_info;
 pub mod schedules;
 mod sends;
 pub mod tables;
+pub mod timers;

@@ -1,6 +1,7 @@
 //! Statistics of a topic and of the groups that read it. They are stored with the topic and deleted with it.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
@@ -62,6 +63,9 @@ pub(crate) struct QueueStats {
     pub taken: StatsItem,
     /// Where the next pull continues.
     pulled_to: AtomicI64,
+    /// Messages that the group's filter has passed over, and the offset up to which they are counted.
+    skipped: AtomicI64,
+    filtered_to: AtomicI64,
 }
 
 impl TopicStats {
@@ -139,6 +143,12 @@ impl TopicStats {
         self.with_group(group, pulled_to).unwrap_or(-1)
     }
 
+    /// How many messages of a queue the group's filter has passed over since the broker's start.
+    pub(crate) fn skipped(&self, group: &str, queue_id: i32) -> i64 {
+        let skipped = |group: &GroupStats| Some(group.queues.get(&queue_id)?.skipped.load(Ordering::Relaxed));
+        self.with_group(group, skipped).unwrap_or(0)
+    }
+
     /// Calls `see` with a group's counters.
     pub fn with_group<T>(&self, group: &str, see: impl FnOnce(&GroupStats) -> Option<T>) -> Option<T> {
         see(self.groups.read().get(group)?)
@@ -190,6 +200,16 @@ impl QueueStats {
     /// Records where the next pull continues.
     pub(crate) fn note_pulled_to(&self, offset: i64) {
         self.pulled_to.store(offset, Ordering::Relaxed);
+    }
+
+    /// The part of these offsets in which skipped messages are not counted yet. The caller has to count them.
+    pub(crate) fn newly_filtered(&self, read: Range<i64>) -> Range<i64> {
+        let counted_to = self.filtered_to.fetch_max(read.end, Ordering::Relaxed);
+        counted_to.clamp(read.start, read.end)..read.end
+    }
+
+    pub(crate) fn add_skipped(&self, count: i64) {
+        self.skipped.fetch_add(count, Ordering::Relaxed);
     }
 
     fn pulled_to(&self) -> i64 {

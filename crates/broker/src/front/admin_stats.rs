@@ -1,10 +1,10 @@
-//! Runtime status for administrators: 28, 61, 202, 203, 204, 300, 315, 328, 908.
+//! Runtime status for administrators: 28, 61, 202, 203, 204, 300, 315, 328, 908, 21056.
 
 use std::collections::BTreeSet;
 
 use rocketmq_broker_core::metrics::lookup::stats_data;
 use rocketmq_broker_core::metrics::runtime_info::runtime_info;
-use rocketmq_broker_core::metrics::{clients, consume_stats, queues, tables};
+use rocketmq_broker_core::metrics::{clients, consume_stats, queues, tables, timers};
 use rocketmq_broker_core::ops::admin::cluster::check_protected;
 use rocketmq_codec::Refusal;
 use rocketmq_codec::body::KVTable;
@@ -42,6 +42,12 @@ pub(super) fn view_broker_stats_data(Call { core, request, out, .. }: Call<'_>) 
 /// The number of pending timer messages by topic.
 pub(super) fn get_timer_metrics(Call { core, request, out, .. }: Call<'_>) -> Handled {
     succeed_with_json(request, out, &tables::timer_metrics(core)?)
+}
+
+/// The timer messages that are due next.
+pub(super) fn list_timers(Call { core, request, out, .. }: Call<'_>) -> Handled {
+    let count = field(request, "count")?.parse().map_err(Refusal::system_error)?;
+    succeed_with_json(request, out, &timers::next(core, request.ext.get("search").unwrap_or_default(), count)?)
 }
 
 pub(super) fn get_consumer_connection_list(Call { core, request, out, .. }: Call<'_>) -> Handled {

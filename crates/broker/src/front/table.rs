@@ -323,6 +323,7 @@ pub(super) fn row_of(code: i32) -> Option<Row> {
         }
         VIEW_BROKER_STATS_DATA => row(Control, GET, &[Cluster], admin_stats::view_broker_stats_data),
         GET_TIMER_METRICS => row(Control, GET, &[Cluster], admin_stats::get_timer_metrics).on(QUERIES),
+        LIST_TIMERS => row(Control, GET, &[Cluster], admin_stats::list_timers).on(BACKLOGS),
         GET_CONSUMER_CONNECTION_LIST => row(Control, GET, &[CONSUMERS], admin_stats::get_consumer_connection_list),
         GET_PRODUCER_CONNECTION_LIST => row(Control, GET, &[Cluster], admin_stats::get_producer_connection_list),
         GET_ALL_PRODUCER_INFO => row(Control, GET, &[Cluster], admin_stats::get_all_producer_info).on(QUERIES),

@@ -24,7 +24,7 @@ use crate::context::Core;
 use crate::error::store_error;
 use crate::group::checkpoints::{SourceName, Taken};
 pub use crate::group::gaps::Gap;
-use crate::group::{ReadFilter, attempts};
+use crate::group::{ReadFilter, attempts, skips};
 use crate::message::origin::Origin;
 use crate::meta::order_info::OrderInfo;
 use crate::names;
@@ -355,6 +355,7 @@ impl<'a> Reading<'a> {
         let (first, mut at) = (self.popped.messages.len(), self.records.len());
         let (count, bytes) = (self.max_messages - first, self.max_bytes.saturating_sub(at));
         let filter = read_filter.as_ref().map(|filter| filter as _);
+        let start = at;
         let mut result = loop {
             let result = store
                 .get_before(waiters.confirmed(), name, queue_id, offset, count, bytes, filter, self.records)
@@ -366,6 +367,9 @@ impl<'a> Reading<'a> {
                 return Ok(offset);
             }
             let gap = Gap::passed(name, queue_id, offset, &result);
+            if self.moves_offsets {
+                skips::count(&topic.topic, group, queue_id, offset, &result, &[]);
+            }
             offset = result.next_begin_offset.min(result.max_offset);
             if self.moves_offsets {
                 meta.offsets.commit(&self.request.group, name, queue_id, offset);
@@ -424,6 +428,9 @@ impl<'a> Reading<'a> {
                 physical_offset: record.physical_offset,
             });
             at += size;
+        }
+        if self.moves_offsets {
+            skips::count(&topic.topic, group, queue_id, offset, &result, &self.records[start..]);
         }
         let next_offset = result.next_begin_offset;
         self.batches.push(Batch { topic, queue_id, messages: first..self.popped.messages.len(), result });

@@ -22,7 +22,7 @@ use crate::clients::channel::ClientChannel;
 use crate::context::Core;
 use crate::error::store_error;
 use crate::group::gaps::Gap;
-use crate::group::{Moved, QueueOf, ReadFilter};
+use crate::group::{Moved, QueueOf, ReadFilter, skips};
 use crate::names;
 use crate::subscription::Subscription;
 use crate::waiters::Interest;
@@ -231,6 +231,9 @@ pub(super) fn read_queue(
         screen(core, &*pull.channel, (group, topic), (records, 0), &mut result)?;
         if !pull.is_probe() {
             core.stats.got(permitted.topic.stats(), group, queue_id, &result, began_ms);
+            if pull.has_group {
+                skips::count(&permitted.topic, group, queue_id, offset, &result, records);
+            }
             // A group without an offset has missed nothing, except in its own retries.
             let is_own = || names::pull_owner(topic) == Some(group);
             if let Some(gap) = Gap::passed(topic, queue_id, offset, &result)

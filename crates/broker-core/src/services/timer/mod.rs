@@ -8,6 +8,7 @@ mod enqueue;
 mod follow;
 mod log;
 mod recover;
+mod upcoming;
 mod wheel;
 
 use std::collections::BTreeMap;
@@ -30,7 +31,7 @@ use crate::pipeline::writer::Writer;
 use checkpoint::{CheckpointFile, TimerCheckpoint};
 use dequeue::OpenSlot;
 pub(crate) use dequeue::{pending_until, recalled_id, roll_times, slot_end_ms};
-use log::{TimerLog, unit_at};
+use log::{TimerLog, Unit, unit_at};
 use wheel::Wheel;
 
 pub(crate) const FILE: &str = "config/timercheck";
@@ -65,6 +66,14 @@ pub(crate) struct Timers {
     checkpointed: Duration,
     checkpoint: TimerCheckpoint,
     checkpoint_file: CheckpointFile,
+}
+
+/// Where the waiting messages are at one moment, for a reader that does not keep the service locked.
+struct Snapshot {
+    /// Of the slots.
+    times: Vec<i64>,
+    /// The first message of the timer topic that is in none of them.
+    unread: i64,
 }
 
 impl Timers {
@@ -133,28 +142,37 @@ impl Timers {
         topic_hashes: &[i32],
         mut visit: impl FnMut(i64) -> Attempt<bool>,
     ) -> Attempt {
-        let (store, times, offset) = {
-            let Self { writer, wheel, damage, queue_offset, .. } = &*timers.lock();
-            let times = Vec::from_iter(wheel.slots().keys().copied().filter(|_| damage.is_none()));
-            (Arc::clone(&writer.store), times, if damage.is_none() { *queue_offset } else { 0 })
+        let (store, Snapshot { times, unread }) = {
+            let timers = timers.lock();
+            (Arc::clone(&timers.writer.store), timers.snapshot())
         };
-        let mut positions = Vec::new();
         for time in times {
-            {
-                let Self { wheel, log, .. } = &*timers.lock();
-                let (mut reader, mut at) = (log.reader(), wheel.get(time).map_or(-1, |slot| slot.last));
-                while let Some(unit) = unit_at(&mut reader, at)?.filter(|unit| unit.before < at) {
-                    positions.extend(topic_hashes.contains(&unit.topic_hash).then_some(unit.physical_offset));
-                    at = unit.before;
-                }
-            }
-            for position in positions.drain(..) {
-                if !visit(position)? {
+            let units = timers.lock().units_of(time)?;
+            for unit in units.iter().filter(|unit| topic_hashes.contains(&unit.topic_hash)) {
+                if !visit(unit.physical_offset)? {
                     return Ok(());
                 }
             }
         }
-        visit_entries(&store, (names::TIMER_TOPIC, 0), offset, |entry| visit(entry.physical_offset))
+        visit_entries(&store, (names::TIMER_TOPIC, 0), unread, |entry| visit(entry.physical_offset))
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        match self.damage {
+            Some(_) => Snapshot { times: Vec::new(), unread: 0 },
+            None => Snapshot { times: self.wheel.slots().keys().copied().collect(), unread: self.queue_offset },
+        }
+    }
+
+    /// The units of a slot, the newest first.
+    fn units_of(&self, time: i64) -> Result<Vec<Unit>, LogError> {
+        let (mut reader, mut at) = (self.log.reader(), self.wheel.get(time).map_or(-1, |slot| slot.last));
+        let mut units = Vec::new();
+        while let Some(unit) = unit_at(&mut reader, at)?.filter(|unit| unit.before < at) {
+            at = unit.before;
+            units.push(unit);
+        }
+        Ok(units)
     }
 
     /// Whether an undelivered message may lie before this position of the commit log.
