@@ -1,11 +1,12 @@
 /** The messages per second that are sent to a cluster, and that a group finishes. */
 import type { Admin } from '../admin/admin.js'
-import { MASTER_ID } from '../route/topic-route-data.js'
+import type { QueueLag } from '../admin/groups/lag.js'
 import type { GroupSnapshot } from '../doctor/group.js'
 import { deliveriesOf } from '../doctor/group.js'
 import type { Progress } from '../doctor/progress.js'
 import { isLite } from '../doctor/progress.js'
 import { isError } from '../realm.js'
+import { MASTER_ID } from '../route/topic-route-data.js'
 
 /** Members report their rates over this time, so the rate of sends has it too. */
 const WINDOW_MS = 60_000
@@ -26,10 +27,12 @@ export function finishedRate(group: string, snapshot: GroupSnapshot, before: Pro
 
 /** The messages that the offsets have passed, without those that the filter has skipped. */
 function committedSince(before: Progress, now: Progress): number {
-  const done = ({ consumerOffset, skipped }: Progress['queues'][number]): number =>
-    consumerOffset.sub(skipped ?? 0).toNumber()
   const earlier = new Map(before.queues.map(each => [each.queue.key, done(each)]))
   return now.queues.reduce((sum, each) => sum + Math.max(0, done(each) - (earlier.get(each.queue.key) ?? Infinity)), 0)
+}
+
+function done({ consumerOffset, skipped }: QueueLag): number {
+  return consumerOffset.sub(skipped ?? 0).toNumber()
 }
 
 /** The rate of sends to the topics of users, from the totals of the masters. */

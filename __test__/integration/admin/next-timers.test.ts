@@ -82,7 +82,7 @@ describe('the next timer messages', () => {
     assert.deepEqual(await site.bodies(), ['kept'])
 
     const seen: string[] = []
-    await using _consumer = await TestConsumer.start(site.server, {
+    await using _ = await TestConsumer.start(site.server, {
       topic: 'Jobs',
       retry: { backoff: HOUR },
       onError: () => undefined,

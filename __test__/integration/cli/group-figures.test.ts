@@ -10,6 +10,12 @@ import { succeeds } from '../../support/cli.js'
 import { TestConsumer, gateway, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
+function chargeCard(): never {
+  const error = new NonRetryableError('declined')
+  error.stack += '\n    at \u001b[31mpainted'
+  throw error
+}
+
 describe('the figures of a group', () => {
   let server: Server
   let producer: Producer
@@ -58,9 +64,9 @@ describe('the figures of a group', () => {
     await sendTexts(producer, 'Attempts', ['x'])
     await admin.groups.create('idle', { retryMaxTimes: 2 })
     const common = { topic: 'Attempts' }
-    await using _own = await TestConsumer.start(server, { ...common, consumerGroup: 'own', retry: { attempts: 5 } })
-    await using _usual = await TestConsumer.start(server, { ...common, consumerGroup: 'usual' })
-    await using _all = await TestConsumer.start(server, {
+    await using own = await TestConsumer.start(server, { ...common, consumerGroup: 'own', retry: { attempts: 5 } })
+    await using usual = await TestConsumer.start(server, { ...common, consumerGroup: 'usual' })
+    await using all = await TestConsumer.start(server, {
       ...common,
       consumerGroup: 'all',
       messageModel: 'BROADCASTING'
@@ -69,6 +75,7 @@ describe('the figures of a group', () => {
     orderly.subscribe('Attempts')
     orderly.eachMessage(() => undefined, { orderly: true })
     await orderly.start()
+    await Promise.all([own, usual, all].map(each => each.untilReceived(1)))
     const list = await run('groups')
     const expected = {
       idle: '2 +3 \\(group\\)',
@@ -116,22 +123,17 @@ describe('the figures of a group', () => {
         const snapshot = await readGroup(admin, 'uncounted', undefined)
         return consumer.received.length === count && snapshot.progress.lag === 0 && snapshot
       })
-    const before = (await sample(1)).progress
+    const first = (await sample(1)).progress
     await sendTexts(producer, 'Uncounted', numbered('job', 30))
     const { progress, members } = await sample(31)
     const infos = [{ clientId: 'silent', info: new Error('it does not respond') }]
-    const later = { members, infos, progress: { ...progress, atMs: before.atMs + 10_000 } }
-    assert.equal(finishedRate('uncounted', later, before).toFixed(3), '3.000')
+    const later = { members, infos, progress: { ...progress, atMs: first.atMs + 10_000 } }
+    assert.equal(finishedRate('uncounted', later, first).toFixed(3), '3.000')
   })
 
   it("show a dead letter's stack as text", async () => {
     const { msgId } = await producer.send({ topic: 'Failing', body: 'x' })
-    function chargeCard(): never {
-      const error = new NonRetryableError('declined')
-      error.stack += '\n    at \u001b[31mpainted'
-      throw error
-    }
-    await using _consumer = await TestConsumer.start(server, {
+    await using _ = await TestConsumer.start(server, {
       topic: 'Failing',
       consumerGroup: 'failing',
       onError: () => undefined,

@@ -12,7 +12,7 @@ async function pausesOf(server: Server, backoffs: number[], expected: number[], 
   await producer.send({ topic: 'Jobs', body: 'first' })
   const storedMs: number[] = []
   const retries = new RetryClock()
-  await using _consumer = await TestConsumer.start(server, {
+  await using _ = await TestConsumer.start(server, {
     topic: 'Jobs',
     retry: { attempts: backoffs.length + 1, backoff: attempt => backoffs[attempt - 1] ?? 0 },
     rpcHook: retries.rpcHook,
@@ -60,7 +60,7 @@ describe('a back-off in pull mode', () => {
     await using admin = new Admin({ namesrvAddr: server.nameServerAddress })
     await admin.start()
     const { msgId } = await producer.send({ topic: 'Jobs', body: 'x' })
-    await using _consumer = await TestConsumer.start(server, {
+    await using _ = await TestConsumer.start(server, {
       topic: 'Jobs',
       retry: { backoff: 86_400_000 },
       onError: () => undefined,

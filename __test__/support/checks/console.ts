@@ -167,7 +167,8 @@ export function describeConsole(name: string, nameServer: () => string): void {
 
     it('cancels a timer message if its broker recalls messages', async () => {
       await producer.send({ topic: 'ConsoleCancelled', body: 'timer', delayMs: 60_000 })
-      const list = async () => (await get<DelayedPage>('/api/delayed?search=cancelled')).rows
+      const path = '/api/delayed?search=cancelled'
+      const list = async () => (await get<DelayedPage>(path)).rows
       const { canCancel, topic, brokerName, queueId, queueOffset } = await until(
         'it waits',
         async () => (await list())[0]

@@ -16,7 +16,7 @@ const COLUMNS: readonly Column<DelayedRow>[] = [
     cell: ({ due }) => (
       <>
         in {span(due - Date.now())}
-        <div class="quiet">
+        <div class="quiet minor">
           <time>{time(due)}</time>
         </div>
       </>

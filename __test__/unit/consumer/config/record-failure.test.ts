@@ -28,17 +28,17 @@ describe('the stack of a failure', () => {
   })
 
   it('is stored with a redactor only if that chooses one', () => {
-    const error = () => withFrames(new Error('secret'), 'here')
+    const error = withFrames(new Error('secret'), 'here')
     assert.equal(
-      stackOf(error(), ({ name }) => ({ name, message: '' })),
+      stackOf(error, ({ name }) => ({ name, message: '' })),
       undefined
     )
     assert.equal(
-      stackOf(error(), given => Object.assign(given, { message: '' })),
+      stackOf(error, given => Object.assign(given, { message: '' })),
       undefined
     )
     assert.equal(
-      stackOf(error(), ({ name }) => ({ name, message: '', stack: 'at chosen' })),
+      stackOf(error, ({ name }) => ({ name, message: '', stack: 'at chosen' })),
       'at chosen'
     )
   })
