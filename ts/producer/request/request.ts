@@ -27,6 +27,12 @@ export type SendTo = (
   callback: SendCallback
 ) => void
 
+/**
+ * For requests with several replies, by their signal: a function that gets each reply, and returns true if another one
+ * follows. The request completes with the last.
+ */
+export const interimReplies = new WeakMap<AbortSignal, (reply: MessageExt) => boolean>()
+
 /** The requests of a producer that wait for their replies. */
 export class PendingRequests {
   readonly #all = new Set<PendingRequest>()
@@ -137,6 +143,7 @@ class PendingRequest implements ReplyWaiter, AbortListener {
   }
 
   onReply(reply: MessageExt): void {
+    if (this.#signal !== undefined && interimReplies.get(this.#signal)?.(reply) === true) return
     this.#end(undefined, reply)
   }
 
