@@ -22,9 +22,16 @@ const output = tests ? 'build/ts' : 'dist'
 const INDEX = 'index.js'
 const COMMAND_LINE = 'cli/main.js'
 /** The modules that are loaded by path: the `exports` and `bin` of package.json, and the file that piscina starts. */
-const ENTRIES = [INDEX, COMMAND_LINE, 'telemetry/opentelemetry.js', 'threads/threads.js', 'threads/thread.js']
+const ENTRIES = [
+  INDEX,
+  COMMAND_LINE,
+  'nestjs/nestjs.js',
+  'telemetry/opentelemetry.js',
+  'threads/threads.js',
+  'threads/thread.js'
+]
 /** An application's bundler resolves every `require()` of a file, so the library's file must not name an optional peer. */
-const FOLDERS_WITH_PEERS = new Set(['telemetry', 'threads'])
+const FOLDERS_WITH_PEERS = new Set(['nestjs', 'telemetry', 'threads'])
 
 /**
  * What these modules import, they load on first use. An ES module that imports the package reads every export, so the

@@ -7,6 +7,7 @@ import { type Edge, findCycles } from './helpers/cycles.js'
 
 /** Modules of ts/ from the top down; modules in one line may not know each other, but for the pairs below. */
 const LAYERS = [
+  ['nestjs'],
   ['index'],
   ['cli', 'testing', 'telemetry', 'threads'],
   ['console', 'cluster'],
@@ -206,6 +207,11 @@ describe('the arrows of the architecture', () => {
   it('only telemetry/ knows OpenTelemetry, which users need not have', () => {
     const users = typescriptFiles(ts).filter(path => readFileSync(path, 'utf8').includes(`'@opentelemetry/`))
     assert.deepEqual([...new Set(users.map(path => moduleOf(ts, path)))], ['telemetry'])
+  })
+
+  it('only nestjs/ knows NestJS and RxJS, which users need not have', () => {
+    const users = typescriptFiles(ts).filter(path => /from '(?:@nestjs\/|rxjs)/.test(readFileSync(path, 'utf8')))
+    assert.deepEqual([...new Set(users.map(path => moduleOf(ts, path)))], ['nestjs'])
   })
 
   it('no crate depends on one beside or above it', () => {

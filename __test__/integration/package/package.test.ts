@@ -154,6 +154,33 @@ describe('the packed package', () => {
     assert.equal((await node('threads.mjs')).trim(), 'done')
   })
 
+  it('gives the transport to who has NestJS, and needs it of nobody else', async () => {
+    await assert.rejects(node('-e', `require('rocketmq-native/nestjs')`), /Cannot find module '@nestjs\/common'/)
+    for (const name of ['@nestjs', 'rxjs']) {
+      symlinkSync(join(repositoryRoot(), 'node_modules', name), join(project, 'node_modules', name), 'junction')
+    }
+    const program = `
+      import type { ClientProxy, CustomTransportStrategy } from '@nestjs/microservices'
+      import { ConfigError, Producer } from 'rocketmq-native'
+      import { RocketMQClient, RocketMQServer } from 'rocketmq-native/nestjs'
+      const client: ClientProxy = new RocketMQClient({ producerGroup: 'p' })
+      console.log(client.unwrap() instanceof Producer)
+      try {
+        // @ts-expect-error there is no such option
+        new RocketMQServer({ consumerGroup: 'c', unknown: 1 }) satisfies CustomTransportStrategy
+      } catch (error) {
+        console.log(error instanceof ConfigError)
+      }`
+    const files = ['nest.mts', 'nest.cts']
+    for (const file of files) writeFileSync(join(project, file), program)
+    // The declarations of NestJS name its own optional peers.
+    const tsconfig = { compilerOptions: { ...TSCONFIG.compilerOptions, skipLibCheck: true }, files }
+    writeFileSync(join(project, 'tsconfig.nest.json'), JSON.stringify(tsconfig))
+    const check = [tsc, '-p', join(project, 'tsconfig.nest.json')]
+    await run(process.execPath, check).catch((error: { stdout: string }) => assert.fail(error.stdout))
+    for (const file of ['nest.mjs', 'nest.cjs']) assert.equal(await node(file), 'true\ntrue\n')
+  })
+
   it('brings the command line', async () => {
     const { bin } = JSON.parse(readFileSync(join(project, 'node_modules/rocketmq-native/package.json'), 'utf8')) as {
       bin: Record<string, string>

@@ -1,0 +1,196 @@
+import { Logger } from '@nestjs/common'
+import type { Deserializer, ReadPacket, Serializer, WritePacket } from '@nestjs/microservices'
+import { ClientProxy } from '@nestjs/microservices'
+import { type Observable, defer, lastValueFrom } from 'rxjs'
+import { InvalidArgumentError, toError } from '../errors.js'
+import type { MessageExt, MessageInit, ProducerOptions } from '../index.js'
+import { Producer } from '../index.js'
+import { readOptions, timeMs } from '../options.js'
+import { interimReplies } from '../producer/request/request.js'
+import { isMap } from '../realm.js'
+import { RocketMQRecord } from './record.js'
+import { type RocketMQEvents, type RocketMQStatus, StatusWatch, withErrorLog } from './status.js'
+import { ACCEPTS_STREAM, MORE_REPLIES, addressOf, fromBody, toBody } from './wire.js'
+
+/** The options of a `Producer`, and those below. */
+export interface RocketMQClientOptions extends Omit<ProducerOptions, 'serializer'> {
+  /** How long `send()` waits for all values of the reply, in milliseconds. @default 30000 */
+  requestTimeoutMs?: number | undefined
+  /** Turns `{ pattern, data }` into a body: bytes, or a value that is sent as JSON. @default the data as JSON */
+  serializer?: Serializer | undefined
+  /**
+   * Returns the packet of a reply. It gets the parsed body, or its bytes if it is not JSON, and `{ message }`.
+   * @default NestJS's, which takes a body that is no packet as the response
+   */
+  deserializer?: Deserializer | undefined
+}
+
+const OWN_OPTIONS = { requestTimeoutMs: timeMs(30_000, 1) }
+const SET_BY_THE_CALL = ['topic', 'tags', 'body']
+
+/**
+ * Reaches the handlers behind a `RocketMQServer`. It connects on first use.
+ *
+ * ```ts
+ * await lastValueFrom(client.emit('order.created', order))
+ * const price = await lastValueFrom(client.send<number>('price.get', 'tea'))
+ * ```
+ *
+ * `emit()` gives the `SendResult` when the broker has the event. Both fail with the errors of `Producer#send`, and
+ * `send()` also with the handler's error or a `TimeoutError`.
+ */
+export class RocketMQClient extends ClientProxy {
+  readonly #log = new Logger(RocketMQClient.name)
+  readonly #watch = new StatusWatch()
+  readonly #producerOptions: ProducerOptions
+  readonly #requestTimeoutMs: number
+  readonly #emitting = new Set<Promise<unknown>>()
+  #producer: Producer
+  #started: Promise<void> | undefined
+  #closing: Promise<void> | undefined
+
+  /**
+   * Validates the options. Does not connect.
+   *
+   * @throws ConfigError if an option is unknown or invalid
+   */
+  constructor(options: RocketMQClientOptions) {
+    super()
+    const { requestTimeoutMs, serializer, deserializer, ...others } = withErrorLog({ ...options }, this.#log)
+    this.#requestTimeoutMs = readOptions('RocketMQClient', OWN_OPTIONS, { requestTimeoutMs }).requestTimeoutMs
+    this.serializer = serializer ?? { serialize: ({ data }) => data }
+    this.initializeDeserializer(deserializer && { deserializer })
+    this.#producerOptions = others
+    this.#producer = this.#createProducer()
+  }
+
+  /** Emits the current status and each change. */
+  override get status(): Observable<RocketMQStatus> {
+    return this.#watch.status
+  }
+
+  /** Adds a listener for one of {@link RocketMQEvents}. @throws InvalidArgumentError if there is no such event */
+  override on<Event extends keyof RocketMQEvents>(event: Event, listener: RocketMQEvents[Event]): void {
+    this.#watch.on(event, listener)
+  }
+
+  /** Returns the `Producer`. It runs after `connect()`. */
+  unwrap<T = Producer>(): T {
+    // NestJS lets the caller name the type.
+    return this.#producer as T
+  }
+
+  /** Starts the producer, unless it runs. @throws the errors of `Producer#start`; the next call tries again */
+  connect(): Promise<void> {
+    this.#started ??= this.#producer.start().then(
+      () => this.#watch.set('connected'),
+      (error: unknown) => {
+        this.#started = undefined
+        throw error
+      }
+    )
+    return this.#started
+  }
+
+  /**
+   * Waits for the events that were emitted, and fails the requests that wait for replies. As with NestJS's own clients,
+   * a later call connects again.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close().finally(() => (this.#closing = undefined))
+    return this.#closing
+  }
+
+  /** The only hook that NestJS always calls after it has closed its servers, whose handlers may need this client. */
+  onApplicationShutdown(): Promise<void> {
+    return this.close()
+  }
+
+  /** Sends an event, even if nothing subscribes to the result. In that case a failure is logged. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- the defaults of `ClientProxy`
+  override emit<Result = any, Input = any>(pattern: unknown, data: Input): Observable<Result> {
+    const result = super.emit<Result, Input>(pattern, data)
+    let isObserved = false
+    const emitting = lastValueFrom(result)
+      .catch((error: unknown) => {
+        if (!isObserved) this.#log.error(`emitting ${JSON.stringify(pattern)}: ${toError(error).message}`)
+      })
+      .finally(() => this.#emitting.delete(emitting))
+    this.#emitting.add(emitting)
+    return defer(() => {
+      isObserved = true
+      return result
+    })
+  }
+
+  protected async dispatchEvent<T>(packet: ReadPacket): Promise<T> {
+    const { message, timeoutMs } = await this.#messageOf(packet)
+    // NestJS lets the caller name the type.
+    return (await this.#producer.send(message, timeoutMs)) as T
+  }
+
+  protected publish(packet: ReadPacket, observe: (packet: WritePacket) => void): () => void {
+    const unsubscribed = new AbortController()
+    this.#request(packet, observe, unsubscribed.signal).catch((err: unknown) => observe({ err }))
+    return () => unsubscribed.abort()
+  }
+
+  async #request(packet: ReadPacket, observe: (packet: WritePacket) => void, signal: AbortSignal): Promise<void> {
+    const { message, timeoutMs = this.#requestTimeoutMs } = await this.#messageOf(packet, { [ACCEPTS_STREAM]: 'true' })
+    // A deserializer may be asynchronous, and the values have to keep their order.
+    let delivered = Promise.resolve()
+    const deliver = (reply: MessageExt, isDisposed: boolean): void => {
+      delivered = delivered
+        .then(() => this.deserializer.deserialize(fromBody(reply), { message: reply }))
+        .then(
+          received => observe({ ...received, isDisposed }),
+          (err: unknown) => observe({ err })
+        )
+    }
+    interimReplies.set(signal, reply => {
+      const isInterim = reply.getProperty(MORE_REPLIES) !== undefined
+      if (isInterim) deliver(reply, false)
+      return isInterim
+    })
+    deliver(await this.#producer.request(message, { timeoutMs, signal }), true)
+  }
+
+  /** @throws InvalidArgumentError if the pattern or a record's options are invalid */
+  async #messageOf(
+    packet: ReadPacket,
+    ownProperties?: Record<string, string>
+  ): Promise<{ message: MessageInit; timeoutMs: number | undefined }> {
+    const { data, options } = packet.data instanceof RocketMQRecord ? packet.data : new RocketMQRecord(packet.data)
+    const taken = SET_BY_THE_CALL.find(name => name in options)
+    if (taken !== undefined) {
+      throw new InvalidArgumentError(
+        `a record has no option ${taken}: the pattern gives the topic and the tag, as in 'order.created', and the ` +
+          'data is the body'
+      )
+    }
+    const { timeoutMs, properties, ...fields } = options
+    const given = isMap(properties) ? Object.fromEntries(properties) : properties
+    const message = {
+      ...fields,
+      ...addressOf(this.normalizePattern(packet.pattern)),
+      properties: { ...packet.metadata, ...given, ...ownProperties },
+      body: toBody(await this.serializer.serialize({ ...packet, data }))
+    }
+    return { message, timeoutMs }
+  }
+
+  async #close(): Promise<void> {
+    while (this.#emitting.size > 0) await Promise.all(this.#emitting)
+    const producer = this.#producer
+    this.#producer = this.#createProducer()
+    this.#started = undefined
+    await producer.shutdown()
+    if (this.#started === undefined) this.#watch.set('disconnected')
+  }
+
+  #createProducer(): Producer {
+    const producer = new Producer(this.#producerOptions)
+    void this.#watch.follow(producer.status())
+    return producer
+  }
+}

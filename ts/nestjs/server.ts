@@ -1,0 +1,228 @@
+import { Logger } from '@nestjs/common'
+import type { CustomTransportStrategy, Deserializer, Serializer, WritePacket } from '@nestjs/microservices'
+import { Server } from '@nestjs/microservices'
+import { type Observable, lastValueFrom } from 'rxjs'
+import { CLIENT_OPTIONS } from '../client/client-config.js'
+import { toError } from '../errors.js'
+import type { MessageExt, OrderlyOptions, PushConsumerOptions } from '../index.js'
+import { NonRetryableError, Producer, PushConsumer, createReplyMessage, getReplyToClient } from '../index.js'
+import { MessageConst } from '../message/properties.js'
+import { MAX_TIMER_MS, oneOf, readOptions } from '../options.js'
+import { type ConsumeContext, RocketMQContext } from './context.js'
+import { originalError, watchDefaultFilter } from './original-error.js'
+import { limitedTo, replyWithEach, replyWithLast } from './replies.js'
+import { type Route, type TopicRoutes, routesByTopic } from './routes.js'
+import { type RocketMQEvents, type RocketMQStatus, StatusWatch, withErrorLog } from './status.js'
+import { ACCEPTS_STREAM, MORE_REPLIES, fromBody, toBody } from './wire.js'
+
+/** Binds a handler to this transport if there are several: `@EventPattern('Orders', ROCKETMQ_TRANSPORT)`. */
+export const ROCKETMQ_TRANSPORT: symbol = Symbol.for('rocketmq-native')
+
+/** NestJS calls a handler with one message, and has its own rules for bodies and results. */
+type ReplacedOption = 'deserializer' | 'whenUnreadable' | 'consumeMessageBatchMaxSize' | 'strictListenerResult'
+
+/** The options of a `PushConsumer`, and those below. */
+export interface RocketMQServerOptions extends Omit<PushConsumerOptions, ReplacedOption> {
+  /** Handles the messages of each queue (`true`) or of each key in order, as in `eachMessage()`. @default none */
+  orderly?: OrderlyOptions['orderly'] | undefined
+  /**
+   * What to do with a message whose topic has handlers, but none for its tag. With `'deadLetter'` an event becomes a
+   * dead letter, and a request gets an error. `'skip'` subscribes only to the tags that have handlers.
+   * @default 'deadLetter'
+   */
+  whenUnhandled?: 'deadLetter' | 'skip' | undefined
+  /** Turns a reply's packet into its body: bytes, or a value that is sent as JSON. @default the packet as JSON */
+  serializer?: Serializer | undefined
+  /**
+   * Returns `{ data }` for a message. It gets the parsed body, or its bytes if it is not JSON, and
+   * `{ channel, message }` with the pattern as `channel`. @default the body as JSON
+   */
+  deserializer?: Deserializer | undefined
+}
+
+const OWN_OPTIONS = { whenUnhandled: oneOf(['deadLetter', 'skip'], 'deadLetter') }
+
+// What NestJS's own transports reply. It exports neither.
+const NO_MESSAGE_HANDLER = 'There is no matching message handler defined in the remote service.'
+const INTERNAL_ERROR = { status: 'error', message: 'Internal server error' }
+
+/**
+ * Passes messages to the `@EventPattern()` and `@MessagePattern()` handlers of a NestJS application.
+ *
+ * ```ts
+ * const strategy = new RocketMQServer({ namesrvAddr: '127.0.0.1:9876', consumerGroup: 'billing' })
+ * const app = await NestFactory.createMicroservice(AppModule, { strategy })
+ * ```
+ *
+ * The pattern `order.created` is the topic `order` with the tag `created`. A failed event is retried as the option
+ * `retry` says, and a failed request gets an error as its reply.
+ */
+export class RocketMQServer extends Server implements CustomTransportStrategy {
+  override transportId: symbol = ROCKETMQ_TRANSPORT
+  /** The consumer reports a failed event, so NestJS need not log an `RpcException` too. */
+  override readonly propagatesEventHandlerErrors: boolean = true
+  protected override readonly logger = new Logger(RocketMQServer.name)
+  readonly #consumer: PushConsumer
+  readonly #replier: Producer
+  readonly #watch = new StatusWatch()
+  readonly #skipsUnhandled: boolean
+  readonly #deserializer: Deserializer | undefined
+  #topics = new Map<string, TopicRoutes>()
+
+  /**
+   * Validates the options. Does not connect.
+   *
+   * @throws ConfigError if an option is unknown or invalid
+   */
+  constructor(options: RocketMQServerOptions) {
+    super()
+    const { orderly, whenUnhandled, serializer, deserializer, ...others } = withErrorLog({ ...options }, this.logger)
+    this.#skipsUnhandled = readOptions('RocketMQServer', OWN_OPTIONS, { whenUnhandled }).whenUnhandled === 'skip'
+    this.#deserializer = deserializer
+    this.initializeSerializer(serializer && { serializer })
+    this.#consumer = new PushConsumer(others)
+    const connection = Object.fromEntries(Object.entries(others).filter(([name]) => name in CLIENT_OPTIONS))
+    this.#replier = new Producer({ ...connection, producerGroup: `${others.consumerGroup}-replies` })
+
+    const listener = (message: MessageExt, call: ConsumeContext): Promise<void> => this.#receive(message, call)
+    if (orderly === undefined) this.#consumer.eachMessage(listener)
+    else this.#consumer.eachMessage(listener, { orderly })
+    void this.#watch.follow(this.#consumer.status())
+    watchDefaultFilter()
+  }
+
+  /** Emits the current status and each change. */
+  override get status(): Observable<RocketMQStatus> {
+    return this.#watch.status
+  }
+
+  /** Adds a listener for one of {@link RocketMQEvents}. @throws InvalidArgumentError if there is no such event */
+  on<Event extends keyof RocketMQEvents>(event: Event, listener: RocketMQEvents[Event]): void
+  on(event: string, listener: Function): void
+  on(event: string, listener: Function): void {
+    this.#watch.on(event, listener)
+  }
+
+  /** Returns the `PushConsumer`, for `health()`, `pause()` and hooks. */
+  unwrap<T = PushConsumer>(): T {
+    // NestJS lets the caller name the type.
+    return this.#consumer as T
+  }
+
+  /** Starts to consume. The callback gets the error of an invalid pattern or a failed start. It can be repeated. */
+  async listen(callback: (error?: unknown) => void): Promise<void> {
+    try {
+      await this.#start()
+    } catch (error) {
+      return callback(error)
+    }
+    callback()
+  }
+
+  /** Waits up to `awaitTerminationMillisWhenShutdown` for the running handlers and their replies. Idempotent. */
+  async close(): Promise<void> {
+    try {
+      await this.#consumer.shutdown()
+    } finally {
+      await this.#replier.shutdown()
+      this.#watch.set('disconnected')
+    }
+  }
+
+  async #start(): Promise<void> {
+    this.#topics = routesByTopic(this.messageHandlers)
+    for (const [topic, routes] of this.#topics) {
+      this.#consumer.subscribe(topic, this.#skipsUnhandled ? routes.expression : '*')
+    }
+    if (this.#replier.state !== 'RUNNING') await this.#replier.start()
+    await this.#consumer.start()
+    this.#watch.set('connected')
+  }
+
+  async #receive(message: MessageExt, call: ConsumeContext): Promise<void> {
+    const isRequest = getReplyToClient(message) !== undefined
+    const route = this.#topics.get(message.topic)?.find(message.tags, isRequest)
+    if (route === undefined) return isRequest ? this.#refuseRequest(message) : this.#refuseEvent(message)
+    const context = new RocketMQContext([message, route.pattern, call])
+    return this.#withHooks(context, () => (isRequest ? this.#answer(route, context) : this.#process(route, context)))
+  }
+
+  /** Runs the processing hooks, by which instrumentation wraps a handler. NestJS 10 has none. */
+  #withHooks(context: RocketMQContext, work: () => Promise<void>): Promise<void> {
+    if (this.onProcessingStartHook === undefined) return work()
+    // A start hook need not return the promise of the work.
+    return new Promise((resolve, reject) => {
+      const end = (): void => this.onProcessingEndHook?.(this.transportId, context)
+      const run = (): Promise<void> => work().finally(end).then(resolve, reject)
+      Promise.resolve(this.onProcessingStartHook(this.transportId, context, run)).catch(reject)
+    })
+  }
+
+  /** @throws NonRetryableError if the body cannot be read */
+  async #dataOf(context: RocketMQContext): Promise<unknown> {
+    const message = context.getMessage()
+    try {
+      if (this.#deserializer === undefined) return message.json()
+      const packet = await this.#deserializer.deserialize(fromBody(message), { channel: context.getPattern(), message })
+      return packet.data
+    } catch (cause) {
+      throw new NonRetryableError(`cannot read the data of pattern ${context.getPattern()}`, { cause })
+    }
+  }
+
+  /** Calls the handler, with its guards, interceptors, pipes and filters. */
+  async #call({ handler }: Route, context: RocketMQContext): Promise<Observable<unknown>> {
+    return this.transformToObservable(await handler(await this.#dataOf(context), context))
+  }
+
+  async #process(route: Route, context: RocketMQContext): Promise<void> {
+    try {
+      await lastValueFrom(await this.#call(route, context), { defaultValue: undefined })
+    } catch (failure) {
+      throw originalError(failure)
+    }
+  }
+
+  #refuseEvent({ topic, tags }: MessageExt): never {
+    const pattern = tags === undefined ? topic : `${topic}.${tags}`
+    throw new NonRetryableError(
+      `there is no handler for the event ${pattern}: add one, or set whenUnhandled to 'skip' if it is for others`
+    )
+  }
+
+  async #refuseRequest(request: MessageExt): Promise<void> {
+    // A service that only follows the events of a topic must leave its requests to the one that answers them.
+    if (this.#skipsUnhandled || !this.#topics.get(request.topic)?.takesRequests) return
+    await this.#replyWithError(request, NO_MESSAGE_HANDLER)
+  }
+
+  /** Never rejects, because a retry would run the handler again for a requester that has its reply or has left. */
+  async #answer(route: Route, context: RocketMQContext): Promise<void> {
+    const request = context.getMessage()
+    const waitsMs = Math.min(Number(request.getProperty(MessageConst.MESSAGE_TTL)) || MAX_TIMER_MS, MAX_TIMER_MS)
+    const reply = request.getProperty(ACCEPTS_STREAM) === undefined ? replyWithLast : replyWithEach
+    try {
+      await reply(limitedTo(await this.#call(route, context), waitsMs), packet => this.#reply(request, packet))
+    } catch (error) {
+      // The body is unreadable, a filter has thrown, or a reply is not sendable. No filter has approved this text.
+      this.#logUnanswered(request, error)
+      await this.#replyWithError(request, INTERNAL_ERROR)
+    }
+  }
+
+  async #replyWithError(request: MessageExt, err: unknown): Promise<void> {
+    await this.#reply(request, { err, isDisposed: true }).catch(error => this.#logUnanswered(request, error))
+  }
+
+  async #reply(request: MessageExt, packet: WritePacket): Promise<void> {
+    const id = request.getProperty(MessageConst.CORRELATION_ID) ?? ''
+    const reply = createReplyMessage(request, toBody(await this.serializer.serialize({ ...packet, id })))
+    if (!packet.isDisposed) reply.putUserProperty(MORE_REPLIES, 'true')
+    await this.#replier.send(reply)
+  }
+
+  #logUnanswered({ msgId, topic }: MessageExt, thrown: unknown): void {
+    const { message, stack } = toError(thrown)
+    this.logger.error(`answering request ${msgId} of topic ${topic}: ${message}`, stack)
+  }
+}

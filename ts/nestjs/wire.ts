@@ -1,0 +1,62 @@
+/** How the patterns and packets of NestJS look as messages. Clients in other languages rely on these rules. */
+import { InvalidArgumentError, quoted } from '../errors.js'
+import type { MessageExt } from '../index.js'
+import { isUint8Array } from '../realm.js'
+
+/** A property of a request whose sender takes a reply for each value. Other requesters read only the first reply. */
+export const ACCEPTS_STREAM = 'NEST_ACCEPTS_STREAM'
+/** A property of every reply but the last. */
+export const MORE_REPLIES = 'NEST_MORE_REPLIES'
+
+/** The topic and the tag of a pattern's messages. */
+export interface Address {
+  readonly topic: string
+  readonly tags: string | undefined
+}
+
+/** The text of an object pattern begins with a brace, and its dots separate nothing. */
+const TOPIC_AND_TAG = /^([^.{][^.]*)\.(.+)$/s
+const NOT_IN_TOPIC = /[^\w%|-]/gu
+/** Those of NestJS's other transports. Here they would match nothing. */
+const WILDCARD = /(?:^|\.)[*#>](?:\.|$)/
+/** A subscription cannot name such a tag. */
+const INVALID_TAG = /\|\||^\s|\s$/
+
+/**
+ * @param pattern as NestJS normalizes it: an object is JSON with sorted keys
+ * @throws InvalidArgumentError if it has a wildcard or an invalid tag
+ */
+export function addressOf(pattern: string): Address {
+  if (WILDCARD.test(pattern)) {
+    throw new InvalidArgumentError(
+      `the pattern ${quoted(pattern)} has a wildcard, which RocketMQ lacks: the part before the first dot alone, ` +
+        'such as "order", matches all patterns that begin with it'
+    )
+  }
+  const [, name = pattern, tags] = TOPIC_AND_TAG.exec(pattern) ?? []
+  if (tags !== undefined && INVALID_TAG.test(tags)) {
+    throw new InvalidArgumentError(
+      `the tag of the pattern ${quoted(pattern)}, which follows its first dot, must not contain || or begin or end ` +
+        'with a space'
+    )
+  }
+  return { topic: name.replace(NOT_IN_TOPIC, percentEncoded), tags }
+}
+
+function percentEncoded(character: string): string {
+  return Buffer.from(character).toString('hex').toUpperCase().replace(/../g, '%$&')
+}
+
+/** The body for what a `serializer` returns: bytes as they are, and anything else as JSON. */
+export function toBody(serialized: unknown): string | Uint8Array {
+  return isUint8Array(serialized) ? serialized : JSON.stringify(serialized)
+}
+
+/** What a `deserializer` gets, as with NestJS's own transports: the parsed body, or its bytes if it is not JSON. */
+export function fromBody(message: MessageExt): unknown {
+  try {
+    return message.json()
+  } catch {
+    return message.body
+  }
+}
