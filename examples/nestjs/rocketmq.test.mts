@@ -5,15 +5,14 @@ import { Controller, Module } from '@nestjs/common'
 import { EventPattern, Payload } from '@nestjs/microservices'
 import { NestFactory } from '@nestjs/core'
 import { startServer } from 'rocketmq-native'
+import { RocketMQClient, RocketMQServer } from 'rocketmq-native/nestjs'
 import { lastValueFrom } from 'rxjs'
-import { RocketMQClient } from './rocketmq-client.mts'
-import { RocketMQServer } from './rocketmq-server.mts'
 
 const attempts: string[] = []
 
 @Controller()
 class FlakyController {
-  @EventPattern('Parcels')
+  @EventPattern('order.created')
   pack(@Payload() item: string): void {
     attempts.push(item)
     if (attempts.length === 1) throw new Error('not today')
@@ -30,7 +29,7 @@ it('an event whose handler failed is redelivered', { timeout: 30_000 }, async ()
   const app = await NestFactory.createMicroservice(FlakyModule, { strategy, logger: false })
   await app.listen()
   const client = new RocketMQClient({ namesrvAddr, producerGroup: 'customers' })
-  await lastValueFrom(client.emit('Parcels', 'tea'))
+  await lastValueFrom(client.emit('order.created', 'tea'))
   while (attempts.length < 2) {
     server.clock.advance('1s')
     await setTimeout(5)

@@ -1,4 +1,4 @@
-import { Controller, Module } from '@nestjs/common'
+import { Controller } from '@nestjs/common'
 import { EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices'
 
 const prices: Readonly<Record<string, number>> = { tea: 3.2, coffee: 4.1 }
@@ -7,21 +7,18 @@ const prices: Readonly<Record<string, number>> = { tea: 3.2, coffee: 4.1 }
 export class ShopController {
   readonly parcels: string[] = []
 
-  /** Handles the messages of the topic Parcels. One that fails is retried later. */
-  @EventPattern('Parcels')
+  /** Handles the messages of the topic `order` with the tag `created`. One that fails is retried later. */
+  @EventPattern('order.created')
   pack(@Payload() item: string): void {
     this.parcels.push(item)
     console.log(`a parcel with ${item}`)
   }
 
-  /** Replies to the requests in the topic Prices. */
-  @MessagePattern('Prices')
+  /** Replies to the requests in the topic `price` with the tag `get`. */
+  @MessagePattern('price.get')
   price(@Payload() item: string): number {
     const price = prices[item]
     if (price === undefined) throw new RpcException(`${item} is not for sale`)
     return price
   }
 }
-
-@Module({ controllers: [ShopController] })
-export class ShopModule {}

@@ -43,6 +43,8 @@ const TSCONFIG = {
     module: 'NodeNext',
     types: ['node'],
     strict: true,
+    experimentalDecorators: true,
+    emitDecoratorMetadata: true,
     skipLibCheck: true
   },
   files: programs.map(({ name }) => `${name}.mts`)
