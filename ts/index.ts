@@ -41,6 +41,17 @@ export type { MessageInit } from './message/message.js'
 export { MessageExt } from './message/message-ext.js'
 export type { PlainMessage } from './message/plain-message.js'
 export type { MessageFailure } from './message/failure.js'
+export { defineTopic } from './client/define-topic.js'
+export type {
+  TaggedInit,
+  TaggedMessage,
+  TagOf,
+  TopicDefinition,
+  TopicMessage,
+  TopicMessageInit,
+  TopicSchema,
+  UntaggedInit
+} from './message/typed-topic.js'
 export { jsonSerializer } from './message/serializer.js'
 export type { Deserializer, MessageBody, Serializer } from './message/serializer.js'
 export { MessageType } from './message/message-type.js'
@@ -148,6 +159,8 @@ export { ConsumeConcurrentlyContext, ConsumeConcurrentlyStatus } from './consume
 export type { ListenerResult, MessageListenerConcurrently } from './consumer/listener/types.js'
 export { ConsumeOrderlyContext, ConsumeOrderlyStatus } from './consumer/listener/orderly-types.js'
 export type { MessageListenerOrderly, OrderlyListenerResult } from './consumer/listener/orderly-types.js'
+export type { FallbackMessage } from './consumer/listener/topic-handlers.js'
+export type { TagFilter } from './consumer/subscription/defined-topics.js'
 export type { SchemaHandler, TagHandlers } from './consumer/listener/handlers.js'
 export type { OrderlyOptions } from './consumer/listener/listeners.js'
 export { allocateMessageQueueAveragely } from './consumer/allocation/averagely.js'

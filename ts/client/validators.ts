@@ -2,6 +2,7 @@ import { ConfigError, InvalidArgumentError, quoted, quotedName } from '../errors
 import { type Message, bodyBytesOf, specialOf } from '../message/message.js'
 import { MessageConst } from '../message/properties.js'
 import { DEFAULT_TOPIC, SCHEDULE_TOPIC } from '../message/topics.js'
+import { isDefinition } from '../message/typed-topic.js'
 
 /**
  * Apache's limits on names and messages (`client/Validators.java`, `common/topic/TopicValidator.java`).
@@ -67,6 +68,9 @@ export function checkGroup(what: string, group: string, reserved: string): void 
  * @throws InvalidArgumentError saying what is wrong
  */
 export function checkTopic(topic: string): void {
+  if (isDefinition(topic)) {
+    throw new InvalidArgumentError(`this call takes the name of topic ${topic.name}: pass its definition's name`)
+  }
   if (typeof topic !== 'string' || topic.trim() === '') throw new InvalidArgumentError('the topic is blank')
   if (POP_RETRY_TOPIC.test(topic)) return
   if (topic.length > TOPIC_MAX_LENGTH) {

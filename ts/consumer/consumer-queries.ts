@@ -13,6 +13,8 @@ import { findMessage, findMessagesByKey } from '../client/stored-messages.js'
 import { checkTopic } from '../client/validators.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
+import type { TopicDefinition } from '../message/typed-topic.js'
+import { nameOf } from '../message/typed-topic.js'
 import type { PushConsumerConfig } from './config/options.js'
 import { GroupConsumer } from './member/group-consumer.js'
 import type { GroupMember } from './member/group-member.js'
@@ -39,10 +41,13 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
    *
    * @throws RouteError if there are none
    */
-  async fetchSubscribeMessageQueues(topic: string, options: { signal?: AbortSignal } = {}): Promise<MessageQueue[]> {
-    checkTopic(topic)
+  async fetchSubscribeMessageQueues(
+    topic: string | TopicDefinition,
+    options: { signal?: AbortSignal } = {}
+  ): Promise<MessageQueue[]> {
+    checkTopic(nameOf(topic))
     const { instance, config } = this.running()
-    const queues = await fetchSubscribeQueues(instance, wrapNamespace(config.namespace, topic), options.signal)
+    const queues = await fetchSubscribeQueues(instance, wrapNamespace(config.namespace, nameOf(topic)), options.signal)
     return queues.map(mq => queueWithoutNamespace(config.namespace, mq))
   }
 
@@ -73,14 +78,14 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
    * @throws as {@link maxOffset}
    */
   async viewMessage(
-    topic: string,
+    topic: string | TopicDefinition,
     msgId: string,
     options: { signal?: AbortSignal } = {}
   ): Promise<MessageExt | undefined> {
     const { instance, config } = this.running()
     const found = await findMessage(
       instance,
-      wrapNamespace(config.namespace, topic),
+      wrapNamespace(config.namespace, nameOf(topic)),
       msgId,
       checkedSignal(options.signal)
     )
@@ -92,13 +97,17 @@ export abstract class ConsumerQueries extends GroupConsumer<PushConsumerConfig> 
    *
    * @throws as {@link maxOffset}
    */
-  async queryMessage(topic: string, key: string, options: QueryMessageOptions = {}): Promise<MessageExt[]> {
+  async queryMessage(
+    topic: string | TopicDefinition,
+    key: string,
+    options: QueryMessageOptions = {}
+  ): Promise<MessageExt[]> {
     const { instance, config } = this.running()
     const { maxNum = 32, begin = 0, end = Number.MAX_SAFE_INTEGER, signal } = options
     const query = { key, maxNum, beginTimestamp: toTimestamp(begin), endTimestamp: toTimestamp(end) }
     const found = await findMessagesByKey(
       instance,
-      wrapNamespace(config.namespace, topic),
+      wrapNamespace(config.namespace, nameOf(topic)),
       query,
       checkedSignal(signal)
     )

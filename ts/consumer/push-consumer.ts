@@ -22,10 +22,16 @@ import type { MessageSelector } from './subscription/message-selector.js'
 import type { OptionsWith, PushConsumerConfig, PushConsumerOptions } from './config/options.js'
 import { readPushConsumerOptions } from './config/options.js'
 import type { ConsumeOrderlyContext, MessageListenerOrderly, OrderlyListenerResult } from './listener/orderly-types.js'
-import { SUB_ALL, subscriptionTo } from './subscription/subscription.js'
+import { SUB_ALL } from './subscription/subscription.js'
 import type { ConsumeConcurrentlyContext, ListenerResult, MessageListenerConcurrently } from './listener/types.js'
 import { deadLetterTopicOf } from '../message/topics.js'
+import type { ByTopic, TagOf, TopicDefinition, TopicMessage } from '../message/typed-topic.js'
+import { isDefinition, nameOf } from '../message/typed-topic.js'
 import type { CheckedResult } from './listener/results.js'
+import type { TagFilter } from './subscription/defined-topics.js'
+import { subscriptionOf } from './subscription/defined-topics.js'
+import type { FallbackMessage, HandledMessage, HandlersOf, PartialOption } from './listener/topic-handlers.js'
+import { checkNoSchemas, coverTopic } from './listener/topic-handlers.js'
 
 type Expression = string | null | MessageSelector | undefined
 type Handler<Value, Context, Result, Status> = ((message: Received<Value>, context: Context) => Result) &
@@ -37,6 +43,33 @@ type Orderly<Value, Result> = Handler<Value, ConsumeOrderlyContext, Result, Orde
  * parameter matches this. So subclasses that override `subscribe()` without these forms still compile.
  */
 type Overridable<Inferred, Type> = 0 extends 1 & Inferred ? never : Type
+
+/** The arguments of the overload for a definition that a call resembles. The first branch serves only to infer them. */
+type Resembled<Topic extends TopicDefinition, Keys extends string, Second, Third, Fourth> = [Topic] extends [never]
+  ? [Topic, (Second | { [Key in Keys]: unknown })?, Third?, Fourth?]
+  : [Second] extends [TagFilter<string>]
+    ? [
+        topic: Topic,
+        filter: TagFilter<TagOf<Topic>>,
+        handler?: (
+          message: TopicMessage<Topic, SelectedTag<Topic, Second>>,
+          context: [Fourth] extends [undefined] ? ConsumeConcurrentlyContext : ConsumeOrderlyContext
+        ) => unknown,
+        options?: OrderlyOptions<TopicMessage<Topic, SelectedTag<Topic, Second>>>
+      ]
+    : [Keys] extends [never]
+      ? [topic: Topic, filter: TagFilter<TagOf<Topic>>]
+      : [
+          topic: Topic,
+          handlers: HandlersOf<
+            Topic,
+            Extract<Keys, TagOf<Topic> | '*'>,
+            Third extends { partial: true } ? true : false,
+            Third extends { orderly: unknown } ? ConsumeOrderlyContext : ConsumeConcurrentlyContext
+          >,
+          options?: PartialOption & Partial<OrderlyOptions<FallbackMessage<Topic>>>
+        ]
+type SelectedTag<Topic extends TopicDefinition, Filter> = Filter extends TagOf<Topic> ? Filter : TagOf<Topic>
 
 /**
  * Receives messages as a member of a consumer group, and passes them to a listener
@@ -171,9 +204,69 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
     handlers: Overridable<Values, TagHandlers<Values, Value, ConsumeOrderlyContext>>,
     options: Overridable<Values, OrderlyOptions<Received<Values[keyof Values]>>>
   ): void
-  // `Parameters<>`, `call()` and `apply()` see only the last overload, so it has every form with an expression and a function.
-  subscribe<const Result>(
-    ...given:
+  /**
+   * Subscribes to a topic from {@link defineTopic}, with a handler for each tag.
+   *
+   * ```ts
+   * consumer.subscribe(Orders, { paid: message => book(message.value), cancelled: message => refund(message.value) })
+   * ```
+   *
+   * Every tag needs a handler, unless there is one for `'*'`, which gets all other messages, or `partial` is set, which
+   * skips them. Without either, a message with a tag that the definition does not have is unreadable: see the option
+   * `whenUnreadable`.
+   *
+   * @throws InvalidArgumentError if a handler is missing or invalid, or the definition does not have its tag
+   * @throws ConfigError if an option is invalid, or the consumer is running and the handlers are of another kind
+   */
+  subscribe<Topic extends TopicDefinition, Keys extends TagOf<Topic> | '*'>(
+    topic: Topic,
+    handlers: Overridable<Topic, HandlersOf<Topic, Keys, false, ConsumeConcurrentlyContext>>
+  ): void
+  subscribe<Topic extends TopicDefinition, Keys extends TagOf<Topic> | '*', IsPartial extends boolean = false>(
+    topic: Topic,
+    handlers: Overridable<Topic, HandlersOf<Topic, Keys, IsPartial, ConsumeConcurrentlyContext>>,
+    options: Overridable<Topic, PartialOption<IsPartial> & { readonly orderly?: undefined }>
+  ): void
+  subscribe<Topic extends TopicDefinition, Keys extends TagOf<Topic> | '*', IsPartial extends boolean = false>(
+    topic: Topic,
+    handlers: Overridable<Topic, HandlersOf<Topic, Keys, IsPartial, ConsumeOrderlyContext>>,
+    options: Overridable<Topic, PartialOption<IsPartial> & OrderlyOptions<HandledMessage<Topic, Keys, Keys>>>
+  ): void
+  /**
+   * Subscribes to a topic from {@link defineTopic}, with one handler, or with none for the consumer's listener. A
+   * selected message with a tag that the definition does not have is unreadable: see the option `whenUnreadable`.
+   *
+   * ```ts
+   * consumer.subscribe(Orders, 'paid', message => book(message.value))
+   * ```
+   *
+   * @throws InvalidArgumentError if the handler is invalid, or the definition does not have a tag of the filter
+   */
+  subscribe<Topic extends TopicDefinition>(topic: Topic, filter?: Overridable<Topic, TagFilter<TagOf<Topic>>>): void
+  subscribe<Topic extends TopicDefinition, Tag extends TagOf<Topic> = TagOf<Topic>>(
+    topic: Topic,
+    filter: Overridable<Topic, TagFilter<Tag>>,
+    handler: Overridable<Topic, (message: TopicMessage<Topic, Tag>, context: ConsumeConcurrentlyContext) => unknown>
+  ): void
+  subscribe<Topic extends TopicDefinition, Tag extends TagOf<Topic> = TagOf<Topic>>(
+    topic: Topic,
+    filter: Overridable<Topic, TagFilter<Tag>>,
+    handler: Overridable<Topic, (message: TopicMessage<Topic, Tag>, context: ConsumeOrderlyContext) => unknown>,
+    options: Overridable<Topic, OrderlyOptions<TopicMessage<Topic, Tag>>>
+  ): void
+  // `Parameters<>`, `call()` and `apply()` see only the last overload, so it has every form with an expression and a
+  // function. The compiler also explains a wrong call by it, so for a definition it has the form that the call
+  // resembles.
+  subscribe<
+    const Result,
+    Topic extends TopicDefinition = TopicDefinition,
+    Keys extends string = never,
+    const Second = unknown,
+    const Third = unknown,
+    Fourth = undefined
+  >(
+    ...given: ByTopic<
+      Topic,
       | [topic: string, expression?: Expression]
       | [topic: string, expression: Expression, handler: Concurrent<Value, Result>]
       | [
@@ -181,31 +274,47 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
           expression: Expression,
           handler: Orderly<Value, Result>,
           options: OrderlyOptions<Received<Value>>
-        ]
+        ],
+      Resembled<Topic, Keys, Second, Third, Fourth>
+    >
   ): void
-  subscribe(topic: string, selection: unknown = SUB_ALL, third?: unknown, options?: OrderlyOptions<never>): void {
+  subscribe(
+    topic: string | TopicDefinition,
+    selection: unknown = SUB_ALL,
+    third?: unknown,
+    options?: OrderlyOptions<never>
+  ): void {
+    if (typeof selection === 'function') {
+      throw new InvalidArgumentError(`a handler needs an expression: subscribe(topic, '*', handler)`)
+    }
     if (!isByTag(selection)) {
-      const handlers = third === undefined ? undefined : parseHandler(topic, third)
-      return this.#subscribe(topic, selection as string | null | MessageSelector, handlers, options)
+      const handlers = third === undefined ? undefined : parseHandler(nameOf(topic), third)
+      return this.#subscribe(topic, selection as TagFilter<string>, handlers, options)
     }
     if (typeof third === 'function') {
       throw new InvalidArgumentError(`subscribe() takes handlers by tag, or an expression and a handler, but not both`)
     }
-    const handlers = parseTagHandlers(topic, selection)
-    this.#subscribe(topic, expressionOf(handlers), handlers, third as OrderlyOptions<never> | undefined)
+    const handlers = parseTagHandlers(nameOf(topic), selection)
+    const given = third as OrderlyOptions<never> | undefined
+    if (!isDefinition(topic)) return this.#subscribe(topic, expressionOf(handlers), handlers, given)
+    const { expression, orderly } = coverTopic(topic, handlers, given)
+    this.#subscribe(topic, expression, handlers, orderly, handlers.has(SUB_ALL))
   }
 
   #subscribe(
-    topic: string,
-    expression: string | null | MessageSelector,
+    topic: string | TopicDefinition,
+    expression: TagFilter<string>,
     handlers: TopicHandlers | undefined,
-    options: OrderlyOptions<never> | undefined
+    options: OrderlyOptions<never> | undefined,
+    hasFallback = false
   ): void {
-    const subscription = subscriptionTo(this.#config, topic, expression)
+    if (isDefinition(topic)) checkNoSchemas(topic, handlers)
+    const subscription = subscriptionOf(this.#config, topic, expression)
     const name = withoutNamespace(this.#config.namespace, subscription.topic)
     // After `unsubscribe()` a handler only stays for late retries.
     const wasSubscribed = this.#membership.subscriptions.has(subscription.topic)
     const isReplaced = this.#listeners.setHandlers(name, handlers, options)
+    this.#listeners.definitions.set(topic, this.#config.namespace, hasFallback)
     this.#membership.subscribe(subscription)
     if (!wasSubscribed || !isReplaced) return
     const text =
@@ -215,8 +324,8 @@ export class PushConsumer<Value = unknown> extends ConsumerQueries {
   }
 
   /** Ends the subscription to a topic. */
-  unsubscribe(topic: string): void {
-    this.#membership.unsubscribe(topic)
+  unsubscribe(topic: string | TopicDefinition): void {
+    this.#membership.unsubscribe(nameOf(topic))
   }
 
   /**

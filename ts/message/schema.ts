@@ -1,5 +1,7 @@
-import { ConfigError, ProtocolError } from '../errors.js'
+import { ConfigError, ProtocolError, toError } from '../errors.js'
 import { isPromise } from '../realm.js'
+import type { MessageExt } from './message-ext.js'
+import { withoutNeighbours } from './message-ext.js'
 import type { Deserializer, Serializer } from './serializer.js'
 import { jsonSerializer } from './serializer.js'
 
@@ -28,6 +30,32 @@ interface SchemaIssue {
 
 export function isStandardSchema(given: unknown): given is StandardSchema<unknown> {
   return typeof (given as Partial<StandardSchema<unknown>> | null | undefined)?.['~standard']?.validate === 'function'
+}
+
+/** Undefined if it is neither a serializer nor a Standard Schema. */
+export function asSerializer(given: unknown): Serializer<unknown> | undefined {
+  const candidate = given as Partial<Serializer<unknown>> | null | undefined
+  if (typeof candidate?.serialize === 'function') return given as Serializer<unknown>
+  return isStandardSchema(given) ? schemaSerializer(given) : undefined
+}
+
+/** Undefined if it is neither a deserializer nor a Standard Schema. */
+export function asDeserializer(given: unknown): Deserializer<unknown> | undefined {
+  const candidate = given as Partial<Deserializer<unknown>> | null | undefined
+  if (typeof candidate?.deserialize === 'function') return given as Deserializer<unknown>
+  return isStandardSchema(given) ? schemaSerializer(given) : undefined
+}
+
+/** Deserializes a message. @throws ProtocolError that identifies the message and the cause */
+export function valueOf(deserializer: Deserializer<unknown>, message: MessageExt): unknown {
+  try {
+    // Not `message.body`, whose copy would stay while the message waits.
+    return deserializer.deserialize(withoutNeighbours(message.bodyView), message.topic)
+  } catch (error) {
+    // The error message of JSON.parse quotes the body, which must not be logged.
+    const reason = toError(error).name === 'SyntaxError' ? 'it is not JSON' : toError(error).message
+    throw new ProtocolError(`the body of ${message.toString()} cannot be read: ${reason}`, { cause: error })
+  }
 }
 
 /** JSON bodies that are validated in both directions. */

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { InvalidArgumentError, quoted } from '../errors.js'
+import { InvalidArgumentError, quoted, toError } from '../errors.js'
 import { isArrayBuffer } from '../realm.js'
 
 /** A message body: a string, which is encoded as UTF-8, or bytes. */
@@ -33,6 +33,17 @@ function toJson(value: unknown): string {
   const text = JSON.stringify(value) as string | undefined
   if (text === undefined) throw new InvalidArgumentError(`JSON cannot represent ${typeof value}`)
   return text
+}
+
+/** @throws InvalidArgumentError if the serializer throws */
+export function serialize(serializer: Serializer<unknown>, value: unknown, topic: string): MessageBody {
+  try {
+    return serializer.serialize(value, topic)
+  } catch (error) {
+    throw new InvalidArgumentError(`the serializer failed for a message to topic ${topic}: ${toError(error).message}`, {
+      cause: error
+    })
+  }
 }
 
 /**

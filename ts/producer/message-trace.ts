@@ -4,6 +4,7 @@ import type { TraceSender } from '../trace/async-trace-dispatcher.js'
 import { AsyncTraceDispatcher, MAX_TRACE_BYTES } from '../trace/async-trace-dispatcher.js'
 import { TRACE_GROUP_PREFIX } from '../trace/trace-context.js'
 import { MessageType } from '../message/message-type.js'
+import type { TopicDefinition } from '../message/typed-topic.js'
 import type { EndTransactionContext, EndTransactionHook } from './hooks.js'
 import type { ProducerConfig, ProducerOptions } from './options.js'
 import type { Producer } from './producer.js'
@@ -24,7 +25,7 @@ let traceProducers = 0
  * @param given the options of the traced producer, as the user gave them
  */
 export function traceProducerOptions<Body>(
-  given: ProducerOptions<Body>,
+  given: ProducerOptions<Body, string | TopicDefinition>,
   nameServers: readonly string[]
 ): ProducerOptions {
   const options: Record<string, unknown> = {}

@@ -10,7 +10,9 @@ import { BACK_PRESSURE_OPTIONS } from './back-pressure-options.js'
 import { bool, custom, int, timeMs, oneOf, str } from '../options.js'
 import { DEFAULT_TOPIC } from '../message/topics.js'
 import type { StandardSchema } from '../message/schema.js'
-import { isStandardSchema, schemaSerializer } from '../message/schema.js'
+import { asSerializer } from '../message/schema.js'
+import type { TopicDefinition } from '../message/typed-topic.js'
+import { nameOf } from '../message/typed-topic.js'
 
 /** Options that only a producer has (`client/producer/DefaultMQProducer.java`). Times are milliseconds, sizes bytes. */
 const OWN_OPTIONS = {
@@ -21,15 +23,17 @@ const OWN_OPTIONS = {
    * that only answers transaction checks.
    * @default []
    */
-  topics: custom<readonly string[], Iterable<string>>([], (key, given) => {
-    return listOf(key, 'topics', given).map(topic => {
-      try {
-        checkTopic(topic)
-      } catch (error) {
-        throw new ConfigError(`option ${key}: ${toError(error).message}`, { cause: error })
-      }
-      return topic
-    })
+  topics: custom<readonly string[], Iterable<string | TopicDefinition>>([], (key, given) => {
+    return listOf(key, 'topics', given)
+      .map(nameOf)
+      .map(topic => {
+        try {
+          checkTopic(topic)
+        } catch (error) {
+          throw new ConfigError(`option ${key}: ${toError(error).message}`, { cause: error })
+        }
+        return topic
+      })
   }),
   /** The template topic whose settings an automatically created topic inherits. @default 'TBW102' */
   createTopicKey: str(DEFAULT_TOPIC),
@@ -128,8 +132,13 @@ export const PRODUCER_OPTIONS: typeof CLIENT_OPTIONS &
  * bytes.
  * @interface
  */
-export type ProducerOptions<Body = MessageBody> = Omit<OptionsInput<typeof PRODUCER_OPTIONS>, 'serializer'> & {
+export type ProducerOptions<Body = MessageBody, Topic extends string | TopicDefinition = string> = Omit<
+  OptionsInput<typeof PRODUCER_OPTIONS>,
+  'serializer' | 'topics'
+> & {
   producerGroup: string
+  /** Topics whose brokers this producer registers with at startup instead of on its first send. @default [] */
+  topics?: Iterable<Topic> | undefined
   /** Encodes the values that you send as `body`: `jsonSerializer<Order>()`, or a Standard Schema. @default none */
   serializer?: Serializer<Body> | StandardSchema<unknown, Body> | undefined
 } & ([Body] extends [MessageBody] ? unknown : { serializer: Serializer<Body> | StandardSchema<unknown, Body> })
@@ -179,8 +188,7 @@ export function checkProducerConfig(config: ProducerConfig): ProducerConfig {
 }
 
 function parseSerializer(key: string, given: Serializer<unknown> | StandardSchema<unknown>): Serializer<unknown> {
-  if (typeof (given as Partial<Serializer<unknown>> | null)?.serialize === 'function')
-    return given as Serializer<unknown>
-  if (isStandardSchema(given)) return schemaSerializer(given)
+  const serializer = asSerializer(given)
+  if (serializer !== undefined) return serializer
   throw new ConfigError(`option ${key} must have a method serialize, or be a Standard Schema such as a zod schema`)
 }

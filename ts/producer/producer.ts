@@ -16,6 +16,8 @@ import { Message } from '../message/message.js'
 import type { MessageExt } from '../message/message-ext.js'
 import type { MessageQueue } from '../message/message-queue.js'
 import type { MessageBody } from '../message/serializer.js'
+import type { TopicDefinition } from '../message/typed-topic.js'
+import { nameOf } from '../message/typed-topic.js'
 import type { AsyncTraceDispatcher } from '../trace/async-trace-dispatcher.js'
 import { BackPressure } from '../client/send/back-pressure.js'
 import type { CheckForbiddenHook, SendMessageHook } from './hooks.js'
@@ -34,7 +36,7 @@ import type { RequestCallback, SendTo } from './request/request.js'
 import { PendingRequests } from './request/request.js'
 import type { SendArguments } from './send/arguments.js'
 import { NO_ARGUMENTS, hasCallback, readLimits, readSendArguments } from './send/arguments.js'
-import type { MessageList, Sendable } from './send/content.js'
+import type { ManyMessages, MessageList, Messages, OneMessage, Sendable } from './send/content.js'
 import { checkedMessages, isList, toMessage } from './send/content.js'
 import type { SendBatchOptions } from './batch/send-batch.js'
 import { sendList } from './batch/send-list.js'
@@ -55,12 +57,14 @@ import { MessageWritable } from './writable.js'
  * const result = await producer.send({ topic: 'TopicTest', body: 'hello', tags: 'TagA' })
  * ```
  *
- * @typeParam Body the type of message bodies: a string or bytes, or the input of the `serializer` option
+ * The `topic` of a message is a name, or the result of {@link defineTopic}, which then types and encodes the body.
+ *
+ * @typeParam Body the type of the bodies for a topic's name: a string or bytes, or the input of the `serializer` option
  */
 export class Producer<Body = MessageBody> {
   readonly #config: ProducerConfig
   /** The options as they were given. */
-  readonly #given: ProducerOptions<Body>
+  readonly #given: ProducerOptions<Body, string | TopicDefinition>
   readonly #registry: ClientRegistry
   readonly #life: ClientLifecycle
   readonly #hooks = new ProducerHooks()
@@ -75,7 +79,7 @@ export class Producer<Body = MessageBody> {
    * @param registry the registry of client instances; for tests
    * @throws ConfigError if an option is unknown or invalid
    */
-  constructor(options: ProducerOptions<Body>, registry: ClientRegistry = clientRegistry) {
+  constructor(options: ProducerOptions<Body, string | TopicDefinition>, registry: ClientRegistry = clientRegistry) {
     this.#config = checkProducerConfig(readOptions('Producer', PRODUCER_OPTIONS, options))
     this.#given = { ...options }
     this.#registry = registry
@@ -183,38 +187,61 @@ export class Producer<Body = MessageBody> {
    * @throws TimeoutError, AbortedError, ClientStateError
    */
   // Forms with a callback come first, so that its parameters get their types.
-  send(message: Sendable<Body> | MessageList<Body>, callback: SendCallback): void
-  send(message: Sendable<Body> | MessageList<Body>, mq: MessageQueue, callback: SendCallback): void
-  send(
-    message: Sendable<Body> | MessageList<Body>,
+  send<Topic extends TopicDefinition = TopicDefinition>(message: Messages<Body, Topic>, callback: SendCallback): void
+  send<Topic extends TopicDefinition = TopicDefinition>(
+    message: Messages<Body, Topic>,
+    mq: MessageQueue,
+    callback: SendCallback
+  ): void
+  send<Topic extends TopicDefinition = TopicDefinition>(
+    message: Messages<Body, Topic>,
     mq: MessageQueue,
     limits: SendOptions | number,
     callback: SendCallback
   ): void
-  send(message: Sendable<Body>, selector: QueueSelector<undefined>, callback: SendCallback): void
-  send<A>(message: Sendable<Body>, selector: QueueSelector<A>, arg: A, callback: SendCallback): void
-  send<A>(
-    message: Sendable<Body>,
+  send<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<undefined>,
+    callback: SendCallback
+  ): void
+  send<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<A>,
+    arg: A,
+    callback: SendCallback
+  ): void
+  send<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     limits: SendOptions | number,
     callback: SendCallback
   ): void
-  send(message: Sendable<Body> | MessageList<Body>, limits?: SendOptions | number): Promise<SendResult>
-  send(
-    message: Sendable<Body> | MessageList<Body>,
+  send<Topic extends TopicDefinition = TopicDefinition>(
+    message: Messages<Body, Topic>,
+    limits?: SendOptions | number
+  ): Promise<SendResult>
+  send<Topic extends TopicDefinition = TopicDefinition>(
+    message: Messages<Body, Topic>,
     mq: MessageQueue,
     limits?: SendOptions | number
   ): Promise<SendResult>
   /** @deprecated A single function may be mistaken for a callback. Write `send(message, selector, undefined)`. */
-  send(message: Sendable<Body>, selector: QueueSelector<undefined>): Promise<SendResult>
-  send<A>(
-    message: Sendable<Body>,
+  send<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<undefined>
+  ): Promise<SendResult>
+  send<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     limits?: SendOptions | number
   ): Promise<SendResult>
-  send(message: Sendable<Body> | MessageList<Body>, limits: SendOptions | number, callback: SendCallback): void
+  send<Topic extends TopicDefinition = TopicDefinition>(
+    message: Messages<Body, Topic>,
+    limits: SendOptions | number,
+    callback: SendCallback
+  ): void
   send(message: Sendable<Body> | MessageList<Body>, ...args: unknown[]): Promise<SendResult> | undefined {
     const read: SendArguments = args.length > 0 ? {} : NO_ARGUMENTS
     try {
@@ -244,7 +271,10 @@ export class Producer<Body = MessageBody> {
    * @throws PartialBatchError if a request fails after some messages were stored
    * @throws otherwise the errors of {@link send}
    */
-  async sendBatch(messages: Iterable<Sendable<Body>>, options: SendBatchOptions = {}): Promise<SendResult[]> {
+  async sendBatch<Topic extends TopicDefinition = TopicDefinition>(
+    messages: ManyMessages<Body, Topic>,
+    options: SendBatchOptions = {}
+  ): Promise<SendResult[]> {
     const sending = this.#running()
     if (typeof options !== 'object' || options === null) {
       throw new InvalidArgumentError(`the options of sendBatch must be an object, not ${quoted(options)}`)
@@ -261,8 +291,10 @@ export class Producer<Body = MessageBody> {
     if (typeof messages !== 'object' || messages === null || !(Symbol.iterator in messages)) {
       throw new InvalidArgumentError('sendBatch takes an array or another iterable of messages')
     }
-    // The caller may change a `Message` while earlier requests are in flight.
-    const copies = [...messages].map(each => (each instanceof Message ? each.clone() : each))
+    // The caller may change a `Message` while earlier requests are in flight. `readMessage()` handles definitions.
+    const copies = [...(messages as Iterable<Sendable<Body>>)].map(each =>
+      each instanceof Message ? each.clone() : each
+    )
     return sending.context.sender.during(sendList(sending, checkedMessages(copies, this.#config), read, maxBytes))
   }
 
@@ -273,10 +305,20 @@ export class Producer<Body = MessageBody> {
    *
    * @throws the errors of {@link send} that are detected before sending
    */
-  sendOneway(message: Sendable<Body>): Promise<void>
-  sendOneway(message: Sendable<Body>, mq: MessageQueue): Promise<void>
-  sendOneway(message: Sendable<Body>, selector: QueueSelector<undefined>): Promise<void>
-  sendOneway<A>(message: Sendable<Body>, selector: QueueSelector<A>, arg: A): Promise<void>
+  sendOneway<Topic extends TopicDefinition = TopicDefinition>(message: OneMessage<Body, Topic>): Promise<void>
+  sendOneway<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    mq: MessageQueue
+  ): Promise<void>
+  sendOneway<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<undefined>
+  ): Promise<void>
+  sendOneway<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<A>,
+    arg: A
+  ): Promise<void>
   sendOneway(message: Sendable<Body>, ...given: unknown[]): Promise<unknown> {
     try {
       const args: SendArguments = given.length > 0 ? {} : NO_ARGUMENTS
@@ -309,24 +351,59 @@ export class Producer<Body = MessageBody> {
    * @throws ClientStateError if the producer is shut down before the reply arrives
    * @throws AbortedError, and the errors of {@link send}
    */
-  request(message: Sendable<Body>, limits?: SendOptions | number): Promise<MessageExt>
-  request(message: Sendable<Body>, mq: MessageQueue, limits?: SendOptions | number): Promise<MessageExt>
-  request<A>(
-    message: Sendable<Body>,
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    limits?: SendOptions | number
+  ): Promise<MessageExt>
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    mq: MessageQueue,
+    limits?: SendOptions | number
+  ): Promise<MessageExt>
+  request<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     limits?: SendOptions | number
   ): Promise<MessageExt>
-  request(message: Sendable<Body>, callback: RequestCallback): void
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    callback: RequestCallback
+  ): void
   /** @deprecated A single function may be mistaken for a callback. Write `request(message, selector, undefined)`. */
-  request(message: Sendable<Body>, selector: QueueSelector<undefined>): Promise<MessageExt>
-  request(message: Sendable<Body>, selector: QueueSelector<undefined>, callback: RequestCallback): void
-  request(message: Sendable<Body>, limits: SendOptions | number, callback: RequestCallback): void
-  request(message: Sendable<Body>, mq: MessageQueue, callback: RequestCallback): void
-  request(message: Sendable<Body>, mq: MessageQueue, limits: SendOptions | number, callback: RequestCallback): void
-  request<A>(message: Sendable<Body>, selector: QueueSelector<A>, arg: A, callback: RequestCallback): void
-  request<A>(
-    message: Sendable<Body>,
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<undefined>
+  ): Promise<MessageExt>
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<undefined>,
+    callback: RequestCallback
+  ): void
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    limits: SendOptions | number,
+    callback: RequestCallback
+  ): void
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    mq: MessageQueue,
+    callback: RequestCallback
+  ): void
+  request<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    mq: MessageQueue,
+    limits: SendOptions | number,
+    callback: RequestCallback
+  ): void
+  request<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    selector: QueueSelector<A>,
+    arg: A,
+    callback: RequestCallback
+  ): void
+  request<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     selector: QueueSelector<A>,
     arg: A,
     limits: SendOptions | number,
@@ -355,11 +432,15 @@ export class Producer<Body = MessageBody> {
    *   (604)
    * @throws NotSupportedError if the broker does not support recalls
    */
-  async recallMessage(topic: string, recallHandle: string, options: SendOptions = {}): Promise<string> {
+  async recallMessage(
+    topic: string | TopicDefinition,
+    recallHandle: string,
+    options: SendOptions = {}
+  ): Promise<string> {
     const limits: Pick<SendArguments, 'timeoutMs' | 'signal'> = {}
     readLimits(options, limits)
     const { timeoutMs = this.#config.sendMsgTimeout, signal } = limits
-    return recallMessage(this.#running().context, topic, recallHandle, { timeoutMs, signal })
+    return recallMessage(this.#running().context, nameOf(topic), recallHandle, { timeoutMs, signal })
   }
 
   /**
@@ -371,7 +452,7 @@ export class Producer<Body = MessageBody> {
    *
    * @throws ConfigError if an option is unknown or invalid
    */
-  asWritable(options: WritableOptions = {}): MessageWritable<Body> {
+  asWritable(options: WritableOptions<string | TopicDefinition> = {}): MessageWritable<Body> {
     return new MessageWritable<Body>(
       (message, limits) => this.send(message, limits),
       this.#config.serializer,
@@ -385,8 +466,11 @@ export class Producer<Body = MessageBody> {
    *
    * @throws RouteError if there are none
    */
-  async fetchPublishMessageQueues(topic: string, options: { signal?: AbortSignal } = {}): Promise<MessageQueue[]> {
-    return fetchPublishQueues(this.#running().context, topic, options.signal)
+  async fetchPublishMessageQueues(
+    topic: string | TopicDefinition,
+    options: { signal?: AbortSignal } = {}
+  ): Promise<MessageQueue[]> {
+    return fetchPublishQueues(this.#running().context, nameOf(topic), options.signal)
   }
 
   /**

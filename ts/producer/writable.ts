@@ -5,7 +5,9 @@ import { ConfigError, InvalidArgumentError, WriteError, asRocketMQError, quoted 
 import { Message, bodyBytesOf, isMessageField } from '../message/message.js'
 import type { MessageInit } from '../message/message.js'
 import type { MessageBody, Serializer } from '../message/serializer.js'
-import { custom, int, optionalStr, readOptions } from '../options.js'
+import type { TopicDefinition } from '../message/typed-topic.js'
+import { isDefinition, nameOf, optionalTopic } from '../message/typed-topic.js'
+import { custom, int, readOptions } from '../options.js'
 import type { OptionsInput, OptionsOf } from '../options.js'
 import type { ProducerConfig } from './options.js'
 import { inBulk } from './send/arguments.js'
@@ -21,7 +23,7 @@ const MAX_DISTANCE = 8
 /** Options of `Producer.asWritable()`. */
 export const WRITABLE_OPTIONS = {
   /** The topic for plain bodies and for messages without a topic. @default none */
-  topic: optionalStr(),
+  topic: optionalTopic(),
   /**
    * What the chunks are: `'values'`, each of which is a whole body for `topic`, or `'messages'`.
    * @default a chunk with a field `body` is a message, and any other a value
@@ -40,7 +42,12 @@ export const WRITABLE_OPTIONS = {
 }
 
 /** The options of `Producer.asWritable()`. @interface */
-export type WritableOptions = OptionsInput<typeof WRITABLE_OPTIONS> & {
+export type WritableOptions<Topic extends string | TopicDefinition = string> = Omit<
+  OptionsInput<typeof WRITABLE_OPTIONS>,
+  'topic'
+> & {
+  /** The topic for plain bodies and for messages without a topic. @default none */
+  topic?: Topic | undefined
   /** Destroys the stream when aborted. Messages in flight may still be stored. */
   signal?: AbortSignal | undefined
 }
@@ -80,7 +87,7 @@ export class MessageWritable<Body = MessageBody> extends Writable {
   constructor(
     send: (message: Message, options?: SendOptions) => Promise<SendResult>,
     serializer: Serializer<unknown> | undefined,
-    given: WritableOptions,
+    given: WritableOptions<string | TopicDefinition>,
     logger?: ProducerConfig['logger']
   ) {
     const { signal, ...options } = given
@@ -181,19 +188,21 @@ export class MessageWritable<Body = MessageBody> extends Writable {
     if (topic === undefined)
       throw new InvalidArgumentError('the message has no topic: set one on the message or in asWritable({ topic })')
     if (isMessage && chunks === undefined && init.topic === undefined) this.#warnOfDroppedFields(init, topic)
+    // `readMessage()` handles a definition.
     const message = readMessage(
-      init.topic === topic ? (init as MessageInit<Body>) : { ...init, topic },
+      (init.topic === topic ? init : { ...init, topic }) as MessageInit<Body>,
       this.#serializer
     )
     return withOwnBody(message)
   }
 
   /** With a serializer, an object with a field `body` may be meant as a value. */
-  #warnOfDroppedFields(chunk: object, topic: string): void {
-    if (this.#hasWarned || this.#serializer === undefined) return
+  #warnOfDroppedFields(chunk: object, given: string | TopicDefinition): void {
+    if (this.#hasWarned || (this.#serializer === undefined && !isDefinition(given))) return
     const dropped = Object.keys(chunk).filter(name => !isMessageField(name))
     if (dropped.length === 0) return
     this.#hasWarned = true
+    const topic = nameOf(given)
     const warning =
       `a chunk for topic ${topic} has a field body, so it is read as a message, and these fields are not sent: ` +
       `${dropped.join(', ')}; give asWritable() the option chunks: 'values' to send whole chunks, or 'messages'`

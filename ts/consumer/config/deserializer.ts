@@ -1,9 +1,8 @@
-import { ConfigError, ProtocolError, toError } from '../../errors.js'
+import { ConfigError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
-import { withoutNeighbours } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
 import type { StandardSchema } from '../../message/schema.js'
-import { isStandardSchema, schemaSerializer } from '../../message/schema.js'
+import { asDeserializer } from '../../message/schema.js'
 
 /** A message whose body the consumer's deserializer has parsed. */
 export type TypedMessage<Value> = MessageExt & {
@@ -51,28 +50,9 @@ export function parseDeserializer(
   )
 }
 
-/** Undefined if it is neither a deserializer nor a Standard Schema. */
-export function asDeserializer(given: unknown): Deserializer<unknown> | undefined {
-  const candidate = given as Partial<Deserializer<unknown>> | null | undefined
-  if (typeof candidate?.deserialize === 'function') return given as Deserializer<unknown>
-  return isStandardSchema(given) ? schemaSerializer(given) : undefined
-}
-
 /** The schemas of a consumer's subscriptions, which take precedence over its deserializer. */
 export interface Schemas {
   /** Whether a subscription has had one. */
   readonly hasSchemas: boolean
   schemaOf(message: MessageExt): Deserializer<unknown> | undefined
-}
-
-/** Deserializes a message. @throws ProtocolError that identifies the message and the cause */
-export function valueOf(deserializer: Deserializer<unknown>, message: MessageExt): unknown {
-  try {
-    // Not `message.body`, whose copy would stay while the message waits.
-    return deserializer.deserialize(withoutNeighbours(message.bodyView), message.topic)
-  } catch (error) {
-    // The error message of JSON.parse quotes the body, which must not be logged.
-    const reason = toError(error).name === 'SyntaxError' ? 'it is not JSON' : toError(error).message
-    throw new ProtocolError(`the body of ${message.toString()} cannot be read: ${reason}`, { cause: error })
-  }
 }

@@ -108,9 +108,9 @@ const OWN_OPTIONS = {
     parseDeserializer
   ),
   /**
-   * What to do with a message that the `deserializer` rejects, besides reporting it. `'deadLetter'` dead-letters it
-   * immediately (with `'BROADCASTING'` it is dropped). `'skip'` drops it. `'fail'` delivers it, and reading its
-   * `value` throws.
+   * What to do with a message that its schema or the `deserializer` rejects, besides reporting it. `'deadLetter'`
+   * dead-letters it immediately (with `'BROADCASTING'` it is dropped). `'skip'` drops it. `'fail'` delivers it, and
+   * reading its `value` throws.
    * @default 'deadLetter'
    */
   whenUnreadable: oneOf(['deadLetter', 'skip', 'fail'], 'deadLetter'),

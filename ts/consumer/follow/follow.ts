@@ -4,14 +4,18 @@ import { withoutNamespace } from '../../client/namespace.js'
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import { checkLiteTopic } from '../../message/lite-topic.js'
 import { sentSoFar } from '../../message/message-id.js'
+import type { ByTopic, TagOf, TopicDefinition, TopicMessage } from '../../message/typed-topic.js'
 import { custom, readOptions } from '../../options.js'
 import { timers } from '../../timers.js'
 import { isDate } from 'node:util/types'
-import { subscriptionTo } from '../subscription/subscription.js'
+import { readValue } from '../member/deserializing.js'
+import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
 import { Cursor } from './cursor.js'
-import type { FollowOptions } from './options.js'
+import type { FollowOptions, TopicFollowOptions } from './options.js'
 import type { FollowedMessage, Following } from './reader.js'
 import { FollowReader } from './reader.js'
+
+type Given = FollowOptions | TopicFollowOptions<TopicDefinition, string>
 
 /** Checked below. They are in the table so that a misspelling gets its suggestion. */
 const OWN = custom<unknown>(undefined, (_key, given) => given)
@@ -37,14 +41,28 @@ const OPTIONS = { ...CLIENT_OPTIONS, topic: OWN, liteTopic: OWN, filter: OWN, fr
  * @throws InvalidArgumentError if a name or the filter is invalid, or `from` is not a cursor of this topic and lite topic
  * @throws ConfigError if an option is unknown or invalid
  */
-export function follow(options: FollowOptions): AsyncIterableIterator<FollowedMessage> {
+export function follow(options: FollowOptions): AsyncIterableIterator<FollowedMessage>
+/**
+ * Reads a topic from {@link defineTopic}. An unreadable message is reported and delivered, and reading its `value` throws.
+ */
+export function follow<Topic extends TopicDefinition = TopicDefinition, Tag extends TagOf<Topic> = TagOf<Topic>>(
+  options: ByTopic<Topic, FollowOptions, TopicFollowOptions<Topic, Tag>>
+): AsyncIterableIterator<ByTopic<Topic, FollowedMessage, FollowedMessage & TopicMessage<Topic, Tag>>>
+export function follow(options: Given): AsyncIterableIterator<FollowedMessage> {
   const following = readFollowing(options)
+  const schemas = new DefinedTopics()
+  schemas.set(options.topic, following.config.namespace)
+  // Without a group there are no dead letters.
+  const reading = { deserializer: undefined, schemas, whenUnreadable: 'fail' } as const
   let reader: FollowReader | undefined
   async function* read(): AsyncGenerator<FollowedMessage, undefined> {
     if (following.signal?.aborted === true) return
     reader = new FollowReader(following)
     try {
-      for (let message; (message = await reader.next()) !== undefined;) yield message
+      for (let message; (message = await reader.next()) !== undefined;) {
+        readValue(message, reading, reader.status.report)
+        yield message
+      }
     } finally {
       await reader.close()
     }
@@ -63,14 +81,14 @@ export function follow(options: FollowOptions): AsyncIterableIterator<FollowedMe
   }
 }
 
-function readFollowing(options: FollowOptions): Following {
+function readFollowing(options: Given): Following {
   if (typeof options !== 'object' || options === null) {
     throw new ConfigError(`follow() takes an object such as { namesrvAddr, topic }, not ${quoted(options)}`)
   }
   const { topic: named, liteTopic, filter, from: given, signal, ...client } = options
   const config = readOptions('follow()', OPTIONS, client)
   const namespace = config.namespace ?? impliedNamespace(config)
-  const subscription = subscriptionTo({ namespace, logger: config.logger }, named, filter ?? null)
+  const subscription = subscriptionOf({ namespace, logger: config.logger }, named, filter ?? null)
   const topic = withoutNamespace(namespace, subscription.topic)
   const stream = liteTopic === undefined ? `topic ${topic}` : `lite topic ${checkLiteTopic(liteTopic)} of ${topic}`
   if (liteTopic !== undefined && filter !== undefined) {

@@ -1,6 +1,8 @@
 import type { CLIENT_OPTIONS } from '../../client/client-config.js'
 import type { OptionsInput } from '../../options.js'
 import type { MessageSelector } from '../subscription/message-selector.js'
+import type { TopicDefinition } from '../../message/typed-topic.js'
+import type { TagFilter } from '../subscription/defined-topics.js'
 
 /** What `follow()` reads. */
 export interface FollowTarget {
@@ -23,3 +25,12 @@ export interface FollowTarget {
 
 /** The options of `follow()`: what to read, and those of all clients. @interface */
 export type FollowOptions = FollowTarget & OptionsInput<typeof CLIENT_OPTIONS>
+
+/** The options of `follow()` for a topic's definition. */
+export type TopicFollowOptions<Topic extends TopicDefinition, Tag extends string> = Omit<
+  FollowOptions,
+  'topic' | 'filter'
+> & {
+  readonly topic: Topic
+  readonly filter?: TagFilter<Tag> | undefined
+}

@@ -1,8 +1,9 @@
 import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { StandardSchema } from '../../message/schema.js'
+import { asDeserializer } from '../../message/schema.js'
 import type { Deserializer } from '../../message/serializer.js'
+import { isOneTag } from '../../message/typed-topic.js'
 import type { Received, TypedMessage } from '../config/deserializer.js'
-import { asDeserializer } from '../config/deserializer.js'
 import { MessageSelector } from '../subscription/message-selector.js'
 import { SUB_ALL } from '../subscription/subscription.js'
 
@@ -63,8 +64,7 @@ export function parseTagHandlers(topic: string, given: Readonly<Record<string, u
   }
   return new Map(
     entries.map(([tag, each]) => {
-      if (tag !== '' && tag === tag.trim() && !tag.includes('||'))
-        return [tag, parseOne(`tag ${tag} of topic ${topic}`, each)]
+      if (isOneTag(tag)) return [tag, parseOne(`tag ${tag} of topic ${topic}`, each)]
       throw new InvalidArgumentError(
         `each handler of topic ${topic} needs one tag or '*' as its key, not ${quoted(tag)}`
       )

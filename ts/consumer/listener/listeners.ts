@@ -1,11 +1,12 @@
 import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import type { Deserializer } from '../../message/serializer.js'
+import { valueOf } from '../../message/schema.js'
 import { inOwnContext } from '../../own-context.js'
 import type { Schemas } from '../config/deserializer.js'
-import { valueOf } from '../config/deserializer.js'
 import { SUB_ALL } from '../subscription/subscription.js'
 import type { AnyListener, TopicHandlers } from './handlers.js'
+import { DefinedTopics } from '../subscription/defined-topics.js'
 
 type BatchListener = (messages: readonly MessageExt[], context: unknown) => unknown
 
@@ -40,7 +41,9 @@ interface Registered {
 
 /** The listener of a push consumer, and the handlers of its subscriptions, which take precedence for their topics. */
 export class Listeners implements Schemas {
-  hasSchemas = false
+  /** The schemas of the topics that were subscribed with a definition. */
+  readonly definitions = new DefinedTopics()
+  #hasHandlerSchemas = false
   /** Whether the application has passed a function as `orderly`. */
   hasKeyFunctions = false
   readonly #batchMaxSize: number
@@ -58,6 +61,10 @@ export class Listeners implements Schemas {
   constructor(batchMaxSize: number, deserializer?: Deserializer<unknown>) {
     this.#deserializer = deserializer
     this.#batchMaxSize = batchMaxSize
+  }
+
+  get hasSchemas(): boolean {
+    return this.#hasHandlerSchemas || this.definitions.hasSchemas
   }
 
   /** @returns whether it replaced another listener */
@@ -89,7 +96,7 @@ export class Listeners implements Schemas {
     }
     this.#handlers.set(topic, byTag)
     this.hasKeyFunctions ||= typeof options?.orderly === 'function'
-    this.hasSchemas ||= registered.some(({ schema }) => schema !== undefined)
+    this.#hasHandlerSchemas ||= registered.some(({ schema }) => schema !== undefined)
     return [...previous].some(([tag, { given }]) => byTag.get(tag)?.given !== given)
   }
 
@@ -121,7 +128,7 @@ export class Listeners implements Schemas {
     const target = this.#of(first)
     // A retry may have a topic or a tag that the group subscribed to earlier.
     if (target === undefined) throw this.#handlers.has(first.topic) ? noTagHandler(first) : noHandler(first.topic)
-    if (this.hasSchemas && this.#parsedWith.get(first) !== target.schema) this.#parseAgain(first, target.schema)
+    if (this.hasSchemas) for (const message of messages) this.#checkParsed(message, target)
     return target.listener(messages, context)
   }
 
@@ -132,7 +139,7 @@ export class Listeners implements Schemas {
   }
 
   schemaOf(message: MessageExt): Deserializer<unknown> | undefined {
-    const schema = this.#of(message)?.schema
+    const schema = this.#of(message)?.schema ?? this.definitions.schemaOf(message)
     if (schema !== undefined) this.#parsedWith.set(message, schema)
     return schema
   }
@@ -146,8 +153,14 @@ export class Listeners implements Schemas {
     return byTag.get(message.tags ?? SUB_ALL) ?? others ?? this.#fallback
   }
 
-  /** The subscription was replaced while the message was buffered. @throws ProtocolError, which fails this attempt */
-  #parseAgain(message: MessageExt, schema: Deserializer<unknown> | undefined): void {
+  /**
+   * Parses a message again if the subscription was replaced while it was buffered.
+   *
+   * @throws ProtocolError, which fails this attempt
+   */
+  #checkParsed(message: MessageExt, target: Registered): void {
+    const schema = target.schema ?? this.definitions.schemaOf(message)
+    if (this.#parsedWith.get(message) === schema) return
     const deserializer = schema ?? this.#deserializer
     Reflect.deleteProperty(message, 'value')
     if (deserializer !== undefined) Object.assign(message, { value: valueOf(deserializer, message) })

@@ -11,6 +11,8 @@ import type { MessageExt } from '../../message/message-ext.js'
 import type { MessageQueue } from '../../message/message-queue.js'
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
+import type { NameOr, TopicDefinition } from '../../message/typed-topic.js'
+import { nameOf } from '../../message/typed-topic.js'
 import { isDate, isMap } from '../../realm.js'
 import { MAX_TIMER_MS } from '../../options.js'
 import { withPushDefaults } from '../config/options.js'
@@ -24,14 +26,16 @@ import { readLitePullConsumerOptions } from './options.js'
 import { ChosenQueues } from './chosen-queues.js'
 import type { TopicMessageQueueChangeListener } from './topic-watch.js'
 import { TopicWatch } from './topic-watch.js'
-import type { MessageSelector } from '../subscription/message-selector.js'
 import type { MessagesOptions } from './message-loop.js'
 import { MessageLoop } from './message-loop.js'
 import { MessageStream } from './message-stream.js'
-import { SUB_ALL, subscriptionTo } from '../subscription/subscription.js'
+import { SUB_ALL } from '../subscription/subscription.js'
 import type { Received } from '../config/deserializer.js'
 import { timers } from '../../timers.js'
 import { PausedQueues } from './paused-queues.js'
+import type { FilterOf, TagFilter } from '../subscription/defined-topics.js'
+import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
+import type { MessageSelector } from '../subscription/message-selector.js'
 
 /**
  * A member of a consumer group that delivers messages on demand: to a loop, a stream or `poll()`
@@ -53,6 +57,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
   readonly #config: LitePullConsumerConfig
   readonly #membership: Membership
   readonly #queues: ChosenQueues
+  readonly #definitions = new DefinedTopics()
   readonly #paused = new PausedQueues()
   readonly #watch: TopicWatch
   /** Set at the start. */
@@ -74,7 +79,7 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
         consumeType: 'CONSUME_ACTIVELY',
         orderly: false,
         explicitCommit: !config.autoCommit,
-        reading: config,
+        reading: { ...config, schemas: this.#definitions },
         createArrivals: member => (this.#stream = this.#createStream(member))
       }),
       join: member => this.#join(member),
@@ -101,13 +106,19 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * @throws InvalidArgumentError if the topic or the expression is invalid
    * @throws ClientStateError after {@link assign}
    */
-  subscribe(topic: string, expression: string | null | MessageSelector = SUB_ALL): void {
-    this.#queues.subscribe(subscriptionTo(this.#config, topic, expression))
+  subscribe(topic: string, expression?: string | null | MessageSelector): void
+  /**
+   * Subscribes to a topic from {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a message its type.
+   */
+  subscribe<Topic extends TopicDefinition = TopicDefinition>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void
+  subscribe(topic: string | TopicDefinition, expression: TagFilter<string> = SUB_ALL): void {
+    this.#queues.subscribe(subscriptionOf(this.#config, topic, expression))
+    this.#definitions.set(topic, this.#config.namespace)
   }
 
   /** Ends the subscription to a topic. */
-  unsubscribe(topic: string): void {
-    this.#queues.forget(topic)
+  unsubscribe(topic: string | TopicDefinition): void {
+    this.#queues.forget(nameOf(topic))
   }
 
   /**
@@ -129,9 +140,16 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * @throws InvalidArgumentError if the topic or the expression is invalid
    * @throws ClientStateError after `start()` or {@link subscribe}
    */
-  setSubExpressionForAssign(topic: string, expression: string | null | MessageSelector): void {
+  setSubExpressionForAssign(topic: string, expression: string | null | MessageSelector): void
+  /** The same for a topic from {@link defineTopic}, whose schemas parse the bodies. */
+  setSubExpressionForAssign<Topic extends TopicDefinition = TopicDefinition>(
+    topic: NameOr<Topic>,
+    expression: FilterOf<Topic>
+  ): void
+  setSubExpressionForAssign(topic: string | TopicDefinition, expression: TagFilter<string>): void {
     this.#membership.lifecycle.checkFresh()
-    this.#queues.filter(subscriptionTo(this.#config, topic, expression))
+    this.#queues.filter(subscriptionOf(this.#config, topic, expression))
+    this.#definitions.set(topic, this.#config.namespace)
   }
 
   /**
@@ -326,12 +344,12 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
   }
 
   /** Fetches the readable queues of a topic from a name server. @throws RouteError if there are none */
-  async fetchMessageQueues(topic: string): Promise<MessageQueue[]> {
-    checkTopic(topic)
+  async fetchMessageQueues(topic: string | TopicDefinition): Promise<MessageQueue[]> {
+    checkTopic(nameOf(topic))
     const { namespace } = this.#config
     const queues = await fetchSubscribeQueues(
       this.#membership.running().instance,
-      wrapNamespace(namespace, topic),
+      wrapNamespace(namespace, nameOf(topic)),
       undefined
     )
     return queues.map(mq => queueWithoutNamespace(namespace, mq))
@@ -344,13 +362,13 @@ export class LitePullConsumer<Value = unknown> extends GroupConsumer<LitePullCon
    * @throws InvalidArgumentError if the topic or the listener is invalid
    */
   async registerTopicMessageQueueChangeListener(
-    topic: string,
+    topic: string | TopicDefinition,
     listener: TopicMessageQueueChangeListener
   ): Promise<void> {
-    checkTopic(topic)
+    checkTopic(nameOf(topic))
     if (typeof listener !== 'function')
       throw new InvalidArgumentError(`the listener must be a function, not ${quoted(listener)}`)
-    await this.#watch.register(topic, listener)
+    await this.#watch.register(nameOf(topic), listener)
   }
 
   #createStream({ offsets, retryTopic, report }: GroupMember): MessageStream {

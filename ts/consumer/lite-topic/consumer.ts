@@ -7,6 +7,7 @@ import { ConfigError, InvalidArgumentError, quoted } from '../../errors.js'
 import { checkLiteTopic } from '../../message/lite-topic.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
+import type { ByTopic, NameOr, TopicDefinition, TopicMessage } from '../../message/typed-topic.js'
 import { custom, readOptions } from '../../options.js'
 import type { Received } from '../config/deserializer.js'
 import { withPushDefaults } from '../config/options.js'
@@ -26,6 +27,7 @@ import { readLiteTopicConsumerOptions } from './options.js'
 import { LiteService } from './service.js'
 import type { LiteTopicStart } from './start.js'
 import { checkStart } from './start.js'
+import { DefinedTopics } from '../subscription/defined-topics.js'
 
 /** Options of `LiteTopicConsumer#subscribe()`. */
 export interface LiteSubscribeOptions {
@@ -49,10 +51,15 @@ const SUBSCRIBE_OPTIONS = { from: custom<LiteTopicStart | undefined>(undefined, 
  * Delivery is at least once. A running consumer keeps the process alive.
  *
  * @typeParam Value the result of the `deserializer` option
+ * @typeParam Topic the option `topic`, if that is a definition
  */
 // oxlint-disable-next-line typescript/no-unsafe-declaration-merging -- `definePaused()` implements the interface
-export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicConsumerConfig> {
+export class LiteTopicConsumer<
+  Value = unknown,
+  Topic extends TopicDefinition = TopicDefinition
+> extends GroupConsumer<LiteTopicConsumerConfig> {
   readonly #membership: Membership<LiteTopicConsumerConfig>
+  readonly #definitions = new DefinedTopics()
   readonly #names = new Set<string>()
   readonly #early: Change[] = []
   #listener: LiteTopicListener | undefined
@@ -70,7 +77,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
    * @param registry where client instances live; for tests
    * @throws ConfigError if an option is unknown or invalid; InvalidArgumentError if the topic is invalid
    */
-  constructor(options: LiteTopicConsumerOptions<Value>, registry: ClientRegistry = clientRegistry) {
+  constructor(options: LiteTopicConsumerOptions<Value, NameOr<Topic>>, registry: ClientRegistry = clientRegistry) {
     const config = readLiteTopicConsumerOptions(options)
     const membership = new Membership('consumer of lite topics', config, registry, {
       config: () => withPushDefaults({ ...config, consumeMode: 'POP' }),
@@ -89,6 +96,7 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
     })
     super(membership)
     this.#membership = membership
+    this.#definitions.set(options.topic, config.namespace)
   }
 
   /** The lite topics that this member subscribes to. */
@@ -106,7 +114,12 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
    *
    * @throws ClientStateError after `start()`; InvalidArgumentError if it is not a function
    */
-  eachMessage(listener: (message: Received<Value>, context: Required<LiteTopicContext>) => unknown): void {
+  eachMessage(
+    listener: (
+      message: ByTopic<Topic, Received<Value>, TopicMessage<Topic>>,
+      context: Required<LiteTopicContext>
+    ) => unknown
+  ): void {
     this.#membership.lifecycle.checkFresh()
     if (typeof listener !== 'function')
       throw new InvalidArgumentError(`the listener must be a function, not ${quoted(listener)}`)
@@ -208,12 +221,13 @@ export class LiteTopicConsumer<Value = unknown> extends GroupConsumer<LiteTopicC
       hooks,
       gate: this.#gate
     } as const
+    const reading = { ...config, schemas: this.#definitions }
     let service: LiteService
     return {
       consumeType: 'CONSUME_POP',
       orderly: false,
       createArrivals: member => (service = new LiteService(member, setup, () => this.#links!.wake())),
-      createPopping: member => (this.#links = new Links(member, config, service, this.#names, this.#earlyChanges()))
+      createPopping: member => (this.#links = new Links(member, reading, service, this.#names, this.#earlyChanges()))
     }
   }
 }

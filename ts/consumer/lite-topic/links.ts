@@ -12,6 +12,7 @@ import { Link, isTransient } from './link.js'
 import type { LiteTopicConsumerConfig } from './options.js'
 import { PopSize } from './pop-size.js'
 import type { LiteService } from './service.js'
+import type { ReadingOptions } from '../member/deserializing.js'
 
 /** These bound the memory of lite topics that are slow, wait for a retry or are suspended. Bodies count as inflated. */
 const MAX_HELD_MESSAGES = 10_000
@@ -29,7 +30,7 @@ export class Links implements Popping, LinkOwner {
   readonly topic: string
   readonly names: Set<string>
   readonly popSize = new PopSize()
-  readonly #config: LiteTopicConsumerConfig
+  readonly #config: LiteTopicConsumerConfig & ReadingOptions
   readonly #service: LiteService
   readonly #links = new Map<string, Link>()
   readonly #search: TopicSearch
@@ -44,7 +45,7 @@ export class Links implements Popping, LinkOwner {
 
   constructor(
     member: GroupMember,
-    config: LiteTopicConsumerConfig,
+    config: LiteTopicConsumerConfig & ReadingOptions,
     service: LiteService,
     names: Set<string>,
     early: Change[]

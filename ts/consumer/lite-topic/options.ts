@@ -3,17 +3,20 @@ import { wrapNamespace } from '../../client/namespace.js'
 import { checkTopic } from '../../client/validators.js'
 import { ConfigError } from '../../errors.js'
 import type { OptionsInput, OptionsOf } from '../../options.js'
-import { optionalFunction, readOptions, str } from '../../options.js'
+import { custom, optionalFunction, readOptions, str } from '../../options.js'
 import { TRACE_OPTIONS } from '../../trace/options.js'
 import type { DeserializerOption } from '../config/deserializer.js'
 import { PUSH_CONSUMER_OPTIONS, resolveGroupOptions, withTimeout } from '../config/options.js'
+import type { TopicDefinition } from '../../message/typed-topic.js'
+import { isDefinition, nameOf } from '../../message/typed-topic.js'
+import { checkWithoutNamespace } from '../subscription/defined-topics.js'
 
 /** The options that only a consumer of lite topics has. */
 const OWN_OPTIONS = {
   /** The consumer group. It serves one parent topic. Required. */
   consumerGroup: PUSH_CONSUMER_OPTIONS.consumerGroup,
-  /** The parent topic. Required. */
-  topic: str(''),
+  /** The parent topic: its name, or its definition, which types the messages. Required. */
+  topic: custom<string, string | TopicDefinition>('', (key, given) => str('').parse(key, nameOf(given))),
   /** Called with a lite topic that another member of an exclusive group has taken. @default a report to `onError` */
   onLost: optionalFunction<(liteTopic: string) => unknown>(),
   /** The maximum number of concurrent listener calls, each for a different lite topic. @default 20 */
@@ -51,22 +54,30 @@ export const LITE_TOPIC_CONSUMER_OPTIONS: typeof CLIENT_OPTIONS & typeof TRACE_O
 }
 
 /** The options of a `LiteTopicConsumer`. @interface */
-export type LiteTopicConsumerOptions<Value = unknown> = Omit<
+export type LiteTopicConsumerOptions<Value = unknown, Topic extends string | TopicDefinition = string> = Omit<
   OptionsInput<typeof LITE_TOPIC_CONSUMER_OPTIONS>,
-  'deserializer'
+  'deserializer' | 'topic'
 > &
-  DeserializerOption<Value> & { consumerGroup: string; topic: string }
+  DeserializerOption<Value> & { consumerGroup: string; topic: Topic }
 
 /** The validated values of {@link LITE_TOPIC_CONSUMER_OPTIONS}. Group and topic include the namespace. */
 export type LiteTopicConsumerConfig = OptionsOf<typeof LITE_TOPIC_CONSUMER_OPTIONS>
 
 /** @throws ConfigError, or InvalidArgumentError for an invalid topic */
-export function readLiteTopicConsumerOptions(given: LiteTopicConsumerOptions): LiteTopicConsumerConfig {
+export function readLiteTopicConsumerOptions(
+  given: LiteTopicConsumerOptions<unknown, string | TopicDefinition>
+): LiteTopicConsumerConfig {
   const config = resolveGroupOptions(
     withTimeout(readOptions('LiteTopicConsumer', LITE_TOPIC_CONSUMER_OPTIONS, given), given)
   )
   if (config.topic === '')
     throw new ConfigError('a LiteTopicConsumer needs the option topic, the parent of its lite topics')
   checkTopic(config.topic)
+  if (isDefinition(given.topic)) {
+    checkWithoutNamespace(given.topic, config.namespace)
+    if (config.deserializer !== undefined) {
+      throw new ConfigError(`the definition of topic ${config.topic} has the schemas; remove the option deserializer`)
+    }
+  }
   return Object.freeze({ ...config, topic: wrapNamespace(config.namespace, config.topic) })
 }

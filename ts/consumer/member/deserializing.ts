@@ -1,12 +1,13 @@
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
-import { ConfigError, ProtocolError, toError } from '../../errors.js'
+import type { RocketMQError } from '../../errors.js'
+import { ProtocolError, toError } from '../../errors.js'
 import { mustYield, ownTurn } from '../../event-loop.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isReadable } from '../../message/sys-flag.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
+import { valueOf } from '../../message/schema.js'
 import type { Schemas } from '../config/deserializer.js'
-import { valueOf } from '../config/deserializer.js'
 import type { GroupMember } from './group-member.js'
 import type { PushConsumerConfig } from '../config/options.js'
 import type { ProcessQueue } from '../queues/process-queue.js'
@@ -45,8 +46,10 @@ export function readValue(
         throw error
       }
     })
-    // An unusable schema is not the message's fault, and skipping would lose every message.
-    return whenUnreadable === 'fail' || error.cause instanceof ConfigError ? undefined : error
+    // An unusable schema is not the message's fault, and skipping would lose every message. Its error may come from
+    // another copy of this package, which has other classes.
+    const isUnusable = (error.cause as Partial<RocketMQError> | undefined)?.code === 'RMQ_CONFIG'
+    return whenUnreadable === 'fail' || isUnusable ? undefined : error
   }
 }
 

@@ -11,6 +11,7 @@ import { endsWithin } from '../queues/in-flight.js'
 import type { SimpleConsumerConfig } from './options.js'
 import type { Demand, PopSink } from './receiver.js'
 import { PopReceiver } from './receiver.js'
+import type { ReadingOptions } from '../member/deserializing.js'
 
 /** A message's remaining invisible time may differ by this fraction from what the caller asked for. */
 const INVISIBLE_TIME_TOLERANCE = 0.1
@@ -50,7 +51,7 @@ export class Receives implements Arrivals, PopSink {
   readonly #inLoops = new Map<MessageExt, string | undefined>()
   #onLoopProgress: (() => void)[] = []
 
-  constructor(member: GroupMember, config: SimpleConsumerConfig, hooks: DeliveryHooks) {
+  constructor(member: GroupMember, config: SimpleConsumerConfig & ReadingOptions, hooks: DeliveryHooks) {
     this.#member = member
     this.#hooks = hooks
     this.#defaultInvisibleTimeMs = config.invisibleTimeMs

@@ -7,6 +7,8 @@ import { ServiceState } from '../../client/service-state.js'
 import { ClientStateError, InvalidArgumentError, quoted, toError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
+import type { NameOr, TopicDefinition } from '../../message/typed-topic.js'
+import { nameOf } from '../../message/typed-topic.js'
 import { MAX_TIMER_MS, int, optionalInt, readOptions, timeMs } from '../../options.js'
 import { timers } from '../../timers.js'
 import type { Received } from '../config/deserializer.js'
@@ -18,13 +20,15 @@ import { Membership } from '../member/membership.js'
 import type { ConsumeMessageHook, FilterMessageHook } from '../member/hooks.js'
 import { DEAD_LETTER } from '../member/send-back.js'
 import { callersOf } from '../queues/call-stack.js'
-import type { MessageSelector } from '../subscription/message-selector.js'
-import { SUB_ALL, subscriptionTo } from '../subscription/subscription.js'
+import { SUB_ALL } from '../subscription/subscription.js'
 import type { SimpleConsumerConfig, SimpleConsumerOptions } from './options.js'
 import { readSimpleConsumerOptions } from './options.js'
 import type { ReceiveRequest } from './receives.js'
 import { Receives } from './receives.js'
 import { MAX_POP_MESSAGES } from './requests.js'
+import type { FilterOf, TagFilter } from '../subscription/defined-topics.js'
+import { DefinedTopics, subscriptionOf } from '../subscription/defined-topics.js'
+import type { MessageSelector } from '../subscription/message-selector.js'
 
 /** Options of `SimpleConsumer#receive()`. */
 export interface ReceiveOptions {
@@ -72,6 +76,7 @@ const LOOP_RETRY_MS = 1_000
 export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsumerConfig> {
   readonly #config: SimpleConsumerConfig
   readonly #membership: Membership
+  readonly #definitions = new DefinedTopics()
   readonly #deliveries: DeliveryHooks
   /** Exists once the consumer has started. */
   #receives: Receives | undefined
@@ -89,7 +94,8 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
       kind: () => ({
         consumeType: 'CONSUME_POP',
         orderly: false,
-        createArrivals: member => (this.#receives = new Receives(member, config, this.#deliveries)),
+        createArrivals: member =>
+          (this.#receives = new Receives(member, { ...config, schemas: this.#definitions }, this.#deliveries)),
         createPopping: () => this.#receives!.receiver
       })
     })
@@ -111,13 +117,19 @@ export class SimpleConsumer<Value = unknown> extends GroupConsumer<SimpleConsume
    * @param expression `*` or null for all messages, tags such as `TagA || TagB`, or a {@link MessageSelector}
    * @throws InvalidArgumentError if the topic or the expression is invalid
    */
-  subscribe(topic: string, expression: string | null | MessageSelector = SUB_ALL): void {
-    this.#membership.subscribe(subscriptionTo(this.#config, topic, expression))
+  subscribe(topic: string, expression?: string | null | MessageSelector): void
+  /**
+   * Subscribes to a topic from {@link defineTopic}, whose schemas parse the bodies. Its `matches()` gives a message its type.
+   */
+  subscribe<Topic extends TopicDefinition = TopicDefinition>(topic: NameOr<Topic>, expression?: FilterOf<Topic>): void
+  subscribe(topic: string | TopicDefinition, expression: TagFilter<string> = SUB_ALL): void {
+    this.#membership.subscribe(subscriptionOf(this.#config, topic, expression))
+    this.#definitions.set(topic, this.#config.namespace)
   }
 
   /** Ends the subscription to a topic. Messages that were already received can still be acknowledged. */
-  unsubscribe(topic: string): void {
-    this.#membership.unsubscribe(topic)
+  unsubscribe(topic: string | TopicDefinition): void {
+    this.#membership.unsubscribe(nameOf(topic))
   }
 
   /** Adds a hook that is called when a message is received, and when it is passed to `ack()` or `nack()`. */

@@ -1,14 +1,17 @@
 import { contentOfList } from '../../client/send/content.js'
 import type { SendContent } from '../../client/send/types.js'
 import { checkMessage } from '../../client/validators.js'
-import { InvalidArgumentError, toError } from '../../errors.js'
+import { InvalidArgumentError } from '../../errors.js'
 import { checkBatch, encodeBatch } from '../../message/batch.js'
 import type { MessageInit } from '../../message/message.js'
 import { Message, idToCheck, liteTopicOf, priorityOf, rawBodyOf, specialOf } from '../../message/message.js'
 import { MessageExt } from '../../message/message-ext.js'
 import { MessageConst, RESERVED_PROPERTIES, REPLY_MESSAGE_FLAG } from '../../message/properties.js'
 import type { MessageBody, Serializer } from '../../message/serializer.js'
+import { serialize } from '../../message/serializer.js'
 import { holdsFailedMessages } from '../../message/topics.js'
+import type { ByTopic, SchemaKey, TaggedInit, TopicDefinition, TopicMessageInit } from '../../message/typed-topic.js'
+import { definedMessage, isDefinition } from '../../message/typed-topic.js'
 import type { ProducerConfig } from '../options.js'
 
 /**
@@ -26,6 +29,41 @@ export interface MessageList<Body = MessageBody> extends ReadonlyArray<Sendable<
   readonly body?: never
   readonly properties?: never
 }
+
+/** One message, for a topic's name or its definition. */
+export type OneMessage<Body, Topic extends TopicDefinition> =
+  TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body>, WithoutBody | TagHint<Topic>>
+
+/** One message, or a batch. */
+export type Messages<Body, Topic extends TopicDefinition> =
+  TopicMessageInit<Topic> | ByTopic<Topic, Sendable<Body> | MessageList<Body>, TopicMessageList<Topic> | TagHint<Topic>>
+
+/** The messages of `sendBatch()`. The compiler points at the wrong element only for an array. */
+export type ManyMessages<Body, Topic extends TopicDefinition> =
+  | Iterable<Sendable<Body> | TopicMessageInit<Topic> | KeepsTag>
+  | ByTopic<Topic, never, readonly OneMessage<Body, Topic>[]>
+
+interface TopicMessageList<Topic extends TopicDefinition> extends ReadonlyArray<TopicMessageInit<Topic>> {
+  readonly tags?: never
+}
+
+// No value is of the following types. They guide the compiler, and `package/compiler-messages.test.ts` shows how.
+
+/** Makes it compare a wrong body with that of the message's tag, instead of those of all tags. */
+interface WithoutBody {
+  readonly tags: never
+}
+
+/** Makes it report a wrong or missing tag, instead of the body of some other tag. */
+type TagHint<Topic extends TopicDefinition> = '*' extends SchemaKey<Topic> ? never : MessageWithTag
+interface MessageWithTag {
+  readonly topic: unknown
+  readonly tags: never
+  readonly body: unknown
+}
+
+/** Keeps it from widening the tag in `orders.map(body => ({ topic, tags: 'paid', body }))` to a string. */
+type KeepsTag = TaggedInit<never, '' | (string & {}), never>
 
 export function hasLiteTopic(message: Message): boolean {
   return liteTopicOf(message) !== undefined
@@ -46,6 +84,7 @@ export function readMessage<Body>(given: Sendable<Body>, serializer: Serializer<
   if (given instanceof MessageExt) return sendAgain(given)
   if (Array.isArray(given)) throw new InvalidArgumentError('this call takes one message, not a list of them')
   if (typeof given !== 'object' || given === null) throw new InvalidArgumentError('the message is missing')
+  if (isDefinition(given.topic)) return definedMessage(given, given.topic)
   // Without a serializer `Body` is MessageBody, and the message refuses any other value.
   const body = serializer === undefined ? (given.body as MessageBody) : serialize(serializer, given.body, given.topic)
   return new Message(given as MessageInit, body)
@@ -57,9 +96,10 @@ export function toMessage<Body>(given: Sendable<Body>, serializer: Serializer<un
   return isSerialized(given, serializer) ? withOwnBody(message) : message
 }
 
-/** Whether its body comes from the serializer. */
+/** Whether its body comes from the producer's serializer, or from that of its topic. */
 export function isSerialized<Body>(given: Sendable<Body>, serializer: Serializer<unknown> | undefined): boolean {
-  return serializer !== undefined && !(given instanceof Message || given instanceof MessageExt)
+  const hasSerializer = serializer !== undefined || isDefinition(given?.topic)
+  return hasSerializer && !(given instanceof Message || given instanceof MessageExt)
 }
 
 /** Replaces the bytes of a message's body with a copy. */
@@ -81,16 +121,6 @@ function sendAgain(received: MessageExt): Message {
   }
   message.deduplicationId = undefined
   return message
-}
-
-function serialize(serializer: Serializer<unknown>, value: unknown, topic: string): MessageBody {
-  try {
-    return serializer.serialize(value, topic)
-  } catch (error) {
-    throw new InvalidArgumentError(`the serializer failed for a message to topic ${topic}: ${toError(error).message}`, {
-      cause: error
-    })
-  }
 }
 
 /** @throws InvalidArgumentError if the broker would not check the message's id, or a duplicate would never get its reply */

@@ -2,6 +2,7 @@ import { ConfigError } from '../../errors.js'
 import type { OptionsInput, OptionsOf } from '../../options.js'
 import { custom, int } from '../../options.js'
 import type { MessageBody } from '../../message/serializer.js'
+import type { TopicDefinition } from '../../message/typed-topic.js'
 import type { ProducerOptions } from '../options.js'
 import { PRODUCER_OPTIONS } from '../options.js'
 import type { LocalTransactionOutcome, TransactionListener } from './types.js'
@@ -33,8 +34,9 @@ export const TRANSACTION_PRODUCER_OPTIONS: typeof PRODUCER_OPTIONS & typeof TRAN
 /** The options of a `TransactionProducer`. `Result` is the return type of its listener's functions. @interface */
 export type TransactionProducerOptions<
   Body = MessageBody,
-  Result = LocalTransactionOutcome | Promise<LocalTransactionOutcome>
-> = ProducerOptions<Body> &
+  Result = LocalTransactionOutcome | Promise<LocalTransactionOutcome>,
+  Topic extends string | TopicDefinition = string
+> = ProducerOptions<Body, Topic> &
   Omit<OptionsInput<typeof TRANSACTION_OPTIONS>, 'transactionListener'> & {
     /** Runs local transactions, and responds to the broker's transaction checks. Required. */
     transactionListener: TransactionListener<never, Result>

@@ -14,12 +14,13 @@ import { commitLogOffsetOf } from '../../message/message-id.js'
 import type { MessageBody } from '../../message/serializer.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageConst } from '../../message/properties.js'
+import type { TopicDefinition } from '../../message/typed-topic.js'
 import { registerWithBrokers } from '../send/register-with-brokers.js'
 import type { ProducerOptions } from '../options.js'
 import type { EndTransactionHook } from '../hooks.js'
 import type { ProducerContext } from '../send/context.js'
 import { Producer } from '../producer.js'
-import type { Sendable } from '../send/content.js'
+import type { OneMessage, Sendable } from '../send/content.js'
 import { toMessage } from '../send/content.js'
 import { TransactionChecks } from './checks.js'
 import type { TransactionProducerConfig, TransactionProducerOptions } from './options.js'
@@ -38,6 +39,13 @@ import { SendStatus } from '../../client/send/result.js'
 const STATES: ReadonlySet<unknown> = new Set(Object.values(LocalTransactionState))
 const UNKNOW = { state: LocalTransactionState.UNKNOW, error: undefined } as const
 const NO_RESULT = { ...UNKNOW }
+
+/** The options, with names or definitions as `topics`. */
+type Given<Body, Result = LocalTransactionOutcome | Promise<LocalTransactionOutcome>> = TransactionProducerOptions<
+  Body,
+  Result,
+  string | TopicDefinition
+>
 
 /** How a local transaction, or its check, ended. */
 interface Ended {
@@ -78,9 +86,9 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
    * @param registry where client instances live; for tests
    * @throws ConfigError if an option is unknown or invalid, or the listener is missing
    */
-  constructor(options: TransactionProducerOptions<Body, Promised<LocalTransactionOutcome>>, registry?: ClientRegistry)
-  constructor(options: TransactionProducerOptions<Body>, registry?: ClientRegistry)
-  constructor(options: TransactionProducerOptions<Body>, registry: ClientRegistry = clientRegistry) {
+  constructor(options: Given<Body, Promised<LocalTransactionOutcome>>, registry?: ClientRegistry)
+  constructor(options: Given<Body>, registry?: ClientRegistry)
+  constructor(options: Given<Body>, registry: ClientRegistry = clientRegistry) {
     super(withoutTransactionOptions(options), registry)
     this.#config = readConfig(options)
     const { transactionListener, checkThreadPoolMinSize, checkThreadPoolMaxSize } = this.#config
@@ -110,25 +118,28 @@ export class TransactionProducer<Body = MessageBody> extends Producer<Body> {
    * @throws SendError, or any other error of `send()`, if the half message was not stored; the local transaction has
    *   not run
    */
-  sendMessageInTransaction<A>(
-    message: Sendable<Body>,
+  sendMessageInTransaction<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<A, Promised<LocalTransactionOutcome>>,
     arg: A
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction<A>(
-    message: Sendable<Body>,
+  sendMessageInTransaction<A, Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<A>,
     arg: A
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction(
-    message: Sendable<Body>,
+  sendMessageInTransaction<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<undefined, Promised<LocalTransactionOutcome>>
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction(
-    message: Sendable<Body>,
+  sendMessageInTransaction<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
     execute: ExecuteLocalTransaction<undefined>
   ): Promise<TransactionSendResult>
-  sendMessageInTransaction(message: Sendable<Body>, arg?: TransactionArgument): Promise<TransactionSendResult>
+  sendMessageInTransaction<Topic extends TopicDefinition = TopicDefinition>(
+    message: OneMessage<Body, Topic>,
+    arg?: TransactionArgument
+  ): Promise<TransactionSendResult>
   sendMessageInTransaction(message: Sendable<Body>, first?: unknown, arg?: unknown): Promise<TransactionSendResult> {
     const transaction =
       typeof first === 'function'
@@ -337,12 +348,12 @@ function simpleDescription(error: Error): string {
   return where === undefined ? String(error) : `${String(error)}, ${where.trim()}`
 }
 
-function readConfig<Body>(options: TransactionProducerOptions<Body>): TransactionProducerConfig {
+function readConfig<Body>(options: Given<Body>): TransactionProducerConfig {
   return readOptions('TransactionProducer', TRANSACTION_PRODUCER_OPTIONS, options)
 }
 
 /** Validates all options first, so that errors name this class, then returns those of a plain producer. */
-function withoutTransactionOptions<Body>(options: TransactionProducerOptions<Body>): ProducerOptions<Body> {
+function withoutTransactionOptions<Body>(options: Given<Body>): ProducerOptions<Body> {
   readConfig(options)
   const rest: Record<string, unknown> = { ...options }
   for (const key of Object.keys(TRANSACTION_OPTIONS)) delete rest[key]

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { parseDeserializer, valueOf } from '../../../../ts/consumer/config/deserializer.js'
+import { parseDeserializer } from '../../../../ts/consumer/config/deserializer.js'
 import { viewRecords } from '../../../../ts/message/message-ext.js'
 import type { StandardSchema } from '../../../../ts/message/schema.js'
 import { jsonSerializer } from '../../../../ts/message/serializer.js'
+import { valueOf } from '../../../../ts/message/schema.js'
 import { recordsAt } from '../../../support/fakes/records.js'
 
 const from = { brokerName: 'a', offsetDelta: 0, minOffset: undefined, maxOffset: undefined, retryTopic: undefined }

@@ -1,0 +1,90 @@
+import type { ClientConfig } from '../../client/client-config.js'
+import type { SubscriptionData } from '../../client/heartbeat.js'
+import { withoutNamespace } from '../../client/namespace.js'
+import { InvalidArgumentError, ProtocolError, quoted } from '../../errors.js'
+import type { MessageExt } from '../../message/message-ext.js'
+import type { Deserializer } from '../../message/serializer.js'
+import type { ByTopic, TagOf, TopicDefinition } from '../../message/typed-topic.js'
+import { isDefinition, nameOf, unknownTag } from '../../message/typed-topic.js'
+import type { Schemas } from '../config/deserializer.js'
+import type { MessageSelector } from './message-selector.js'
+import { subscriptionTo } from './subscription.js'
+
+/**
+ * Selects messages of a defined topic: one tag, a list of tags, `'*'` or null for all, or a {@link MessageSelector}.
+ */
+export type TagFilter<Tag extends string> = Tag | readonly Tag[] | '*' | null | MessageSelector
+
+/** The filter that goes with a topic's name, or with its definition. */
+export type FilterOf<Topic extends TopicDefinition> = ByTopic<
+  Topic,
+  string | null | MessageSelector,
+  TagFilter<TagOf<Topic>>
+>
+
+/**
+ * As {@link subscriptionTo}, also for a definition.
+ *
+ * @throws InvalidArgumentError also if the filter has a tag that the definition does not have
+ */
+export function subscriptionOf(
+  config: Pick<ClientConfig, 'namespace' | 'logger'>,
+  topic: string | TopicDefinition,
+  filter: TagFilter<string>
+): SubscriptionData {
+  const isList = isDefinition(topic) && Array.isArray(filter)
+  if (isList && (filter.length === 0 || !filter.every(tag => typeof tag === 'string' && tag.trim() !== ''))) {
+    throw new InvalidArgumentError(
+      `the filter of topic ${topic.name} must list one or more tags, not ${quoted(filter)}`
+    )
+  }
+  // Sorted, because the members of a group must have the same expression. `subscriptionTo()` refuses any other list.
+  const expression = isList ? filter.toSorted().join(' || ') : (filter as string | null | MessageSelector)
+  const subscription = subscriptionTo(config, nameOf(topic), expression)
+  if (!isDefinition(topic)) return subscription
+  checkWithoutNamespace(topic, config.namespace)
+  const unknown = subscription.tagsSet.find(tag => topic['~schemas'].of(tag) === undefined)
+  if (unknown !== undefined) throw new InvalidArgumentError(unknownTag(topic, unknown))
+  return subscription
+}
+
+/** Received messages have their topic without the namespace, so none would match the definition. */
+export function checkWithoutNamespace({ name }: TopicDefinition, namespace: string | undefined): void {
+  const plain = withoutNamespace(namespace, name)
+  if (plain === name) return
+  throw new InvalidArgumentError(`the definition of topic ${name} includes the client's namespace; name it ${plain}`)
+}
+
+const NO_VALUE: Deserializer<undefined> = { deserialize: () => undefined }
+
+/** The definitions that a consumer has subscribed with. They stay after `unsubscribe()`, for late retries. */
+export class DefinedTopics implements Schemas {
+  hasSchemas = false
+  readonly #topics = new Map<string, (message: MessageExt) => Deserializer<unknown>>()
+
+  /**
+   * @param topic as the application gave it. A name removes an earlier definition
+   * @param takesUnknownTags whether a message whose tag has no schema is delivered without a value. Otherwise it is
+   *   unreadable
+   */
+  set(topic: string | TopicDefinition, namespace: string | undefined, takesUnknownTags = false): void {
+    if (!isDefinition(topic)) return void this.#topics.delete(withoutNamespace(namespace, topic))
+    this.hasSchemas = true
+    const schemas = topic['~schemas']
+    const other = takesUnknownTags ? NO_VALUE : refusing(topic)
+    // Reading the tag scans the message's properties.
+    this.#topics.set(topic.name, message => schemas.of(schemas.tags === undefined ? undefined : message.tags) ?? other)
+  }
+
+  schemaOf(message: MessageExt): Deserializer<unknown> | undefined {
+    return this.#topics.get(message.topic)?.(message)
+  }
+}
+
+function refusing({ name, '~schemas': { tags = [] } }: TopicDefinition): Deserializer<never> {
+  return {
+    deserialize() {
+      throw new ProtocolError(`its tag is none of those in the definition of topic ${name}: ${tags.join(', ')}`)
+    }
+  }
+}
