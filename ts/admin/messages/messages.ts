@@ -13,6 +13,8 @@ import { Message, withoutPriorityField } from '../../message/message.js'
 import type { LongLike } from '../../message/record.js'
 import { toLong } from '../../message/record.js'
 import { deadLetterTopicOf } from '../../message/topics.js'
+import type { TopicDefinition } from '../../message/typed-topic.js'
+import { isDefinition, nameOf } from '../../message/typed-topic.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import { subscribeQueues } from '../../route/topic-route-data.js'
 import { ResponseBody } from '../requests/response-body.js'
@@ -71,17 +73,25 @@ export class MessageAdmin {
   }
 
   /** Finds a message by `msgId` or `offsetMsgId`; undefined if there is none. */
-  find(topic: string, id: string, { signal }: AdminCallOptions = {}): Promise<MessageExt | undefined> {
-    checkTopic(topic)
-    return findMessage(this.#requests.instance, topic, id, checkedSignal(signal))
+  find(
+    topic: string | TopicDefinition,
+    id: string,
+    { signal }: AdminCallOptions = {}
+  ): Promise<MessageExt | undefined> {
+    checkTopic(nameOf(topic))
+    return findMessage(this.#requests.instance, nameOf(topic), id, checkedSignal(signal))
   }
 
   /** Finds the messages that have this key among their `keys`, oldest first. @param options `max` per broker, by default 32 */
-  findByKey(topic: string, key: string, options: ReadOptions & { readonly max?: number } = {}): Promise<MessageExt[]> {
-    checkTopic(topic)
+  findByKey(
+    topic: string | TopicDefinition,
+    key: string,
+    options: ReadOptions & { readonly max?: number } = {}
+  ): Promise<MessageExt[]> {
+    checkTopic(nameOf(topic))
     const { max = 32, begin = 0, end = Number.MAX_SAFE_INTEGER, signal } = options
     const query = { key, maxNum: max, beginTimestamp: toTimestamp(begin), endTimestamp: toTimestamp(end) }
-    return findMessagesByKey(this.#requests.instance, topic, query, checkedSignal(signal))
+    return findMessagesByKey(this.#requests.instance, nameOf(topic), query, checkedSignal(signal))
   }
 
   /**
@@ -93,8 +103,12 @@ export class MessageAdmin {
    * for await (const message of admin.messages.read('Orders', { begin: Date.now() - 60_000 })) console.log(message.msgId)
    * ```
    */
-  async *read(from: string | MessageQueue, options: ReadOptions = {}): AsyncGenerator<MessageExt, void, void> {
-    const queues = typeof from === 'string' ? await this.#queues(from, options) : [checkQueue(from)]
+  async *read(
+    from: string | TopicDefinition | MessageQueue,
+    options: ReadOptions = {}
+  ): AsyncGenerator<MessageExt, void, void> {
+    const queues =
+      typeof from === 'string' || isDefinition(from) ? await this.#queues(nameOf(from), options) : [checkQueue(from)]
     const end = options.end === undefined ? undefined : toTimestamp(options.end)
     for (const queue of queues) {
       const [first, last] = await waitOut(READ_PATIENCE_MS, () =>
@@ -137,8 +151,12 @@ export class MessageAdmin {
    * @throws InvalidArgumentError if the lookup or an option is invalid, RouteError if the topic does not exist or a master is down
    * @throws BrokerError without Get on the topic, or on the given `group`. Without `group`, a group that cannot be read is `unknown`
    */
-  async status(topic: string, lookup: MessageLookup, options: StatusOptions = {}): Promise<MessageStatus[]> {
-    checkTopic(topic)
+  async status(
+    topic: string | TopicDefinition,
+    lookup: MessageLookup,
+    options: StatusOptions = {}
+  ): Promise<MessageStatus[]> {
+    checkTopic(nameOf(topic))
     const unknown = Object.keys(options).find(name => name !== 'group' && name !== 'signal')
     if (unknown !== undefined)
       throw new InvalidArgumentError(
@@ -151,7 +169,7 @@ export class MessageAdmin {
       findByKey: this.findByKey.bind(this),
       read: this.read.bind(this)
     }
-    return new StatusQuery(this.#requests, sources, topic, options).run(lookup)
+    return new StatusQuery(this.#requests, sources, nameOf(topic), options).run(lookup)
   }
 
   /** As {@link status}, in the terms of Apache's tools (`tools/admin/DefaultMQAdminExtImpl.java#messageTrackDetail`). */

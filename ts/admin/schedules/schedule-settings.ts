@@ -3,6 +3,8 @@ import { InvalidArgumentError, excerpt, quoted } from '../../errors.js'
 import type { MessageInit } from '../../message/message.js'
 import { Message } from '../../message/message.js'
 import { MessageConst, userProperties } from '../../message/properties.js'
+import type { TopicDefinition, TopicMessageInit } from '../../message/typed-topic.js'
+import { definedMessage, isDefinition } from '../../message/typed-topic.js'
 import { suggestion } from '../../options.js'
 
 import type { ResponseBody } from '../requests/response-body.js'
@@ -95,6 +97,10 @@ function timingOf({ cron, timeZone, everyMs }: ScheduleTiming): ScheduleTiming {
   )
 }
 
+/** The settings of a schedule whose topic is given by its definition. */
+export type TopicScheduleSettings<Topic extends TopicDefinition> = ScheduleTiming &
+  Omit<ScheduleSettings, 'message' | keyof ScheduleTiming> & { readonly message: TopicMessageInit<Topic> }
+
 /** The body of a request that sets a schedule. The broker checks expression, zone and limits. @throws InvalidArgumentError */
 export function encodeSettings(settings: ScheduleSettings): object {
   checkFields('a schedule', settings, ['cron', 'timeZone', 'everyMs', 'catchUp', 'waitFor', 'message'])
@@ -105,7 +111,7 @@ export function encodeSettings(settings: ScheduleSettings): object {
   if (catchUp !== 'latest' && catchUp !== 'all')
     throw new InvalidArgumentError(`catchUp must be 'latest' or 'all', not ${quoted(catchUp)}`)
   const { priority, ...init } = settings.message
-  const message = new Message(init)
+  const message = isDefinition(init.topic) ? definedMessage(init, init.topic) : new Message(init)
   if (priority !== undefined) message.priority = priority
   checkMessage(message, Infinity)
   const properties = Object.fromEntries([...message.properties].filter(([name]) => name !== MessageConst.WAIT))

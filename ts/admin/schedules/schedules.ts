@@ -1,10 +1,12 @@
 import { InvalidArgumentError, NotSupportedError, RouteError, excerpt, quoted } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
+import type { ByTopic, TopicDefinition } from '../../message/typed-topic.js'
+import { nameOf } from '../../message/typed-topic.js'
 import { RequestCode } from '../../remoting/request-code.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt, RequestParts } from '../requests/requests.js'
 import { orIfUnsupported } from '../requests/requests.js'
 import { ResponseBody } from '../requests/response-body.js'
-import type { Schedule, ScheduleInfo, ScheduleSettings } from './schedule-settings.js'
+import type { Schedule, ScheduleInfo, ScheduleSettings, TopicScheduleSettings } from './schedule-settings.js'
 import { decodeInfo, decodeMessage, encodeSettings } from './schedule-settings.js'
 
 /** Options of a call about schedules. */
@@ -54,9 +56,14 @@ export class ScheduleAdmin {
    * @throws NotSupportedError if the topic exists, but not on the broker that fires it, or that broker lacks `waitFor`
    * @throws RouteError while the broker that fires it is down
    */
-  async set(name: string, settings: ScheduleSettings, options: ScheduleCallOptions = {}): Promise<Schedule> {
-    const definition = encodeSettings(settings)
-    const { topic } = settings.message
+  async set<Topic extends TopicDefinition = TopicDefinition>(
+    name: string,
+    settings: ScheduleSettings | ByTopic<Topic, never, TopicScheduleSettings<Topic>>,
+    options: ScheduleCallOptions = {}
+  ): Promise<Schedule> {
+    // `encodeSettings()` handles a topic's definition.
+    const definition = encodeSettings(settings as ScheduleSettings)
+    const topic = nameOf(settings.message.topic)
     const put = async (broker: BrokerAt, firesOn: string, keepBroker = false): Promise<void> => {
       const request = { fields: { name, topic, keepBroker }, body: { ...definition, firesOn } }
       await this.#requests.invokeMaster(broker, RequestCode.SET_SCHEDULE, request, options)
