@@ -82,7 +82,7 @@ export class Project {
   async runExample() {
     await this.node('node_modules/typescript/bin/tsc')
     for (const program of ['module.mjs', 'common.cjs']) {
-      assert.equal(await this.node(program), 'received order 1\n')
+      assert.equal(await this.node(program), 'received { id: 1 }\n')
     }
   }
 

@@ -1,11 +1,13 @@
 /** Charges orders: a transient failure is retried, a permanent one becomes a dead letter, and SIGTERM stops it cleanly. */
 import { once } from 'node:events'
-import { NonRetryableError, Producer, PushConsumer, startServer } from 'rocketmq-native'
+import { NonRetryableError, Producer, PushConsumer, defineTopic, startServer } from 'rocketmq-native'
 import { z } from 'zod'
 
-// One schema types and validates the messages of the producer and of both consumers.
 const Order = z.object({ id: z.string(), card: z.enum(['good', 'expired', 'bank is busy']) })
 type Order = z.infer<typeof Order>
+
+// The topic types and validates the messages of the producer and of the consumers.
+const Orders = defineTopic('Orders', Order)
 
 class CardError extends NonRetryableError {}
 
@@ -30,7 +32,7 @@ const stop = new AbortController()
 const stopped = once(stop.signal, 'abort')
 process.once('SIGINT', () => stop.abort()).once('SIGTERM', () => stop.abort())
 
-await using producer = new Producer({ namesrvAddr, producerGroup: 'shop', serializer: Order })
+await using producer = new Producer({ namesrvAddr, producerGroup: 'shop' })
 await producer.start()
 
 // `await using` shuts these down in reverse order, so consumers finish their current orders first.
@@ -39,13 +41,12 @@ await using billing = new PushConsumer({
   consumerGroup: 'billing',
   consumeMode: 'POP', // run as many copies of this service as you like
   consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', // a new group starts with the existing orders
-  deserializer: Order,
   retry: { attempts: 6, backoff: attempt => 1_000 * attempt },
   rateLimit: { max: 50 }, // charges per second
   onError: (error, doing, failed) =>
     console.log(failed ? `  order ${failed.keys}, attempt ${failed.attempt}: ${error.message}` : `${doing}: ${error}`)
 })
-billing.subscribe('Orders', '*', async ({ value: order, reconsumeTimes }) => {
+billing.subscribe(Orders, '*', async ({ value: order, reconsumeTimes }) => {
   // A message can be delivered twice: give your payment provider the order's id as an idempotency key.
   await charge(order, reconsumeTimes)
   console.log(`order ${order.id}: charged`)
@@ -57,21 +58,20 @@ await billing.start()
 await using support = new PushConsumer({
   namesrvAddr,
   consumerGroup: 'support',
-  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-  deserializer: Order
+  consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET'
 })
 support.subscribe(
-  billing.deadLetterTopic,
+  defineTopic(billing.deadLetterTopic, Order),
   '*',
   async ({ value: order, failure }) => {
     console.log(`order ${order.id}: dead letter (${failure?.name}: ${failure?.message}); trying another card`)
-    await producer.send({ topic: 'Orders', keys: order.id, body: { ...order, card: 'good' } })
+    await producer.send({ topic: Orders, keys: order.id, body: { ...order, card: 'good' } })
   },
   { orderly: message => message.value.id } // one dead letter of an order at a time
 )
 await support.start()
 
-for (const order of orders) await producer.send({ topic: 'Orders', keys: order.id, body: order })
+for (const order of orders) await producer.send({ topic: Orders, keys: order.id, body: order })
 
 await stopped
 console.log('stopping')

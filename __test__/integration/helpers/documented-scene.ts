@@ -24,7 +24,7 @@ await admin.topics.create('Orders')
 await admin.groups.create('billing')
 await producer.send({ topic: 'Orders', tags: 'paid', keys: 'order-1', body: JSON.stringify({ id: 1, items: ['tea'] }) })
 await admin.groups.create('workers')
-await producer.send({ topic: 'Jobs', keys: 'job-1', body: '{}' })
+await producer.send({ topic: 'Jobs', tags: 'email', keys: 'job-1', body: '{}' })
 let onBooked = (): void => undefined
 const booked = new Promise<void>(resolve => (onBooked = resolve))
 const book = async (_order: unknown): Promise<void> => onBooked()

@@ -165,7 +165,7 @@ describe('the packed package', () => {
 
   for (const name of READMES) {
     it(`runs the example of ${name}`, async () => {
-      assert.equal(await node(`${name}.mjs`), 'received order 1\n')
+      assert.equal(await node(`${name}.mjs`), 'received { id: 1 }\n')
     })
   }
 })
