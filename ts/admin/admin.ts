@@ -18,7 +18,9 @@ import type {
   AppliedChange,
   ApplyOptions,
   Declaration,
-  DescribeOptions
+  DescribeOptions,
+  UntypedDeclaration,
+  UntypedKind
 } from './declaration/types.js'
 import { GroupAdmin } from './groups/groups.js'
 import { LiteTopicAdmin } from './topics/lite-topics.js'
@@ -142,6 +144,8 @@ export class Admin {
    * @throws InvalidArgumentError for a mistake, and for a deletion or a loss of messages without `allowDeletions`
    * @throws NotSupportedError for quotas, schedules, group limits and a topic's retention on Apache's brokers
    */
+  apply(declaration: UntypedDeclaration, options?: ApplyOptions<UntypedKind>): Promise<AppliedChange<UntypedKind>[]>
+  /** For a declaration with `settings`. */
   apply(
     declaration: Declaration & { readonly settings: SettingDeclarations },
     options?: ApplyOptions<AnyKind>

@@ -36,6 +36,15 @@ export type EntryKind = 'topic' | 'group' | 'user' | 'policy' | 'quota' | 'sched
 /** What any declaration can change. */
 export type AnyKind = EntryKind | 'setting'
 
+/** A declaration of the type `any`, as `JSON.parse()` returns it. No other value has this property. */
+export interface UntypedDeclaration extends Declaration {
+  readonly '~any': never
+}
+
+/** The compiler cannot know whether such a declaration has `settings`, so its changes fit both kinds of result. */
+// oxlint-disable-next-line typescript/no-explicit-any -- no other type is both an EntryKind and possibly 'setting'
+export type UntypedKind = any
+
 /** A topic. */
 export interface TopicDeclaration extends Omit<TopicSettings, 'attributes'> {
   /** Short for equal `readQueueNums` and `writeQueueNums`. */
