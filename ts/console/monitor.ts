@@ -1,17 +1,16 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../admin/admin.js'
-import { addressOf } from '../admin/servers/broker-address.js'
 import type { GroupLag } from '../admin/groups/lag.js'
-import { expiredOf, isUnknownGroup, oldestAgeOf } from '../admin/groups/lag-figures.js'
+import { expiredOf, oldestAgeOf } from '../admin/groups/lag-figures.js'
 import { examineCluster } from '../doctor/cluster.js'
-import type { Finding } from '../doctor/finding.js'
-import { unexamined } from '../doctor/finding.js'
-import type { GroupContext, GroupSnapshot } from '../doctor/group.js'
-import { deliveriesOf, judgeGroup, readGroup } from '../doctor/group.js'
+import { problemsOf, unexamined } from '../doctor/finding.js'
+import type { GroupSnapshot } from '../doctor/group.js'
+import { deliveriesOf, readGroup } from '../doctor/group.js'
 import type { Progress } from '../doctor/progress.js'
-import { isLite, lossFindings } from '../doctor/progress.js'
+import { isLite } from '../doctor/progress.js'
+import { groupProblems, inBatches, visitGroups } from '../doctor/survey.js'
 import { examineTopic } from '../doctor/topic.js'
-import { TimeoutError, toError } from '../errors.js'
+import { toError } from '../errors.js'
 import { isError } from '../realm.js'
 import { LagHistory } from './lag-history.js'
 import type { GroupHealth, GroupState, Problem } from './types.js'
@@ -19,11 +18,6 @@ import type { GroupHealth, GroupState, Problem } from './types.js'
 const PERIOD_MS = 10_000
 /** A slow round is followed by a pause of this many times its duration. */
 const PAUSE_FACTOR = 4
-/**
- * Groups or topics that are examined concurrently. A broker can report all groups in one response, but for 1,000 groups that exceeds the
- * request timeout, and blocks this process while it is parsed.
- */
-const CONCURRENCY = 10
 /** Lag is compared with the sample this many rounds ago, so that periodic commits do not look like growth. */
 const TREND_SAMPLES = 3
 
@@ -110,19 +104,12 @@ export class Monitor {
     let failure: string | undefined
     try {
       this.names = await this.#admin.groups.list({ signal })
-      const disabled = await this.#disabledGroups(signal)
-      await inBatches(this.names, async group => {
-        try {
-          const sample = await this.#sample(group, disabled.get(group) ?? [], signal)
-          this.groups.set(group, sample)
-          lags.set(group, sample.state.lag ?? NaN)
-        } catch (error) {
-          // A broker that hangs would cost a timeout for every group.
-          if (error instanceof TimeoutError || signal.aborted) throw error
-          // A group may be deleted meanwhile.
-          if (!isUnknownGroup(error)) failure ??= toError(error).message
-        }
-      })
+      const visit = async (group: string, disabledAt: readonly string[]): Promise<void> => {
+        const sample = await this.#sample(group, disabledAt, signal)
+        this.groups.set(group, sample)
+        lags.set(group, sample.state.lag ?? NaN)
+      }
+      failure = (await visitGroups(this.#admin, this.names, visit, { signal }))?.message
     } catch (error) {
       failure = toError(error).message
     }
@@ -131,22 +118,12 @@ export class Monitor {
     this.history.add(Date.now(), lags)
   }
 
-  /** For each group with `consumeEnable=false`, the brokers where it is set. */
-  async #disabledGroups(signal: AbortSignal): Promise<Map<string, string[]>> {
-    const disabled = new Map<string, string[]>()
-    for (const broker of await this.#admin.brokers.list({ signal })) {
-      for await (const { group, consumeEnable } of this.#admin.groups.configs(addressOf(broker), { signal })) {
-        if (!consumeEnable) disabled.set(group, [...(disabled.get(group) ?? []), broker.brokerName])
-      }
-    }
-    return disabled
-  }
-
   async #sample(group: string, disabledAt: readonly string[], signal: AbortSignal): Promise<GroupSample> {
     const snapshot = await readGroup(this.#admin, group, undefined, { signal })
     const trend = this.groups.get(group)?.trend ?? []
     const before = trend.length === TREND_SAMPLES ? trend[0] : undefined
-    const problems = await groupProblems(this.#admin, group, snapshot, { before, disabledAt })
+    const findings = await groupProblems(this.#admin, group, snapshot, { before, disabledAt })
+    const problems = findings.map(finding => ({ ...finding, group }))
     return {
       state: stateOf(snapshot.progress.reported),
       health: healthOf(group, snapshot, problems),
@@ -154,29 +131,6 @@ export class Monitor {
       trend: [...trend, snapshot.progress].slice(-TREND_SAMPLES)
     }
   }
-}
-
-async function inBatches(names: readonly string[], visit: (name: string) => Promise<void>): Promise<void> {
-  for (let at = 0; at < names.length; at += CONCURRENCY) await Promise.all(names.slice(at, at + CONCURRENCY).map(visit))
-}
-
-function problemsOf(findings: readonly Finding[]): Finding[] {
-  return findings.filter(({ level }) => level !== 'ok')
-}
-
-async function groupProblems(
-  admin: Admin,
-  group: string,
-  snapshot: GroupSnapshot,
-  context: GroupContext
-): Promise<Problem[]> {
-  const { members, progress } = snapshot
-  // Unlike a group that `doctor` is asked about, a stopped group with nothing to consume is not a problem.
-  const isIdle = members === undefined && progress.lag === 0
-  const findings = isIdle
-    ? lossFindings(group, context.before, progress)
-    : await judgeGroup(admin, group, snapshot, context)
-  return problemsOf(findings).map(finding => ({ ...finding, group }))
 }
 
 function healthOf(group: string, { progress, infos }: GroupSnapshot, problems: readonly Problem[]): GroupHealth {

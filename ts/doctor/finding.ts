@@ -19,6 +19,11 @@ export function fault(what: string, advice: string): Finding {
   return { level: 'fault', what, advice }
 }
 
+/** The faults and warnings. */
+export function problemsOf(findings: readonly Finding[]): Finding[] {
+  return findings.filter(({ level }) => level !== 'ok')
+}
+
 /** Turns the failure of a check into a finding, so that the other checks still run. */
 export function unexamined(what: string): (error: Error) => Finding[] {
   return error => [fault(`${what} cannot be examined: ${error.message}`, 'fix this error first')]

@@ -175,7 +175,7 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
   const standing = after.queues.filter(each =>
     oldestWaitingOffset(each, after.reported)?.eq(offsets.get(each.queue.key) ?? -1)
   )
-  const stuck = standing.filter(({ oldestAgeMs = Infinity }) => oldestAgeMs > STUCK_MS)
+  const stuck = standing.filter(isOverdue)
   if (stuck.length > 0) {
     const age = stuck.some(each => each.oldestAgeMs === undefined) ? 'of unknown age' : `older than ${span(STUCK_MS)}`
     return [
@@ -198,6 +198,18 @@ export function backlogFindings(group: string, before: Progress | undefined, aft
         : `add members${isLite(after) ? '' : ' while there are more queues than members'}, raise the concurrency, or make the listener faster`
     )
   ]
+}
+
+/** Whether a later sample could show {@link backlogFindings} a stuck queue. */
+export function mayBeStuck({ queues, reported }: Progress): boolean {
+  if (reported.broadcasting) return false
+  return queues.some(
+    each => (each.lite ? each.lag.gt(0) : oldestWaitingOffset(each, reported) !== undefined) && isOverdue(each)
+  )
+}
+
+function isOverdue({ oldestAgeMs = Infinity }: QueueLag): boolean {
+  return oldestAgeMs > STUCK_MS
 }
 
 /** Whether the group consumes lite topics. */

@@ -1,5 +1,4 @@
 import type { Admin } from '../admin/admin.js'
-import { orIfUnsupported } from '../admin/requests/requests.js'
 import { ClientErrorCode, RouteError } from '../errors.js'
 import { suggestion } from '../options.js'
 import { whyNoQueue } from '../route/no-queue.js'
@@ -79,12 +78,15 @@ export async function routeOf(admin: Admin, topic: string): Promise<TopicRouteDa
   }
 }
 
+/** Says that a topic does not exist, and names one that is spelt similarly. */
+export async function missingTopicText(admin: Admin, topic: string): Promise<string> {
+  // A proxy lists no topics, and a user may lack the permission.
+  const topics = await admin.topics.list().catch(() => [])
+  return `topic ${topic} does not exist${topics.length === 0 ? '' : suggestion(topic, topics)}`
+}
+
 async function unknown(admin: Admin, topic: string): Promise<Finding> {
-  const [topics, template] = await Promise.all([
-    orIfUnsupported(admin.topics.list(), async () => []),
-    routeOf(admin, DEFAULT_TOPIC)
-  ])
-  const what = `topic ${topic} does not exist${topics.length === 0 ? '' : suggestion(topic, topics)}`
+  const [what, template] = await Promise.all([missingTopicText(admin, topic), routeOf(admin, DEFAULT_TOPIC)])
   const create = `rocketmq-native topics create ${asArgument(topic)}`
   return template === undefined ? fault(what, create) : warning(what, `the first message creates it, or ${create}`)
 }
