@@ -10,6 +10,7 @@ import type { SecureSetup } from './broker-secure.js'
 import { type Connection, connectionOf } from './connection.js'
 import type { ConsoleCommandOptions } from './console.js'
 import { addConsoleOptions, startConsole } from './console.js'
+import { noEffect } from './ignored-words.js'
 import { RecoveryDisplay } from './recovery-display.js'
 import {
   type TlsFlags,
@@ -122,9 +123,20 @@ export function brokerCommand(terminal: Terminal): Command {
     )
     .option('-c, --config <file>', "configuration file in the format of Apache's broker.conf")
   addSecurityFlags(addLogFlags(command), SECURITY_FLAGS)
+  noEffect(command, ['--drain-timeout'], 'outside a cluster', isAlone)
+  noEffect(command, ['--name-server-ca'], 'without -n, --peers or --join', hasOwnNameServer)
   return addConsoleOptions(command, 'port of the web console, 0 for any free one (default: off)')
     .addHelpText('after', NOTES)
     .action((options: Options) => run(terminal, options))
+}
+
+/** A configuration file may make it a node of a cluster too. */
+function isAlone({ peers, join, config }: Options): boolean {
+  return (peers ?? join ?? config) === undefined
+}
+
+function hasOwnNameServer(options: Options): boolean {
+  return isAlone(options) && options.nameServer === undefined
 }
 
 async function run(terminal: Terminal, options: Options): Promise<void> {

@@ -4,6 +4,8 @@ import type { StorePaths } from '../data-directory/locate.js'
 import { counted } from '../format.js'
 import { type AdminCommandOptions, adminCommand, withAdmin } from './admin/command.js'
 import { directoryPath } from './arguments.js'
+import { CONNECTION_FLAGS } from './connection.js'
+import { noEffect } from './ignored-words.js'
 import type { Terminal } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
@@ -33,17 +35,20 @@ const INDENT = ' '.repeat(8)
 
 /** `rocketmq-native check-migration` */
 export function checkMigrationCommand(terminal: Terminal): Command {
-  return adminCommand('check-migration', "list what a move from Apache's brokers would change")
+  const command = adminCommand('check-migration', "list what a move from Apache's brokers would change")
     .option('-c, --config <file>', 'the broker.conf of one of them')
     .option('--data <dir>', 'its data directory (default: as for the command broker)', directoryPath)
+  return noEffect(command, CONNECTION_FLAGS, 'with --config or --data', readsFiles)
     .addHelpText('after', NOTES)
     .action((options: Options) => run(terminal, options))
 }
 
+function readsFiles({ config, data }: Options): boolean {
+  return (config ?? data) !== undefined
+}
+
 async function run(terminal: Terminal, options: Options): Promise<void> {
-  const items = await ((options.config ?? options.data) === undefined
-    ? withAdmin(terminal, options, ofCluster)
-    : ofFiles(options))
+  const items = await (readsFiles(options) ? ofFiles(options) : withAdmin(terminal, options, ofCluster))
   const count = (verdict: Item['verdict']): number => items.filter(item => item.verdict === verdict).length
   if (count('refused') > 0) terminal.exitCode = 1
   if (options.json) return terminal.print(JSON.stringify(items))

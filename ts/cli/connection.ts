@@ -2,6 +2,7 @@ import { Command, Option } from 'commander'
 import type { SessionCredentialsInit } from '../remoting/session-credentials.js'
 import type { TlsOptions } from '../remoting/tls-settings.js'
 import { addresses } from './arguments.js'
+import { noEffect } from './ignored-words.js'
 
 /** The flags of every command that connects to a cluster. */
 export interface ConnectionFlags {
@@ -50,8 +51,11 @@ export function clientCommand(name: string): Command {
   for (const [flags, description] of Object.entries(SECURITY_FLAGS)) {
     command.addOption(new Option(flags, description).helpGroup('Credentials and TLS:'))
   }
-  return command
+  return noEffect(command, ['--tls-ca'], 'with --tls-insecure', (flags: ConnectionFlags) => flags.tlsInsecure === true)
 }
+
+/** The flags of {@link clientCommand}, for a command that does not always connect. */
+export const CONNECTION_FLAGS: readonly string[] = clientCommand('any').options.map(({ long }) => long!)
 
 /**
  * The client options by the flags, else by the environment. An empty variable counts as unset.

@@ -1,6 +1,7 @@
 /** `--namespace`, for every command that names a topic or a group of a cluster. */
 import { Argument, type Command, Option } from 'commander'
 import { quoted } from '../errors.js'
+import { noEffect } from './ignored-words.js'
 
 const NAMES_RESOURCE = /<(?:topic|group)>$/
 
@@ -19,6 +20,9 @@ export function addNamespaceFlag(command: Command): void {
   command
     .addOption(new Option('--namespace <name>', 'namespace of the named topics and groups').env('ROCKETMQ_NAMESPACE'))
     .hook('preAction', () => applyNamespace(command, options))
+  if (command.registeredArguments.some(isResource)) return
+  const namesNone = (): boolean => options.every(option => command.getOptionValue(option.attributeName()) === undefined)
+  noEffect(command, ['--namespace'], `without ${options.map(({ long }) => long).join(' or ')}`, namesNone)
 }
 
 function isResource(argument: Argument): boolean {

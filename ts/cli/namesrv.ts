@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import { hosts, port } from './arguments.js'
+import { noEffect } from './ignored-words.js'
 import { type TlsFlags, addSecurityFlags, nodeCredentialsFromEnv, tlsOptions } from './server-flags.js'
 import { type LogFlags, ServerLog, addLogFlags } from './server-log.js'
 import { counted } from '../format.js'
@@ -38,6 +39,7 @@ export function namesrvCommand(terminal: Terminal): Command {
       hosts
     )
     .option('--advertise <host>', 'its host in --peers (default: that of this machine)')
+  noEffect(command, ['--advertise'], 'without --peers', ({ peers }: Options) => peers === undefined)
   return addSecurityFlags(addLogFlags(command), {
     '--allow-tunnels': 'let clients with --tunnel reach the whole cluster through this port',
     '-c, --config <file>': 'security settings in the format of a broker.conf'

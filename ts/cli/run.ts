@@ -1,5 +1,6 @@
 /** The command line as a function. */
 import { type Command, CommanderError } from 'commander'
+import { checkWords } from './ignored-words.js'
 import type { Io } from './io.js'
 import { createProgram } from './program.js'
 import { Terminal } from './terminal.js'
@@ -19,6 +20,9 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   const terminal = new Terminal(io)
   const program = createProgram(terminal)
   attach(terminal, program)
+  checkWords(terminal, program)
+  // Otherwise a `-v` anywhere would print the version in place of the command, with exit code 0.
+  program.enablePositionalOptions(argv.at(-1) !== '--version')
   program.hook('preAction', (_, command) => terminal.setNameServerSource(command.getOptionValueSource('nameServer')))
   try {
     await program.parseAsync(argv, { from: 'user' })

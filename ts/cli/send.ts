@@ -6,6 +6,7 @@ import { duration, encoding, pairs, whole } from './arguments.js'
 import type { ConnectionFlags } from './connection.js'
 import { clientCommand, connectionOf } from './connection.js'
 import { inUtf8 } from './encoding.js'
+import { noEffect } from './ignored-words.js'
 import { linesOf } from './lines.js'
 import type { Terminal } from './terminal.js'
 
@@ -33,7 +34,7 @@ line per message: status, message id, broker, queue id and queue offset.`
 
 /** `rocketmq-native send` */
 export function sendCommand(terminal: Terminal): Command {
-  return clientCommand('send')
+  const command = clientCommand('send')
     .summary('send messages')
     .description('Sends messages one at a time, and prints the result of each.')
     .argument('[body]', 'message body (default: each line of standard input)')
@@ -62,6 +63,7 @@ export function sendCommand(terminal: Terminal): Command {
       'convert standard input from this encoding to UTF-8: latin1, gbk, utf-16le, ...',
       encoding
     )
+  return noEffect(command, ['--encoding'], 'on a body that is an argument', () => command.args.length > 0)
     .addHelpText('after', NOTES)
     .action((body: string | undefined, options: Options) => run(terminal, body, options))
 }

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander'
 import type { NodeCredentials, ServerCredentials, ServerTlsOptions } from '../server/security-options.js'
+import { noEffect } from './ignored-words.js'
 import type { Terminal } from './terminal.js'
 
 /** The TLS flags of `broker` and `namesrv`. */
@@ -28,7 +29,13 @@ export function addSecurityFlags(command: Command, own: Readonly<Record<string, 
     new Option('--tls-config <file>', "Apache's tls.properties")
   ]
   for (const option of options) command.addOption(option.helpGroup('Security:'))
-  return command
+  const certificateFlags = ['--tls-cert', '--tls-key', '--tls-ca', '--tls-client-auth']
+  return noEffect(
+    command,
+    certificateFlags,
+    'on clients with --tls-mode disabled',
+    ({ tlsMode }: TlsFlags) => tlsMode === 'disabled'
+  )
 }
 
 /** The server option `tls` for these flags. */

@@ -17,6 +17,7 @@ import {
   yesOption
 } from './command.js'
 import { whereOf } from './topics.js'
+import { hasUser } from './users.js'
 
 interface Options extends AdminCommandOptions, BrokerFlags {
   readonly actions: string[]
@@ -86,7 +87,13 @@ async function rulesOf(admin: Admin, user: string | undefined, options: Options)
 }
 
 async function list(terminal: Terminal, user: string | undefined, options: Options): Promise<void> {
-  await withAdmin(terminal, options, admin => show(terminal, options, () => rulesOf(admin, user, options), policyLines))
+  await withAdmin(terminal, options, async admin => {
+    const rules = await rulesOf(admin, user, options)
+    await show(terminal, options, async () => rules, policyLines)
+    // It only explains an empty list, and needs a further permission.
+    if (user !== undefined && rules.length === 0 && !(await hasUser(admin, user, options).catch(() => true)))
+      terminal.printError(`warning: user ${user} does not exist`)
+  })
 }
 
 function policyLines(rules: readonly AccessRules[], width: number): string[] {

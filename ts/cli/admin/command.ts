@@ -13,6 +13,7 @@ import { MASTER_ID } from '../../route/topic-route-data.js'
 import { addresses, whole } from '../arguments.js'
 import type { ConnectionFlags } from '../connection.js'
 import { clientCommand, connectionOf } from '../connection.js'
+import { noEffect } from '../ignored-words.js'
 import type { Terminal } from '../terminal.js'
 
 /** Options common to the administration commands. */
@@ -48,9 +49,10 @@ export interface BrokerFlags {
 
 /** Adds the flags that choose a cluster or some brokers. */
 export function onBrokers(command: Command): Command {
-  return command
+  command
     .option('-c, --cluster <name>', 'cluster name; needed if there are several')
     .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
+  return noEffect(command, ['--cluster'], 'with --broker', ({ broker }: BrokerFlags) => broker !== undefined)
 }
 
 /** Adds the subcommand that runs when `parent` is called without one. */
@@ -65,8 +67,14 @@ export function addDefaultCommand(parent: Command, command: Command): void {
   })
 }
 
-/** The argument of a command for one node. */
-export function nodeArgument(): Argument {
+/** A command for one node, whose address is its argument. */
+export function nodeCommand(name: string, summary: string): Command {
+  const command = adminCommand(name, summary).addArgument(nodeArgument())
+  const usesDefault = (): boolean => command.args.length === 0
+  return noEffect(command, ['--name-server'], "on which node is meant; give its broker's host:port", usesDefault)
+}
+
+function nodeArgument(): Argument {
   return new Argument('[address]', "host:port of the node's broker").default('127.0.0.1:10911').argParser(text => {
     const [address, ...others] = addresses(text)
     if (address === undefined || others.length > 0) throw new InvalidArgumentError('It must be one host:port.')
@@ -111,6 +119,18 @@ export async function withAdmin<T>(
 /** Brokers treat a misspelt group like an idle one. @throws RouteError if the group does not exist */
 export async function checkKnown(admin: Admin, group: string): Promise<void> {
   await admin.groups.lag(group)
+}
+
+/** For a command that accepts a topic before it exists. @returns whether it has warned */
+export async function warnOfMissingTopic(terminal: Terminal, admin: Admin, topic: string): Promise<boolean> {
+  const { missingTopicText, routeOf } = await import('../../doctor/topic.js')
+  // The command's own requests report a name server that fails.
+  const isMissing = await routeOf(admin, topic).then(
+    route => route === undefined,
+    () => false
+  )
+  if (isMissing) terminal.printErrorWrapped(`warning: ${await missingTopicText(admin, topic)}`)
+  return isMissing
 }
 
 /** Reports that the output is incomplete, and why. */

@@ -1,12 +1,14 @@
 import { type Command, Option } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import { printableSetting } from '../../admin/requests/properties.js'
+import { quoted } from '../../errors.js'
 import type { BrokerData } from '../../route/topic-route-data.js'
 import { pairs } from '../arguments.js'
+import { noEffect } from '../ignored-words.js'
 import { tableOr } from '../table.js'
 import type { Terminal } from '../terminal.js'
 import { warnOfOutdated } from './access-change.js'
-import type { AdminCommandOptions } from './command.js'
+import type { AdminCommandOptions, ReportGap } from './command.js'
 import { adminCommand, show, withAdmin } from './command.js'
 
 type Settings = Readonly<Record<string, string>>
@@ -20,28 +22,54 @@ interface Options extends AdminCommandOptions {
 
 const NOTES = `
 Examples:
-  rocketmq-native config                            all settings of the broker
-  rocketmq-native config flushDisk reservedTime     only names that contain one of these
-  rocketmq-native config --set fileReservedTime=48  change one while the broker runs
-  rocketmq-native config --replicas --set fileReservedTime=720
-                                                    the same for the whole cluster`
+  rocketmq-native config                          all settings of the broker
+  rocketmq-native config flushDisk reservedTime   names that contain either
+  rocketmq-native config set fileReservedTime=48  change one while it runs
+  rocketmq-native config set fileReservedTime=720 --replicas
+                                                  the same for the whole cluster`
+
+const SET_USAGE = 'to change settings, write: rocketmq-native config set name=value [name=value ...]'
 
 /** `rocketmq-native config` */
 export function configCommand(terminal: Terminal): Command {
-  return adminCommand('config', 'print or change settings of a running broker')
-    .argument('[parts...]', 'only settings whose names contain one of these')
+  const command = adminCommand('config', 'print or change settings of a running broker')
+    .argument('[parts...]', 'only settings whose names contain one of these; or "set" and name=value')
     .option('-b, --broker <broker>', 'broker name or address; needed if there are several')
     .option('--name-servers', 'the settings of the name servers instead')
     .option('--set <name=value>', 'change a setting; can be repeated', pairs)
     .addOption(
-      new Option('--replicas', 'with --set: for the cluster, or all replicas of --broker').conflicts('nameServers')
+      new Option('--replicas', 'set for the cluster, or for all replicas of --broker').conflicts('nameServers')
     )
+  noEffect(command, ['--broker'], 'with --name-servers', ({ nameServers }: Options) => nameServers === true)
+  noEffect(command, ['--json'], 'on a change', (options: Options) => isChange(command.args, options))
+  return command
     .addHelpText('after', NOTES)
-    .action((parts: readonly string[], options: Options) => run(terminal, parts, options))
+    .action((words: readonly string[], options: Options) => run(terminal, words, options))
+}
+
+/** No setting has `=` in its name, and nobody who types `set` first is looking for `offset`. */
+function isChange(words: readonly string[], { set }: Options): boolean {
+  return set !== undefined || words[0] === 'set' || words.some(word => word.includes('='))
+}
+
+/** Those of `--set` and of the words. @throws Error if there is none, or a word is not `name=value` */
+function changesOf(words: readonly string[], { set = {} }: Options): Settings {
+  let changes = set
+  for (const word of words[0] === 'set' ? words.slice(1) : words) {
+    // The word is not quoted, because it may be a password.
+    if (word.indexOf('=') < 1) throw new Error(`an argument is not name=value, so nothing was changed; ${SET_USAGE}`)
+    const earlier = changes
+    changes = pairs(word, earlier)
+    const twice = Object.keys(earlier).find(name => earlier[name] !== changes[name])
+    if (twice !== undefined) throw new Error(`${twice} is given two values, so nothing was changed`)
+  }
+  if (Object.keys(changes).length === 0) throw new Error(SET_USAGE)
+  return changes
 }
 
 async function run(terminal: Terminal, parts: readonly string[], options: Options): Promise<void> {
-  const { set, nameServers } = options
+  const { nameServers } = options
+  const set = isChange(parts, options) ? changesOf(parts, options) : undefined
   if (options.replicas && set === undefined) throw new Error('--replicas needs --set')
   await withAdmin(terminal, options, async admin => {
     if (set !== undefined) {
@@ -54,8 +82,10 @@ async function run(terminal: Terminal, parts: readonly string[], options: Option
       if (!nameServers) return admin.brokers.config(await theBroker(admin, options))
       return [...(await admin.nameServers.config()).values()][0] ?? {}
     }
-    const chosen = async (): Promise<Settings> => {
+    const chosen = async (report: ReportGap): Promise<Settings> => {
       const all = Object.entries(await load()).sort(([a], [b]) => (a < b ? -1 : 1))
+      for (const part of parts.filter(each => !all.some(([name]) => hasPart(name, [each]))))
+        report(`warning: no setting has ${quoted(part)} in its name`)
       return Object.fromEntries(
         all.filter(([name]) => hasPart(name, parts)).map(([name, value]) => [name, printableSetting(name, value)])
       )

@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
 import { duration } from '../arguments.js'
+import { noEffect } from '../ignored-words.js'
 import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, nodeArgument, withAdmin } from './command.js'
+import { nodeCommand, withAdmin } from './command.js'
 
 interface Options extends AdminCommandOptions {
   /** In milliseconds. */
@@ -23,10 +24,10 @@ Example:
 
 /** `rocketmq-native drain` */
 export function drainCommand(terminal: Terminal): Command {
-  return adminCommand('drain', 'prepare a node for a stop that no client notices')
-    .addArgument(nodeArgument())
+  const command = nodeCommand('drain', 'prepare a node for a stop that no client notices')
     .option('--timeout <duration>', 'fail after this long (default: 60s)', duration)
     .option('--cancel', 'let a drained node take masters again')
+  return noEffect(command, ['--timeout', '--json'], 'with --cancel', ({ cancel }: Options) => cancel === true)
     .addHelpText('after', NOTES)
     .action((address: string, options: Options) => run(terminal, address, options))
 }

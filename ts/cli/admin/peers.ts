@@ -5,6 +5,8 @@ import type { RecoveryPlan } from '../../admin/failover/peer-recovery.js'
 import type { PeerChangeOptions } from '../../admin/failover/peers.js'
 import { grouped, size } from '../../format.js'
 import { duration, hosts } from '../arguments.js'
+import { addHelpCommand } from '../help.js'
+import { noEffect } from '../ignored-words.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
 import { type Terminal, wrapped } from '../terminal.js'
@@ -59,6 +61,8 @@ export function peersCommand(terminal: Terminal): Command {
       .addOption(watchOption())
       .action((options: Options) => list(terminal, options))
   )
+  const recoverCommand = changeCommand('recover', 'continue the cluster from the one node that has data')
+  noEffect(recoverCommand, ['--name-server'], 'here: the survivor is asked', () => true)
   const changes = [
     changeCommand('add', 'add empty nodes')
       .argument('<nodes...>', 'the new nodes')
@@ -76,7 +80,7 @@ export function peersCommand(terminal: Terminal): Command {
     changeCommand('wait', 'wait until all nodes vote and are in sync').action((options: Options) =>
       change(terminal, options, (admin, call) => admin.peers.wait(call))
     ),
-    changeCommand('recover', 'continue the cluster from the one node that has data')
+    recoverCommand
       .argument('<survivor>', 'that node')
       .option('--dry-run', 'only print what may be lost')
       .addOption(yesOption())
@@ -85,6 +89,7 @@ export function peersCommand(terminal: Terminal): Command {
   ]
   for (const each of changes)
     command.addCommand(each.option('--timeout <duration>', 'fail after this long (default: never)', duration))
+  addHelpCommand(command)
   return command
 }
 

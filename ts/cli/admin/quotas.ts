@@ -16,6 +16,7 @@ import {
   confirm,
   onBrokers,
   show,
+  warnOfMissingTopic,
   watchOption,
   withAdmin,
   yesOption
@@ -182,6 +183,7 @@ async function set(terminal: Terminal, options: SetOptions): Promise<void> {
         )
     }
     warnOfOutdated(terminal, await admin.quotas.set(subject, { ...limits, whenFull }, where(options)))
+    if (topic !== undefined) await warnOfMissingTopic(terminal, admin, topic)
   })
   terminal.printError(`the quota of ${quotaSubject(subject)} was set`)
 }

@@ -6,7 +6,7 @@ import { NotSupportedError, toError } from '../../errors.js'
 import { duration } from '../arguments.js'
 import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
-import { adminCommand, nodeArgument, withAdmin } from './command.js'
+import { nodeCommand, withAdmin } from './command.js'
 
 interface Options extends AdminCommandOptions {
   /** In milliseconds. */
@@ -22,8 +22,7 @@ and a slave once it has caught up. The exit code is 0 if it is ready, else 1.`
 
 /** `rocketmq-native ready` */
 export function readyCommand(terminal: Terminal): Command {
-  return adminCommand('ready', 'check that a node is in sync, and the next may be stopped')
-    .addArgument(nodeArgument())
+  return nodeCommand('ready', 'check that a node is in sync, and the next may be stopped')
     .option('--wait <duration>', 'wait this long for it, such as 10m', duration)
     .addHelpText('after', NOTES)
     .action((address: string, options: Options) => run(terminal, address, options))

@@ -2,6 +2,7 @@ import { Command } from 'commander'
 import { crowdedMasters } from '../../admin/failover/node-layout.js'
 import { addresses, whole } from '../arguments.js'
 import { size } from '../../format.js'
+import { addHelpCommand } from '../help.js'
 import { table } from '../table.js'
 import type { Terminal } from '../terminal.js'
 import type { AdminCommandOptions } from './command.js'
@@ -53,6 +54,7 @@ export function replicasCommand(terminal: Terminal): Command {
   )
   for (const each of command.commands)
     each.option('--controllers <list>', 'host:port;... (default: the name servers)', addresses)
+  addHelpCommand(command)
   return command
 }
 

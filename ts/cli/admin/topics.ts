@@ -9,6 +9,7 @@ import type { BrokerData } from '../../route/topic-route-data.js'
 import { PermName } from '../../route/topic-route-data.js'
 import { spanMs, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
+import { noEffect } from '../ignored-words.js'
 import { table, tableOr } from '../table.js'
 import { exactSpan, grouped, size } from '../../format.js'
 import type { Terminal } from '../terminal.js'
@@ -20,6 +21,7 @@ import {
   changeCommand,
   clock,
   confirm,
+  onBrokers,
   show,
   watchOption,
   withAdmin,
@@ -89,7 +91,7 @@ export function topicsCommand(terminal: Terminal): Command {
 }
 
 function settings(command: Command): Command {
-  return command
+  command
     .argument('<topic>')
     .option('-q, --queues <n>', 'queues on each broker, for reading and writing', whole(1, 65_535))
     .option('-r, --read-queues <n>', 'queues that consumers read', whole(1, 65_535))
@@ -107,8 +109,7 @@ function settings(command: Command): Command {
       'remove a lite topic this long after its last message: 30m, 7d, or never',
       expirationOf
     )
-    .option('-c, --cluster <name>', 'cluster name; needed if there are several')
-    .option('-b, --broker <broker...>', 'only these brokers: names or addresses')
+  return noEffect(onBrokers(command), ['--queues'], 'with both --read-queues and --write-queues', hasBothCounts)
 }
 
 function expirationOf(text: string): number | 'never' {
@@ -127,6 +128,10 @@ function permOf(text: string): number {
 /** `RW`, `R` or `W`. */
 export function permText(perm: number): string {
   return `${(perm & PermName.READ) === 0 ? '' : 'R'}${(perm & PermName.WRITE) === 0 ? '' : 'W'}` || '-'
+}
+
+function hasBothCounts({ readQueues, writeQueues }: Options): boolean {
+  return readQueues !== undefined && writeQueues !== undefined
 }
 
 async function list(terminal: Terminal, options: Options): Promise<void> {

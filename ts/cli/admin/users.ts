@@ -1,5 +1,6 @@
 import { text } from 'node:stream/consumers'
 import { Command, Option } from 'commander'
+import type { Admin } from '../../admin/admin.js'
 import type { UserSettings } from '../../admin/cluster-state/access.js'
 import type { Terminal } from '../terminal.js'
 import { addHelpCommand } from '../help.js'
@@ -107,11 +108,16 @@ async function remove(terminal: Terminal, username: string, options: Options): P
   await confirm(terminal, `Delete user ${username} and its policies?`, options)
   await withAdmin(terminal, options, async admin => {
     // Brokers report success for a misspelt name, and the real user would keep its access.
-    const users = await admin.access.users({ ...whereOf(options), filter: username })
-    if (!users.some(user => user.username === username)) throw new Error(`user ${username} does not exist`)
+    if (!(await hasUser(admin, username, options))) throw new Error(`user ${username} does not exist`)
     warnOfOutdated(terminal, await admin.access.deleteUser(username, whereOf(options)))
   })
   terminal.printError(`user ${username} was deleted`)
+}
+
+/** Brokers filter by a part of the name, so the exact match is made here. */
+export async function hasUser(admin: Admin, username: string, flags: BrokerFlags): Promise<boolean> {
+  const users = await admin.access.users({ ...whereOf(flags), filter: username })
+  return users.some(user => user.username === username)
 }
 
 async function settingsOf(terminal: Terminal, options: Options): Promise<UserSettings> {

@@ -5,7 +5,8 @@ import type { Extent } from '../../backup/restore.js'
 import { bytesOf, filesOf } from '../../backup/snapshot.js'
 import { size } from '../../format.js'
 import { directoryPath } from '../arguments.js'
-import { clientCommand } from '../connection.js'
+import { CONNECTION_FLAGS, clientCommand } from '../connection.js'
+import { noEffect } from '../ignored-words.js'
 import { quotedPath } from '../shell.js'
 import type { Terminal } from '../terminal.js'
 import { chooseListed } from './choice.js'
@@ -58,6 +59,8 @@ export function restoreCommand(terminal: Terminal): Command {
     .option('--snapshot <which>', 'its number, name, store or time (default: the newest complete one)')
     .option('-b, --broker <name>', 'only this broker, with the further replica groups of its node')
     .option('--verify', 'only check the files and records of all snapshots, or of the one in --snapshot')
+  noEffect(command, CONNECTION_FLAGS, 'without --topic or --peers', isOffline)
+  noEffect(command, ['--name-server'], 'with --peers', ({ peers }: RestoreFlags) => peers !== undefined)
   return addIfNewOptions(command)
     .addHelpText('after', NOTES)
     .action((location: string, flags: RestoreFlags) => restore(terminal, location, flags))
@@ -69,6 +72,10 @@ function readNameServersOnlyForTopic(command: Command): void {
   const variable = option.envVar!
   delete option.envVar
   command.on('option:topic', () => option.env(variable))
+}
+
+function isOffline({ topic, peers }: RestoreFlags): boolean {
+  return topic === undefined && peers === undefined
 }
 
 async function restore(terminal: Terminal, location: string, flags: RestoreFlags): Promise<void> {

@@ -27,6 +27,8 @@ const SILENT_MESSAGES = 10_000
 export async function cat(terminal: Terminal, directory: string, options: Options): Promise<void> {
   const { topic, queue, key, max = Infinity } = options
   if (queue !== undefined && topic === undefined) throw new Error('option --queue needs --topic')
+  if (options.from !== undefined && options.to !== undefined && options.from > options.to)
+    throw new Error('--from must not be after --to')
   terminal.exitOnOutputError()
   await using store = await openToRead(terminal, directory)
   const bar = new ProgressBar(terminal.stderr)
@@ -50,6 +52,11 @@ export async function cat(terminal: Terminal, directory: string, options: Option
     if (++printed >= max) return
   }
   bar.end()
+  if (printed > 0 || topic === undefined) return
+  const queueIds = store.queues().flatMap(each => (each.topic === topic ? each.queueId : []))
+  if (queueIds.length === 0) terminal.printError(`warning: the store has no topic ${topic}`)
+  else if (queue !== undefined && !queueIds.includes(queue))
+    terminal.printError(`warning: the store has no queue ${queue} of topic ${topic}`)
 }
 
 /** The candidates, before filtering. */
