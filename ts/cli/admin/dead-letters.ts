@@ -9,6 +9,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { DEAD_LETTER_PREFIX } from '../../message/topics.js'
 import { nonBlank, whole } from '../arguments.js'
 import { addHelpCommand } from '../help.js'
+import { noEffect } from '../ignored-words.js'
 import { jsonOf } from '../message-json.js'
 import { ProgressBar } from '../progress-bar.js'
 import { table } from '../table.js'
@@ -71,17 +72,16 @@ export function deadLettersCommand(terminal: Terminal): Command {
   const dlq = new Command('dlq')
     .summary('list, replay and discard dead letters')
     .description('Lists, replays and discards dead letters: messages that failed every delivery attempt.')
-  addDefaultCommand(
-    dlq,
-    adminCommand('ls', 'list groups with dead letters, or those of one group by reason')
-      .option('-g, --group <group>', 'list the dead letters of this group')
-      .option('--reason <text>', REASON_HELP, nonBlank)
-      .option('--key <key>', KEY_HELP, nonBlank)
-      .option('--all', 'include those that were replayed')
-      .option('--max <n>', 'maximum number of dead letters to list', whole(1, 1_000_000), 100)
-      .addOption(watchOption().conflicts('group'))
-      .action((options: Options) => list(terminal, options))
-  )
+  const ls = adminCommand('ls', 'list groups with dead letters, or those of one group by reason')
+    .option('-g, --group <group>', 'list the dead letters of this group')
+    .option('--reason <text>', REASON_HELP, nonBlank)
+    .option('--key <key>', KEY_HELP, nonBlank)
+    .option('--all', 'include those that were replayed')
+    .option('--max <n>', 'maximum number of dead letters to list', whole(1, 1_000_000), 100)
+    .addOption(watchOption().conflicts('group'))
+    .action((options: Options) => list(terminal, options))
+  noEffect(ls, ['--max'], 'without --group', ({ group }: Options) => group === undefined)
+  addDefaultCommand(dlq, ls)
   dlq.addCommand(
     adminCommand('replay', 'replay one, some or all dead letters of a group')
       .requiredOption('-g, --group <group>', 'consumer group')
