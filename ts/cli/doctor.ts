@@ -3,8 +3,9 @@ import type { AdminCommandOptions } from './admin/command.js'
 import { adminCommand, withAdmin } from './admin/command.js'
 import { whole } from './arguments.js'
 import type { Finding } from '../doctor/finding.js'
-import { unexamined } from '../doctor/finding.js'
+import { unexamined, warning } from '../doctor/finding.js'
 import { counted } from '../format.js'
+import { noEffect } from './ignored-words.js'
 import type { Terminal } from './terminal.js'
 
 interface Options extends AdminCommandOptions {
@@ -15,28 +16,37 @@ interface Options extends AdminCommandOptions {
 
 const NOTES = `
 Checks the given name servers and every broker that is registered with them.
-The exit code is 1 if it finds a fault.`
+Without -t and -g it also checks all consumer groups. The exit code is 1 if it
+finds a fault. A group may be stopped on purpose, so its problems are only
+warnings unless -g names it.`
 
 const MARKS = { ok: 'ok     ', warning: 'warning', fault: 'FAULT  ' } as const
 
 /** `rocketmq-native doctor` */
 export function doctorCommand(terminal: Terminal): Command {
-  return adminCommand('doctor', 'find out why messages are not sent or not consumed')
+  const command = adminCommand('doctor', 'find out why messages are not sent or not consumed')
     .option('-t, --topic <topic>', 'also check this topic')
     .option('-g, --group <group>', 'also check this consumer group')
-    .option('--seconds <n>', 'how long to watch whether lag grows', whole(1, 3_600), 10)
+    .option('--seconds <n>', 'how long to watch the group of -g, or groups that may be stuck', whole(1, 3_600), 10)
+  return noEffect(command, ['--seconds'], 'with --topic alone', hasOnlyTopic)
     .addHelpText('after', NOTES)
     .action((options: Options) => run(terminal, options))
+}
+
+function hasOnlyTopic({ topic, group }: Options): boolean {
+  return topic !== undefined && group === undefined
 }
 
 async function run(terminal: Terminal, options: Options): Promise<void> {
   const { topic, group, seconds, json } = options
   await withAdmin(terminal, options, async admin => {
-    const [{ examineCluster }, { examineTopic }, { examineGroup, examineGroupAtProxy }] = await Promise.all([
-      import('../doctor/cluster.js'),
-      import('../doctor/topic.js'),
-      import('../doctor/group.js')
-    ])
+    const [{ examineCluster }, { examineTopic }, { examineGroup, examineGroupAtProxy }, { examineGroups }] =
+      await Promise.all([
+        import('../doctor/cluster.js'),
+        import('../doctor/topic.js'),
+        import('../doctor/group.js'),
+        import('../doctor/survey.js')
+      ])
     const all: Finding[] = []
     const report = (findings: readonly Finding[]): void => {
       all.push(...findings)
@@ -46,17 +56,29 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
         if (advice !== undefined) terminal.printBeside('        -> ', advice)
       }
     }
+    const count = (level: Finding['level']): number => all.filter(each => each.level === level).length
     const { hasBrokers, isProxy } = await examineCluster(admin, report)
     if ((hasBrokers || isProxy) && topic !== undefined) {
       report(await examineTopic(admin, topic).catch(unexamined(`topic ${topic}`)))
     }
-    if (hasBrokers && group !== undefined) {
-      if (terminal.stderr.isTTY) terminal.printError(`        watching group ${group} for ${seconds} s`)
+    const onWatch = (groups: readonly string[]): void => {
+      const which = groups.length === 1 ? `group ${groups[0]}` : counted(groups.length, 'group')
+      if (terminal.stderr.isTTY) terminal.printError(`        watching ${which} for ${seconds} s`)
+    }
+    if (hasBrokers && group === undefined && topic === undefined) {
+      const { findings, failure } = await examineGroups(admin, seconds * 1_000, onWatch)
+      report(findings.map(atMostWarning))
+      // A server that fails has its own finding, with better advice.
+      if (failure !== undefined && count('fault') === 0) {
+        const advice = 'rocketmq-native doctor -g <group> checks one group, without listing them'
+        report([warning(`not all consumer groups were checked: ${failure.message}`, advice)])
+      }
+    } else if (hasBrokers && group !== undefined) {
+      onWatch([group])
       report(await examineGroup(admin, group, topic, seconds * 1_000).catch(unexamined(`group ${group}`)))
     } else if (isProxy && group !== undefined) {
       report(await examineGroupAtProxy(admin, group).catch(unexamined(`group ${group}`)))
     }
-    const count = (level: Finding['level']): number => all.filter(each => each.level === level).length
     if (json) terminal.print(JSON.stringify(all))
     else {
       terminal.print()
@@ -64,4 +86,9 @@ async function run(terminal: Terminal, options: Options): Promise<void> {
     }
     if (count('fault') > 0) terminal.exitCode = 1
   })
+}
+
+/** Scripts take the exit code for the health of the servers, and must not stop because some team's consumer is down. */
+function atMostWarning(finding: Finding): Finding {
+  return finding.level === 'fault' ? { ...finding, level: 'warning' } : finding
 }
