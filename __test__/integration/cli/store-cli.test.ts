@@ -79,7 +79,11 @@ describe('rocketmq-native store', () => {
     assert.equal((await cat('--key', 'key-2-7', '-t', 'Cli', '-q', '1')).length, 0)
     assert.equal((await cat('--max', '1', '--body', 'hex'))[0]!.body, Buffer.from('{"n":0}').toString('hex'))
     assert.equal((await cat('--max', '1', '--body', 'base64'))[0]!.body, Buffer.from('{"n":0}').toString('base64'))
-    assert.equal((await cat('--topic', 'Other')).length, 0)
+    await using other = cli('store', 'cat', directory.path, '--topic', 'Other')
+    assert.deepEqual(
+      [await other.exited(), other.stdout, other.stderr],
+      [0, '', 'warning: the store has no topic Other\n']
+    )
   })
 
   it('names file and byte of each planted fault, and makes queues anew', async () => {
