@@ -14,8 +14,8 @@ import type { Progress } from './progress.js'
 import { isLite, lossFindings, mayBeStuck } from './progress.js'
 
 /**
- * Groups or topics that are examined concurrently. A broker can report all groups in one response, but for 1,000 groups that exceeds the
- * request timeout, and blocks this process while it is parsed.
+ * Groups or topics that are examined concurrently. A broker can report all groups in one response, but for 1,000
+ * groups that exceeds the request timeout, and blocks this process while it is parsed.
  */
 const CONCURRENCY = 10
 /** The group that `consume` of earlier releases joined by default and left behind, also in a namespace. */

@@ -162,7 +162,7 @@ export class FollowLane {
     return sinceMs === 0 ? 0 : this.#search(source, sinceMs)
   }
 
-  /** Apache's broker searches only for a user with Get on the topic. With Sub alone, this bisects the queue by reads. */
+  /** Apache's broker searches only for a user with Get on the topic. With only Sub, this bisects by reads. */
   async #search(source: Source, timeMs: number): Promise<number> {
     try {
       return await this.#reads.search(source, timeMs)
