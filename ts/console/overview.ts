@@ -1,11 +1,12 @@
 import { unexamined } from '../doctor/finding.js'
+import { isOnlooker } from '../message/topics.js'
 import type { Monitor } from './monitor.js'
 import { PAGE_ROWS } from './page-rows.js'
 import type { Overview, Problem } from './types.js'
 
 /** The findings of the monitor's last round, faults first. It sends no requests. */
 export function showOverview({ cluster, groups, names, error, checkedAt, traffic }: Monitor): Overview {
-  const samples = [...groups.values()]
+  const samples = [...groups].filter(([group]) => !isOnlooker(group)).map(([, sample]) => sample)
   // An unreachable server has its own finding, with better advice.
   const isExplained = cluster.some(({ level }) => level === 'fault')
   const findings: Problem[] = [

@@ -6,6 +6,7 @@ import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { addressOf } from '../admin/servers/broker-address.js'
 import { TimeoutError, toError } from '../errors.js'
 import { counted } from '../format.js'
+import { isOnlooker } from '../message/topics.js'
 import type { Finding } from './finding.js'
 import { ok, problemsOf } from './finding.js'
 import type { GroupContext, GroupSnapshot } from './group.js'
@@ -18,8 +19,6 @@ import { isLite, lossFindings, mayBeStuck } from './progress.js'
  * groups that exceeds the request timeout, and blocks this process while it is parsed.
  */
 const CONCURRENCY = 10
-/** The group that `consume` of earlier releases joined by default and left behind, also in a namespace. */
-const FORMER_CONSUME_GROUP = /(?:^|%)rocketmq-native-cli$/
 
 /** Visits a few names at a time. */
 export async function inBatches(names: readonly string[], visit: (name: string) => Promise<void>): Promise<void> {
@@ -72,7 +71,7 @@ export async function groupProblems(
   context: GroupContext
 ): Promise<Finding[]> {
   const { members, progress } = snapshot
-  if (members === undefined && FORMER_CONSUME_GROUP.test(group)) return []
+  if (isOnlooker(group)) return []
   // Unlike a group that `doctor` is asked about, a stopped group with nothing to consume is not a problem.
   if (members === undefined && progress.lag === 0) return lossFindings(group, context.before, progress)
   return problemsOf(await judgeGroup(admin, group, snapshot, context))

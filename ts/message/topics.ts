@@ -33,3 +33,11 @@ export function deadLetterTopicOf(group: string): string {
 export function holdsFailedMessages(topic: string): boolean {
   return topic.startsWith(RETRY_PREFIX) || topic.startsWith(DEAD_LETTER_PREFIX)
 }
+
+/** The default group of the command `consume`. */
+export const CONSUME_GROUP = 'rocketmq-native-cli'
+
+/** Whether it is {@link CONSUME_GROUP}, in any namespace. It only looks at messages, so nobody waits for its lag. */
+export function isOnlooker(group: string): boolean {
+  return group === CONSUME_GROUP || group.endsWith(`%${CONSUME_GROUP}`)
+}

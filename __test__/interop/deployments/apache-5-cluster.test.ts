@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { Admin, MessageQueue, NotSupportedError } from '../../../ts/index.js'
 import { itManagesAccess } from '../../support/checks/access-commands.js'
-import { Cli, cli, succeeds } from '../../support/cli.js'
+import { Cli, cli } from '../../support/cli.js'
 import { TestConsumer, numbered, sendTexts, startProducer } from '../../support/clients/clients.js'
 import { OwnedProcess, TemporaryDirectory } from '../../support/owned.js'
 import { freePort } from '../../support/ports.js'
@@ -161,28 +161,6 @@ describe('an Apache 5.5 cluster', () => {
       await using doctor = cli('doctor', '-n', proxied.nameServerAddress, '-t', topic, '-g', 'consumers')
       assert.equal(await doctor.exited(), 0, doctor.stdout)
       assert.match(doctor.stdout, /is a proxy[^]*topic ProxyTimer has 1 queue[^]*group consumers has 1 member/)
-    })
-
-    it('lets consume read without a group, as the broker lets a user with Sub', async () => {
-      const topic = 'ProxyLook'
-      await admin.topics.create(topic, { attributes: { 'message.type': 'NORMAL' } })
-      await until('it has a route', () => admin.topics.route(topic))
-      await admin.access.createUser('reader', { password: 'the-secret-of-reader' })
-      await admin.access.allow(
-        'User:reader',
-        [`Topic:${topic}`, 'Group:TOOLS_CONSUMER'].map(resource => ({ resource, actions: ['Sub'], decision: 'Allow' }))
-      )
-      const asReader = { ROCKETMQ_ACCESS_KEY: 'reader', ROCKETMQ_SECRET_KEY: 'the-secret-of-reader' }
-      for (const [index, address] of [proxied.nameServerAddress, nameServer.address].entries()) {
-        const where = ['-n', address, '-t', topic, '--tags', `tag${index}`]
-        await succeeds(['send', ...where, 'before'], AS_ROOT)
-        await using consume = new Cli(['consume', ...where, '--count', '2'], asReader)
-        await consume.untilPrinted(/before/)
-        await succeeds(['send', ...where, 'after'], AS_ROOT)
-        await consume.untilPrinted(/after/)
-        assert.deepEqual([await consume.exited(), consume.stderr], [0, 'consumed 2 messages\n'])
-      }
-      assert.deepEqual(await admin.topics.groups(topic), [])
     })
 
     it('imports and exports a topic of a namespace, also by time', async () => {

@@ -145,6 +145,11 @@ pub fn is_system_group(group: &str) -> bool {
     prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case(CID_RMQ_SYS_PREFIX))
 }
 
+/// Whether it is the default group of the command `consume`, in any namespace. Nobody waits for its lag.
+pub(crate) fn is_onlooker(group: &str) -> bool {
+    group.rsplit('%').next() == Some("rocketmq-native-cli")
+}
+
 /// Whether clients may not send to a topic (`TopicValidator#isNotAllowedSendTopic`).
 pub fn is_not_allowed_send_topic(topic: &str) -> bool {
     NOT_ALLOWED_SEND_TOPICS.contains(&topic)

@@ -6,7 +6,7 @@ import type { ReadResult, Reads, Source } from '../../client/reads.js'
 import { USUAL_COUNT } from '../../client/reads.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { failedMessage } from '../../diagnostics.js'
-import { BrokerError, NotSupportedError } from '../../errors.js'
+import { NotSupportedError } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { viewRecords } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
@@ -159,24 +159,7 @@ export class FollowLane {
   async #start(source: Source): Promise<number> {
     if (this.#beginning !== undefined) return this.#endAt(source, this.#beginning)
     const { sinceMs } = this.#stream.cursor
-    return sinceMs === 0 ? 0 : this.#search(source, sinceMs)
-  }
-
-  /** Apache's broker searches only for a user with Get on the topic. With only Sub, this bisects by reads. */
-  async #search(source: Source, timeMs: number): Promise<number> {
-    try {
-      return await this.#reads.search(source, timeMs)
-    } catch (error) {
-      if (!(error instanceof BrokerError) || error.responseCode !== ResponseCode.NO_PERMISSION) throw error
-    }
-    let { min: low, max: high } = await this.#reads.read(source, { offset: 0, count: 1 })
-    while (low < high) {
-      const offset = Math.floor((low + high) / 2)
-      const [message] = this.#view(source, await this.#reads.read(source, { offset, count: 1 }))
-      if (message !== undefined && message.storeTimestamp < timeMs) low = offset + 1
-      else high = offset
-    }
-    return low
+    return sinceMs === 0 ? 0 : this.#reads.search(source, sinceMs)
   }
 
   /** The present end would skip what was sent while the reader connected. */
@@ -220,7 +203,7 @@ export class FollowLane {
 
   async #beginAgain(source: Source, { min, max }: ReadResult, found?: MessageExt): Promise<void> {
     const { timeMs } = this.position!
-    const search = (): Promise<number> => this.#search(source, timeMs)
+    const search = (): Promise<number> => this.#reads.search(source, timeMs)
     const unread = timeMs === 0 || min === max ? min : await firstUnreadAfter(timeMs, { min, found }, search)
     this.#moveTo({ offset: Math.min(Math.max(unread, min), max), timeMs: 0 })
   }

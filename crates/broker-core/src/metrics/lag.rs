@@ -80,7 +80,9 @@ pub(super) fn write_lags(core: &Core, page: &mut Page) {
     for (name, help, value) in gauges {
         let mut metric = page.metric(name, Kind::Gauge, help);
         for lag in &lags {
-            let is_system = names::is_system_topic(&lag.topic) || names::is_system_group(&lag.group);
+            let is_system = names::is_system_topic(&lag.topic)
+                || names::is_system_group(&lag.group)
+                || names::is_onlooker(&lag.group);
             let labels = [
                 ("consumer_group", lag.group.as_str()),
                 ("topic", lag.origin(core)),
