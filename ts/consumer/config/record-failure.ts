@@ -1,5 +1,5 @@
 import type { ErrorReporter } from '../../diagnostics.js'
-import { ConfigError, quoted, toError } from '../../errors.js'
+import { ConfigError, ProtocolError, quoted, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { isError } from '../../realm.js'
@@ -77,7 +77,9 @@ function framesOf({ stack, message }: Error): string {
 function withCauses(error: Error | string, depth = 0): string {
   if (typeof error === 'string') return error
   const own = String(error.message)
-  if (depth === MAX_DEPTH) return own
+  // The message of `JSON.parse()` quotes the body, which must not reach logs by way of `doctor`.
+  const isUnreadableBody = error instanceof ProtocolError && isError(error.cause) && error.cause.name === 'SyntaxError'
+  if (depth === MAX_DEPTH || isUnreadableBody) return own
   const { errors } = error as Partial<AggregateError>
   const inner = [...(Array.isArray(errors) ? errors.slice(0, MAX_PARTS) : []), error.cause].filter(
     each => isError(each) || typeof each === 'string'

@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { type FailureRedactor, failureOf } from '../../../../ts/consumer/config/record-failure.js'
+import { ProtocolError } from '../../../../ts/errors.js'
 import { decodeFailure, encodeFailure } from '../../../../ts/message/failure.js'
 
-/** The stack as a dead letter has it. */
-function stackOf(error: Error, recordFailure: true | FailureRedactor = true) {
+/** The failure as a dead letter has it. */
+function stored(error: Error, recordFailure: true | FailureRedactor = true) {
   const context = { instance: { clientId: 'client' }, config: { recordFailure }, report: assert.fail }
-  return decodeFailure(encodeFailure(failureOf(context, undefined as never, error)!))!.stack
+  return decodeFailure(encodeFailure(failureOf(context, undefined as never, error)!))!
+}
+
+function stackOf(error: Error, recordFailure?: FailureRedactor) {
+  return stored(error, recordFailure).stack
 }
 
 function withFrames(error: Error, ...frames: string[]) {
@@ -42,4 +47,11 @@ describe('the stack of a failure', () => {
       'at chosen'
     )
   })
+})
+
+it('the failure of an unreadable body does not quote it', () => {
+  const cause = new ProtocolError('the body is not JSON', { cause: new SyntaxError('"pin=4711" is not valid JSON') })
+  const failure = stored(new Error('cannot read it', { cause }))
+  assert.equal(failure.message, 'cannot read it: the body is not JSON')
+  assert.doesNotMatch(failure.stack!, /4711/)
 })
