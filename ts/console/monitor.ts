@@ -1,10 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Admin } from '../admin/admin.js'
 import type { GroupLag } from '../admin/groups/lag.js'
-import { expiredOf, oldestAgeOf, skippedOf } from '../admin/groups/lag-figures.js'
+import { expiredOf, oldestAgeOf } from '../admin/groups/lag-figures.js'
 import { examineCluster } from '../doctor/cluster.js'
 import { problemsOf, unexamined } from '../doctor/finding.js'
-import type { GroupSnapshot } from '../doctor/group.js'
+import type { GroupSnapshot, SilentClients } from '../doctor/group.js'
 import { deliveriesOf, readGroup } from '../doctor/group.js'
 import type { Progress } from '../doctor/progress.js'
 import { isLite } from '../doctor/progress.js'
@@ -49,6 +49,7 @@ export class Monitor {
   checkedAt: number | undefined
   readonly #admin: Admin
   readonly #sendRate: SendRate
+  readonly #silent: SilentClients = new Map()
   readonly #stop = new AbortController()
   readonly #stopped: Promise<void>
   #wake = new AbortController()
@@ -74,6 +75,7 @@ export class Monitor {
   async #run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       this.#wake = new AbortController()
+      this.#silent.clear()
       const start = performance.now()
       // The checks report a broker that does not respond, and the chart has a gap then.
       const sent = this.#sendRate.next(signal).catch(() => undefined)
@@ -134,7 +136,7 @@ export class Monitor {
   }
 
   async #sample(group: string, disabledAt: readonly string[], signal: AbortSignal): Promise<GroupSample> {
-    const snapshot = await readGroup(this.#admin, group, undefined, { signal })
+    const snapshot = await readGroup(this.#admin, group, undefined, { signal, silent: this.#silent })
     const trend = this.groups.get(group)?.trend ?? []
     const before = trend.length === TREND_SAMPLES ? trend[0] : undefined
     const findings = await groupProblems(this.#admin, group, snapshot, { before, disabledAt })
@@ -159,8 +161,8 @@ function healthOf(group: string, { progress, infos }: GroupSnapshot, problems: r
 }
 
 /** The lag figures that the page shows. */
-export function stateOf({ queues, lag, inflight, broadcasting }: GroupLag, finishedTps: number): GroupState {
-  const figures = { consumeTps: finishedTps, skipped: skippedOf(queues) }
+export function stateOf({ queues, lag, inflight, skipped, broadcasting }: GroupLag, finishedTps: number): GroupState {
+  const figures = { consumeTps: finishedTps, skipped: skipped?.toNumber() ?? 0 }
   if (broadcasting) return { lag: null, inflight: null, behindMs: null, expired: 0, ...figures }
   return {
     lag: lag.toNumber(),

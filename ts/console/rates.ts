@@ -52,7 +52,8 @@ export class SendRate {
     const masters = (await this.#admin.brokers.list({ signal })).flatMap(each => each.brokerAddrs.get(MASTER_ID) ?? [])
     const read = async (address: string): Promise<[string, number]> => {
       const runtime = await this.#admin.brokers.runtime(address, { signal })
-      return [address, Number(runtime['msgPutTotalTodayNow'] ?? 0)]
+      // Apache's broker does not tell the retries apart.
+      return [address, Number(runtime['msgPutTotalTodayNow'] ?? 0) - Number(runtime['failurePutTotal'] ?? 0)]
     }
     const now = { totals: new Map(await Promise.all(masters.map(read))), atMs: performance.now() }
     const last = this.#last

@@ -5,7 +5,7 @@ import { blockingLimit, isUnknownGroup } from '../admin/groups/lag-figures.js'
 import type { GroupMembers, GroupSubscription } from '../admin/groups/group-members.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import type { ConsumeStatus } from '../client/consumer-info.js'
-import { BrokerError, NotSupportedError, toError } from '../errors.js'
+import { BrokerError, NotSupportedError, TimeoutError, toError } from '../errors.js'
 import { subscribeQueues } from '../route/topic-route-data.js'
 import { addressOf } from '../admin/servers/broker-address.js'
 import { asArgument, counted } from '../format.js'
@@ -75,23 +75,28 @@ export async function examineGroup(
   ]
 }
 
+/** The processes that have timed out in a round. A frozen one would cost a timeout in each of its groups. */
+export type SilentClients = Map<string, TimeoutError>
+
 /** Reads the progress of a group, and the running info of each member. */
 export async function readGroup(
   admin: Admin,
   group: string,
   topic: string | undefined,
-  options: AdminCallOptions = {}
+  { silent, ...options }: AdminCallOptions & { readonly silent?: SilentClients } = {}
 ): Promise<GroupSnapshot> {
   const [progress, members] = await Promise.all([
     readProgress(admin, group, topic, options),
     admin.groups.members(group, options)
   ])
-  const infos = await Promise.all(
-    (members?.connections ?? []).map(async ({ clientId }) => ({
-      clientId,
-      info: await admin.clients.consumer(group, clientId, options).catch(toError)
-    }))
-  )
+  const ask = async ({ clientId }: { readonly clientId: string }): Promise<Member> => {
+    // The clients of one process differ only after the `#`.
+    const process = clientId.split('#')[0]!
+    const info = silent?.get(process) ?? (await admin.clients.consumer(group, clientId, options).catch(toError))
+    if (info instanceof TimeoutError) silent?.set(process, info)
+    return { clientId, info }
+  }
+  const infos = await Promise.all((members?.connections ?? []).map(ask))
   return { progress, members, infos }
 }
 

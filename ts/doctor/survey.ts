@@ -9,7 +9,7 @@ import { counted } from '../format.js'
 import { isOnlooker } from '../message/topics.js'
 import type { Finding } from './finding.js'
 import { ok, problemsOf } from './finding.js'
-import type { GroupContext, GroupSnapshot } from './group.js'
+import type { GroupContext, GroupSnapshot, SilentClients } from './group.js'
 import { judgeGroup, readGroup } from './group.js'
 import type { Progress } from './progress.js'
 import { isLite, lossFindings, mayBeStuck } from './progress.js'
@@ -92,8 +92,9 @@ export async function examineGroups(
 ): Promise<{ findings: Finding[]; failure: Error | undefined }> {
   const problems = new Map<string, Finding[]>()
   const watched = new Map<string, Progress>()
+  const silent: SilentClients = new Map()
   const sample = async (group: string, disabledAt: readonly string[]): Promise<void> => {
-    const snapshot = await readGroup(admin, group, undefined)
+    const snapshot = await readGroup(admin, group, undefined, { silent })
     const { members, progress } = snapshot
     problems.set(group, await groupProblems(admin, group, snapshot, { before: watched.get(group), disabledAt }))
     if ((members !== undefined || isLite(progress)) && mayBeStuck(progress)) watched.set(group, progress)

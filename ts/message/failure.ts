@@ -29,7 +29,7 @@ export function encodeFailure(failure: MessageFailure): string {
   return bytes <= MAX_ENCODED_BYTES ? encoded : JSON.stringify(bounded(withoutStack(failure)))
 }
 
-export function withoutStack({ name, message, timestamp, clientId }: MessageFailure): MessageFailure {
+function withoutStack({ name, message, timestamp, clientId }: MessageFailure): MessageFailure {
   return { name, message, timestamp, clientId }
 }
 

@@ -1,7 +1,7 @@
 /** The timer messages that are due next, and their recall by an administrator. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Admin, BrokerError, InvalidArgumentError, type NextTimersOptions, startServer } from '../../../ts/index.js'
+import { Admin, InvalidArgumentError, type NextTimersOptions, startServer } from '../../../ts/index.js'
 import { TestConsumer, numbered, startProducer } from '../../support/clients/clients.js'
 import { until } from '../../support/until.js'
 
@@ -48,7 +48,7 @@ describe('the next timer messages', () => {
       ]
     )
     assert.deepEqual(await site.bodies({ search: 'REMIND' }), ['next'])
-    await assert.rejects(site.next({ max: 1_001 }), BrokerError)
+    await assert.rejects(site.next({ max: 1_001 }), InvalidArgumentError)
   })
 
   it('are in order beyond the two days that the wheel holds, and each is there once after it was stored again', async () => {
@@ -58,8 +58,14 @@ describe('the next timer messages', () => {
     await site.untilInWheel('Far', 4)
     assert.deepEqual(await site.bodies(), ['1', '50', '60', '70'])
     assert.deepEqual(await site.bodies({ max: 2 }), ['1', '50'])
-    site.server.clock.advance(49 * HOUR)
-    await until('the first is delivered', async () => (await site.bodies()).join() === '50,60,70')
+    // The slot in which they are stored again is still open then.
+    site.server.clock.advance(48 * HOUR)
+    await until('they are stored again', async () =>
+      (await site.admin.topics.stats('rmq_sys_wheel_timer')).queues[0]!.maxOffset.gte(7)
+    )
+    assert.deepEqual(await site.bodies(), ['50', '60', '70'])
+    site.server.clock.advance(HOUR)
+    await until('their old slot has passed', async () => (await site.bodies()).join() === '50,60,70')
   })
 
   it('leave out what was recalled, purged or sent to a topic that is gone', async () => {

@@ -1,7 +1,7 @@
 /** What the commands and the console say about a group's attempts, its skipped messages, its rate and its errors. */
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { finishedRate } from '../../../ts/console/rates.js'
+import { SendRate, finishedRate } from '../../../ts/console/rates.js'
 import type { GroupDetails } from '../../../ts/console/types.js'
 import { readGroup } from '../../../ts/doctor/group.js'
 import { Admin, NonRetryableError, type Producer, PushConsumer, type Server, startServer } from '../../../ts/index.js'
@@ -12,7 +12,7 @@ import { until } from '../../support/until.js'
 
 function chargeCard(): never {
   const error = new NonRetryableError('declined')
-  error.stack += '\n    at \u001b[31mpainted'
+  error.stack += '\n    at \u001b[31mpainted (a.js:1:1)'
   throw error
 }
 
@@ -59,6 +59,32 @@ describe('the figures of a group', () => {
       assert.match(await run('groups'), new RegExp(`SKIPPED\n[^]*${topic} .* 6\n`))
     })
   }
+
+  it('count what the filter of a broadcasting group has skipped', async () => {
+    await admin.topics.create('Broadcast', { readQueueNums: 1, writeQueueNums: 1 })
+    const options = { topic: 'Broadcast', consumerGroup: 'listeners', expression: 'a' }
+    await using consumer = await TestConsumer.start(server, { ...options, messageModel: 'BROADCASTING' })
+    for (const tags of 'bba') await producer.send({ topic: 'Broadcast', tags, body: tags })
+    await consumer.untilReceived(1)
+    assert.match(await run('groups', 'show', 'listeners'), /its filter has skipped 2 messages/)
+  })
+
+  it('have a rate of sends without retries and dead letters', async () => {
+    await sendTexts(producer, 'Retried', ['x'])
+    const rate = new SendRate(admin)
+    await rate.next(new AbortController().signal)
+    await using _ = await TestConsumer.start(server, {
+      topic: 'Retried',
+      consumerGroup: 'retrying',
+      retry: { attempts: 3, backoff: 10 },
+      onError: () => undefined,
+      listener: () => Promise.reject(new Error('no'))
+    })
+    await until('it is dead', async () => (await admin.messages.countDeadLetters('retrying')) === 1)
+    assert.equal(await rate.next(new AbortController().signal), 0)
+    await sendTexts(producer, 'Retried', ['y'])
+    assert.ok((await rate.next(new AbortController().signal))! > 0)
+  })
 
   it('have the attempts that its members make, and those of its setting without members', async () => {
     await sendTexts(producer, 'Attempts', ['x'])

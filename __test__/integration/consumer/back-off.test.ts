@@ -54,6 +54,11 @@ describe('a back-off in pull mode', () => {
     assertAbout(await pausesOf(server, [2_000, 16_000], [5, 30]), [5, 30])
   })
 
+  it("is a delay level if that comes closer than the broker's longest timer", async () => {
+    await using server = await startServer({ clock: 'virtual', config: { timerMaxDelaySec: 3 } })
+    assertAbout(await pausesOf(server, [2_000, 8_000], [2, 10]), [2, 10])
+  })
+
   it("ends with the broker's longest timer, and shows as the next attempt", async () => {
     await using server = await startServer({ config: { timerMaxDelaySec: 20_000 } })
     await using producer = await startProducer(server)

@@ -37,8 +37,3 @@ export function blockingLimit({ limits, lag, inflight }: GroupLag): string | und
 export function expiredOf(queues: readonly QueueLag[]): number {
   return queues.reduce((sum, { expired }) => sum + (expired?.toNumber() ?? 0), 0)
 }
-
-/** Messages of these queues that the group's filter has skipped. */
-export function skippedOf(queues: readonly QueueLag[]): number {
-  return queues.reduce((sum, { skipped }) => sum + (skipped?.toNumber() ?? 0), 0)
-}

@@ -55,6 +55,8 @@ export interface GroupLag {
   readonly inflight: Long
   /** Messages that members have fetched per second, over the last minute. They may finish fewer. */
   readonly consumeTps: number
+  /** Messages that its filter has passed over, in all queues. Absent when there are none. */
+  readonly skipped?: Long
   /** Set when the connected members broadcast. Each keeps its own offsets, so these figures do not show their progress. */
   readonly broadcasting?: true
   /**
@@ -91,7 +93,6 @@ export async function readLag(
         readStats(requests, address, group, options.topic, options),
         unlessRefused(readMembers(requests, [broker], group, options))
       ])
-      if (members?.messageModel === 'BROADCASTING') return { ...stats, broadcasting: true as const }
       // Brokers list only topics with a committed offset, which hides a group that is stuck at its first message.
       const uncommitted = (options.topic === undefined ? (members?.subscriptions ?? []) : []).filter(
         ({ topic }) => !stats.queues.some(({ queue }) => queue.topic === topic)
@@ -99,8 +100,12 @@ export async function readLag(
       const more = await Promise.all(
         uncommitted.map(({ topic }) => unlessRefused(readStats(requests, address, group, topic, options)))
       )
+      const all = sumOf([stats, ...more.filter(each => each !== undefined)])
+      // The broker has none of its offsets, so those further queues tell only what was skipped.
+      if (members?.messageModel === 'BROADCASTING')
+        return { ...stats, ...(all.skipped && { skipped: all.skipped }), broadcasting: true as const }
       const reported: GroupLag = {
-        ...sumOf([stats, ...more.filter(each => each !== undefined)]),
+        ...all,
         ...(members?.consumeType === 'CONSUME_POP' && { pop: true })
       }
       return inspectBacklog(requests, address, group, reported, options)
@@ -251,8 +256,10 @@ function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {
   const queues = parts.flatMap(part => part.queues).sort((a, b) => compareMessageQueues(a.queue, b.queue))
   const limited = parts.flatMap(part => part.limits ?? [])
   const limits = limited.find(({ reached }) => reached !== undefined) ?? limited[0]
+  const skipped = parts.reduce((sum, part) => sum.add(part.skipped ?? skippedIn(part.queues)), Long.ZERO)
   return {
     queues,
+    ...(skipped.gt(0) && { skipped }),
     lag: queues.reduce((sum, { lag }) => sum.add(lag), Long.ZERO),
     inflight: queues.reduce((sum, { inflight }) => sum.add(inflight), Long.ZERO),
     consumeTps: parts.reduce((sum, { consumeTps }) => sum + consumeTps, 0),
@@ -260,6 +267,10 @@ function sumOf(parts: readonly Omit<GroupLag, 'lag' | 'inflight'>[]): GroupLag {
     ...(parts.some(({ pop }) => pop) && { pop: true }),
     ...(limits && { limits })
   }
+}
+
+function skippedIn(queues: readonly QueueLag[]): Long {
+  return queues.reduce((sum, { skipped }) => sum.add(skipped ?? 0), Long.ZERO)
 }
 
 function parseQueueLag(queue: MessageQueue, value: unknown): QueueLag {

@@ -1,5 +1,5 @@
 /** Lists and recalls the timer messages that wait on a broker. */
-import { InvalidArgumentError } from '../../errors.js'
+import { InvalidArgumentError, quoted } from '../../errors.js'
 import type { MessageExt } from '../../message/message-ext.js'
 import { MessageQueue } from '../../message/message-queue.js'
 import { RETRY_PREFIX, TIMER_TOPIC } from '../../message/topics.js'
@@ -11,6 +11,8 @@ import { ResponseBody } from '../requests/response-body.js'
 
 /** Apache's broker has timer messages only in send order, delivered ones among them. This many of the newest are read. */
 const SCANNED_MESSAGES = 500
+/** The broker's limit for one list. */
+const MAX_TIMERS = 1_000
 
 /** A timer message that is not due yet. */
 export interface WaitingTimer {
@@ -43,6 +45,9 @@ export async function nextTimers(
   brokerName: string,
   { max = 50, search = '', ...options }: NextTimersOptions
 ): Promise<NextTimers> {
+  if (!Number.isInteger(max) || max < 1 || max > MAX_TIMERS) {
+    throw new InvalidArgumentError(`max must be a whole number from 1 to ${MAX_TIMERS}, not ${quoted(max)}`)
+  }
   const { address } = await requests.broker(brokerName, options)
   const queue = new MessageQueue(TIMER_TOPIC, brokerName, 0)
   const listed = async (): Promise<NextTimers> => {

@@ -56,6 +56,8 @@ function isChange(words: readonly string[], { set }: Options): boolean {
 function changesOf(words: readonly string[], { set = {} }: Options): Settings {
   let changes = set
   for (const word of words[0] === 'set' ? words.slice(1) : words) {
+    // As in `--set a=1 a`. The result names it anyway.
+    if (Object.hasOwn(set, word)) continue
     // The word is not quoted, because it may be a password.
     if (word.indexOf('=') < 1) throw new Error(`an argument is not name=value, so nothing was changed; ${SET_USAGE}`)
     const earlier = changes
@@ -69,6 +71,7 @@ function changesOf(words: readonly string[], { set = {} }: Options): Settings {
 
 async function run(terminal: Terminal, parts: readonly string[], options: Options): Promise<void> {
   const { nameServers } = options
+  if (parts[0] === 'unset') throw new Error(`a setting cannot be unset, only set to its default; ${SET_USAGE}`)
   const set = isChange(parts, options) ? changesOf(parts, options) : undefined
   if (options.replicas && set === undefined) throw new Error('--replicas needs --set')
   await withAdmin(terminal, options, async admin => {

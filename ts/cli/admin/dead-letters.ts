@@ -213,7 +213,8 @@ async function listLetters(terminal: Terminal, admin: Admin, group: string, opti
       if (letters.length === 0) continue
       terminal.print()
       terminal.print(wasReplayed ? `${reason} (already replayed)` : reason)
-      if (!wasReplayed) for (const line of stackLines(latest)) terminal.print(line)
+      const stack = wasReplayed ? [] : stackLines(latest)
+      if (stack.length > 0) for (const line of [...stack, '']) terminal.print(line)
       listMessages(terminal, options, letters, true)
     }
   }

@@ -2,7 +2,6 @@
 import type { Admin } from '../../admin/admin.js'
 import type { GroupMembers } from '../../admin/groups/group-members.js'
 import type { GroupConfig } from '../../admin/groups/group-settings.js'
-import { skippedOf } from '../../admin/groups/lag-figures.js'
 import { attemptsOf } from '../../admin/groups/member-attempts.js'
 import { grouped } from '../../format.js'
 
@@ -21,7 +20,7 @@ export interface Attempts {
 
 /** Figures that could not be read are absent. */
 export interface GroupActivity {
-  /** The different ones among its members, or those of its setting if it has no members. */
+  /** The different ones among its members, or that of its setting without members. Empty if none responds. */
   readonly attempts?: readonly Attempts[]
   readonly skipped?: number
 }
@@ -47,12 +46,12 @@ export async function readActivity(admin: Admin, config: GroupConfig): Promise<G
     orUnknown(admin.groups.members(config.group)),
     orUnknown(admin.groups.lag(config.group))
   ])
-  const skipped = lag && { skipped: skippedOf(lag.queues) }
+  const skipped = lag && { skipped: lag.skipped?.toNumber() ?? 0 }
   if (members === undefined) return { attempts: [attemptsWith(undefined, config)], ...skipped }
   const asked = { ...members, connections: members.connections.slice(0, LISTED_MEMBERS) }
   const all = [...(await readAttempts(admin, config, asked)).values()]
   const different = [...new Map(all.map(each => [`${each.count} ${each.setBy}`, each])).values()]
-  return { ...(all.length > 0 && { attempts: different }), ...skipped }
+  return { attempts: different, ...skipped }
 }
 
 /** `5`, or `17 (group)` if the group's setting decides. */

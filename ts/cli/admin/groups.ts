@@ -145,16 +145,13 @@ async function list(terminal: Terminal, options: Options): Promise<void> {
 
 function listLines(groups: readonly ListedGroup[], width: number): string[] {
   // Otherwise RETRIES says it all.
-  const hasOwnAttempts = groups.some(({ attempts }) => attempts?.some(({ setBy }) => setBy === 'consumer') ?? true)
+  const hasOwnAttempts = groups.some(({ attempts }) => attempts?.some(({ setBy }) => setBy === 'consumer'))
   const columns: Column<ListedGroup>[] = [
     ['GROUP', ({ group }) => group],
     ...SWITCH_COLUMNS,
     ['RETRIES', retriesText],
     ...OPTIONAL_COLUMNS,
-    [
-      'ATTEMPTS',
-      ({ attempts }) => (hasOwnAttempts ? (attempts ?? [undefined]).map(attemptsText).join(', ') : undefined)
-    ],
+    ['ATTEMPTS', ({ attempts }) => (hasOwnAttempts ? attempts?.map(attemptsText).join(', ') || '?' : undefined)],
     ['SKIPPED', ({ skipped }) => (skipped ? grouped(skipped) : undefined)]
   ]
   return columnLines('no groups', columns, groups, width)
@@ -162,7 +159,7 @@ function listLines(groups: readonly ListedGroup[], width: number): string[] {
 
 function retriesText({ attempts, retryMaxTimes }: ListedGroup): string {
   if (attempts === undefined) return grouped(retryMaxTimes)
-  return attempts.map(({ count }) => (count === null ? 'unlimited' : grouped(count - 1))).join(', ')
+  return attempts.map(({ count }) => (count === null ? 'unlimited' : grouped(count - 1))).join(', ') || '?'
 }
 
 /** A title, and the cell of a row. A column without any cell is left out. */

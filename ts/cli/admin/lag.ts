@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { Admin } from '../../admin/admin.js'
 import type { GroupLag, QueueLag } from '../../admin/groups/lag.js'
-import { blockingLimit, expiredOf, isUnknownGroup, oldestAgeOf, skippedOf } from '../../admin/groups/lag-figures.js'
+import { blockingLimit, expiredOf, isUnknownGroup, oldestAgeOf } from '../../admin/groups/lag-figures.js'
 import { asArgument, counted, grouped, span } from '../../format.js'
 import { toError } from '../../errors.js'
 import { compareText } from '../../message/message-queue.js'
@@ -193,7 +193,7 @@ function overviewLines(lags: readonly TopicLag[], none: string, width: number): 
 /** A table of the queues of a group, and the totals. */
 export function lagLines(report: GroupReport, width: number): string[] {
   const { queues, lag, consumeTps, deadLetters, retries = 0 } = report
-  if (report.broadcasting) return [`the lag of the group is unknown: ${BROADCASTS}`]
+  if (report.broadcasting) return [`the lag of the group is unknown: ${BROADCASTS}`, ...skipNotes(report)]
   if (queues.length === 0) return ['the group has consumed nothing yet']
   const rows = queues.map(each => [
     each.queue.topic,
@@ -206,7 +206,6 @@ export function lagLines(report: GroupReport, width: number): string[] {
     behind(each.lag.toNumber(), each.oldestAgeMs)
   ])
   const expired = expiredOf(queues)
-  const skipped = skippedOf(queues)
   const limit = blockingLimit(report)
   const parent = queues.find(({ lite }) => lite)?.queue.topic
   return [
@@ -219,9 +218,13 @@ export function lagLines(report: GroupReport, width: number): string[] {
     ...(limit === undefined ? [] : [limitNote(limit)]),
     ...(retries > 0 ? [`${counted(retries, 'message')} in the retry topic of the group`] : []),
     ...(expired > 0 ? [expiredNote(expired)] : []),
-    ...(skipped > 0 ? [`its filter has skipped ${counted(skipped, 'message')} since the broker's start`] : []),
+    ...skipNotes(report),
     ...(deadLetters === 0 ? [] : [deadLetters === null ? UNCOUNTED : counted(deadLetters, 'dead letter')])
   ]
+}
+
+function skipNotes({ skipped }: GroupLag): string[] {
+  return skipped ? [`its filter has skipped ${counted(skipped.toNumber(), 'message')} since the broker's start`] : []
 }
 
 function limitNote(limit: string): string {

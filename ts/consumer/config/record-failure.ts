@@ -2,11 +2,16 @@ import type { ErrorReporter } from '../../diagnostics.js'
 import { ConfigError, ProtocolError, quoted, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
 import type { MessageExt } from '../../message/message-ext.js'
+import { MessageConst } from '../../message/properties.js'
 import { isError } from '../../realm.js'
 
 /** They bound the work for a cycle of causes, and for a long list of errors. */
 const MAX_DEPTH = 4
 const MAX_PARTS = 4
+/** In bytes. It leaves room for the largest failure, and for what a broker adds to a retry. */
+const MAX_PROPERTIES_WITH_STACK = 20 * 1024
+/** A line of a stack as V8 writes it: it ends with a position, or with a word such as `(<anonymous>)`. */
+const FRAME = /^ {4}at .*(?::\d+|\)|<anonymous>)$/gm
 
 /**
  * Returns the name and message to store as a failure's reason, or undefined to store none. A stack is stored only if it
@@ -44,7 +49,7 @@ export function failureOf(
       throw new ConfigError(`option recordFailure must return { name, message } or undefined, not ${quoted(reason)}`)
     }
     // A redactor may return the error itself, whose stack repeats a message that it has changed.
-    const stack = !isError(reason) && typeof reason.stack === 'string' ? reason.stack : ''
+    const stack = !isError(reason) && typeof reason.stack === 'string' && hasRoomForStack(message) ? reason.stack : ''
     const { name, message: text } = reason
     return { name, message: text, ...(stack !== '' && { stack }), timestamp: Date.now(), clientId: instance.clientId }
   } catch (thrown) {
@@ -63,14 +68,24 @@ function reasonOf(error: Error): ReturnType<FailureRedactor> {
   return { name: String(error.name), message: withCauses(error), stack: parts.join('\n').trim() }
 }
 
-/** A stack begins with the error's message, which is stored apart and may have lines that look like frames. */
-function framesOf({ stack, message }: Error): string {
-  if (typeof stack !== 'string') return ''
-  const lines = stack.replace(String(message), '').split('\n')
-  return lines
-    .filter(line => /^\s+at /.test(line))
-    .map(line => line.trim())
-    .join('\n')
+function framesOf(error: Error): string {
+  try {
+    const { stack = '', message } = error
+    // It begins with the message, which may quote another stack. A handler may have changed the message since.
+    const header = `: ${message}\n`
+    const at = stack.indexOf(header)
+    const frames = at >= 0 && at < stack.indexOf('\n') ? stack.slice(at + header.length) : stack
+    return (frames.match(FRAME) ?? []).map(line => line.trim()).join('\n')
+  } catch {
+    // Its stack is not text, or cannot be read. That must not cost the name and the message.
+    return ''
+  }
+}
+
+/** Brokers leave out a failure that does not fit among the properties, and the reason matters more than its stack. */
+function hasRoomForStack({ properties }: MessageExt): boolean {
+  const own = [...properties].filter(([name]) => name !== MessageConst.FAILURE)
+  return Buffer.byteLength(own.flat().join(' ')) <= MAX_PROPERTIES_WITH_STACK
 }
 
 /** `fetch()` always says "fetch failed", and a failed connection to a host with several addresses says nothing itself. */

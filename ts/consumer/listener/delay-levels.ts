@@ -21,19 +21,27 @@ export function levelFor(levels: readonly number[], ms: number): number {
 
 /**
  * Turns a back-off into the delay of a retry on a broker: exact where that has timers for retries, and otherwise one of
- * its levels. An exact delay has a level too, for the case that the timers refuse it.
+ * its levels. A back-off beyond both gets the longest that the broker has.
  */
 export function retryDelays(
   instance: ClientInstance,
   report: ErrorReporter
-): (brokerName: string, ms: number) => Promise<Pick<Retry, 'delayLevel' | 'delayMs'>> {
+): (brokerName: string, ms: number) => Promise<Delay> {
   const levelsOf = delayLevels(instance, report)
   return async (brokerName, ms) => {
     const address = instance.routes.masterAddress(brokerName)
     const maxMs = address === undefined ? undefined : instance.features.latest(address)?.maxRetryDelayMs
-    if (maxMs === undefined) return { delayLevel: levelFor(await levelsOf(brokerName), ms) }
-    return { delayLevel: levelFor(DEFAULT_LEVELS, ms), delayMs: Math.min(Math.ceil(ms), maxMs) }
+    if (maxMs !== undefined && ms <= maxMs) return exact(ms)
+    const levels = await levelsOf(brokerName)
+    return maxMs !== undefined && maxMs > Math.max(...levels) ? exact(maxMs) : { delayLevel: levelFor(levels, ms) }
   }
+}
+
+type Delay = Pick<Retry, 'delayLevel' | 'delayMs'>
+
+/** The level is for a master of an earlier release, to which a slave may forward the request. */
+function exact(ms: number): Delay {
+  return { delayLevel: levelFor(DEFAULT_LEVELS, ms), delayMs: Math.ceil(ms) }
 }
 
 /** The `messageDelayLevel` of each broker, fetched when a back-off needs it. */

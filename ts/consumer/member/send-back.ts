@@ -5,7 +5,7 @@ import { patient } from '../../client/patient.js'
 import type { ErrorReporter } from '../../diagnostics.js'
 import { BrokerError, toError } from '../../errors.js'
 import type { MessageFailure } from '../../message/failure.js'
-import { encodeFailure, withoutStack } from '../../message/failure.js'
+import { encodeFailure } from '../../message/failure.js'
 import { MAX_PROPERTIES_BYTES, MessageConst, checkPropertiesLength, encodeProperty } from '../../message/properties.js'
 import { createUniqueId } from '../../message/message-id.js'
 import type { MessageExt } from '../../message/message-ext.js'
@@ -224,10 +224,10 @@ function propertiesOfCopy(message: MessageExt, topic: string, { delayLevel, dela
   if (failure !== undefined) properties.delete(MessageConst.FAILURE)
   let encoded = ''
   for (const [name, value] of properties) encoded += encodeProperty(name, value)
-  // The message matters more than its reason, and that more than its stack.
-  for (const reason of failure === undefined ? [] : [failure, withoutStack(failure)]) {
-    const withReason = encoded + encodeProperty(MessageConst.FAILURE, encodeFailure(reason))
-    if (Buffer.byteLength(withReason) + BROKER_PROPERTIES_BYTES <= MAX_PROPERTIES_BYTES) return withReason
+  if (failure !== undefined) {
+    const withFailure = encoded + encodeProperty(MessageConst.FAILURE, encodeFailure(failure))
+    // The message matters more than its reason.
+    if (Buffer.byteLength(withFailure) + BROKER_PROPERTIES_BYTES <= MAX_PROPERTIES_BYTES) return withFailure
   }
   return checkPropertiesLength(encoded)
 }

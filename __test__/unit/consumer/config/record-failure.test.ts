@@ -5,9 +5,9 @@ import { ProtocolError } from '../../../../ts/errors.js'
 import { decodeFailure, encodeFailure } from '../../../../ts/message/failure.js'
 
 /** The failure as a dead letter has it. */
-function stored(error: Error, recordFailure: true | FailureRedactor = true) {
+function stored(error: Error, recordFailure: true | FailureRedactor = true, properties = new Map()) {
   const context = { instance: { clientId: 'client' }, config: { recordFailure }, report: assert.fail }
-  return decodeFailure(encodeFailure(failureOf(context, undefined as never, error)!))!
+  return decodeFailure(encodeFailure(failureOf(context, { properties } as never, error)!))!
 }
 
 function stackOf(error: Error, recordFailure?: FailureRedactor) {
@@ -21,19 +21,38 @@ function withFrames(error: Error, ...frames: string[]) {
 describe('the stack of a failure', () => {
   it('has the frames of the error and of its causes, without their messages', () => {
     const cause = withFrames(new TypeError('secret'), 'connect (db.js:1:1)')
-    const error = withFrames(new Error('child said\n    at secret', { cause }), 'book (a.js:2:3)', 'main (a.js:9:1)')
+    const error = withFrames(
+      new Error('child said\n    at secret (b.js:1:1)', { cause }),
+      'book (a.js:2:3)',
+      'main (a.js:9:1)'
+    )
     assert.equal(stackOf(error), 'at book (a.js:2:3)\nat main (a.js:9:1)\ncaused by TypeError\nat connect (db.js:1:1)')
   })
 
   it('is bounded, and never costs the reason', () => {
-    assert.equal(stackOf(withFrames(new Error('long'), 'x'.repeat(10_000)))!.length, 4_096)
-    assert.equal(stackOf(withFrames(new Error('large'), '栈'.repeat(10_000))), undefined)
-    const cycle = withFrames(new Error('cycle'), 'here')
+    assert.equal(stackOf(withFrames(new Error('long'), `${'x'.repeat(10_000)}:1`))!.length, 4_096)
+    assert.equal(stackOf(withFrames(new Error('large'), `${'栈'.repeat(10_000)}:1`)), undefined)
+    const cycle = withFrames(new Error('cycle'), 'here (a.js:1:1)')
     assert.equal(stackOf(Object.assign(cycle, { cause: cycle }))!.match(/here/g)!.length, 5)
   })
 
+  it('is left out where it would not fit among the properties', () => {
+    const failure = stored(
+      withFrames(new Error('why'), 'here (a.js:1:1)'),
+      true,
+      new Map([['large', 'x'.repeat(29_000)]])
+    )
+    assert.deepEqual([failure.message, failure.stack], ['why', undefined])
+  })
+
+  it('has whole frames and no more after the message was changed, and may be unreadable', () => {
+    const changed = withFrames(new Error('bad row\n    at line 3: secret'), 'timeout (a.js:1:1)')
+    assert.equal(stackOf(Object.assign(changed, { message: 'timeout' })), 'at timeout (a.js:1:1)')
+    assert.equal(stored(Object.defineProperty(new Error('why'), 'stack', { get: assert.fail })).message, 'why')
+  })
+
   it('is stored with a redactor only if that chooses one', () => {
-    const error = withFrames(new Error('secret'), 'here')
+    const error = withFrames(new Error('secret'), 'here (a.js:1:1)')
     assert.equal(
       stackOf(error, ({ name }) => ({ name, message: '' })),
       undefined

@@ -12,6 +12,7 @@ use super::attributes::{MESSAGE_TYPE, START_DELIVER_TIME};
 use super::deduplication::Policy;
 use super::{Meta, lite};
 use crate::config::BrokerConfig;
+use crate::names;
 use crate::stats::topic::TopicStats;
 
 /// Maximum number of cached queue handles per topic. The queue count comes from a client or a file, up to `i32::MAX`,
@@ -154,7 +155,7 @@ impl Topic {
 
     /// Its counters, created on first use.
     pub fn stats(&self) -> &Arc<TopicStats> {
-        self.stats.get_or_init(|| Arc::new(TopicStats::new(self.is_system)))
+        self.stats.get_or_init(|| Arc::new(TopicStats::new(self.is_system, names::holds_failed_messages(self.name()))))
     }
 
     /// Prefetches a queue for an upcoming put.

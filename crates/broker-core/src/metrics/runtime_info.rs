@@ -150,6 +150,8 @@ fn counted_facts(core: &Core) -> impl Iterator<Item = (String, String)> {
         ("msgPutTotalYesterdayMorning", mornings.yesterday.user_messages_put.to_string()),
         ("msgPutTotalTodayMorning", mornings.today.user_messages_put.to_string()),
         ("msgPutTotalTodayNow", now.user_messages_put.to_string()),
+        // Not Apache's.
+        ("failurePutTotal", core.stats.failures_put().to_string()),
         ("msgGetTotalYesterdayMorning", mornings.yesterday.user_messages_got.to_string()),
         ("msgGetTotalTodayMorning", mornings.today.user_messages_got.to_string()),
         ("msgGetTotalTodayNow", now.user_messages_got.to_string()),

@@ -61,6 +61,7 @@ struct StoreCounters {
     messages_put: AtomicU64,
     bytes_put: AtomicU64,
     failed_puts: AtomicU64,
+    failures_put: AtomicU64,
     messages_got: AtomicU64,
     gets_found: AtomicU64,
     gets_missed: AtomicU64,
@@ -140,6 +141,9 @@ impl BrokerStats {
             requests += run.requests;
             messages += run.messages;
             user_messages += if topic.is_system { 0 } else { run.messages };
+            if topic.holds_failures {
+                self.store.failures_put.fetch_add(run.messages, Ordering::Relaxed);
+            }
         }
         self.broker.puts.add(0, messages, 0);
         self.broker.user_puts.add(0, user_messages, 0);
@@ -204,6 +208,11 @@ impl BrokerStats {
     /// Bytes of the messages stored.
     pub(crate) fn bytes_put(&self) -> u64 {
         self.store.bytes_put.load(Ordering::Relaxed)
+    }
+
+    /// The retries and dead letters among the messages that were put to the topics of users.
+    pub(crate) fn failures_put(&self) -> u64 {
+        self.store.failures_put.load(Ordering::Relaxed)
     }
 
     /// Requests whose messages could not be stored.

@@ -38,6 +38,8 @@ pub struct TopicStats {
     groups: RwLock<HashMap<SmolStr, GroupStats>>,
     /// Whether it is one of the system's own (`TopicValidator#isSystemTopic`).
     pub(crate) is_system: bool,
+    /// Whether it is a group's topic for retries or dead letters.
+    pub(crate) holds_failures: bool,
 }
 
 /// The counters of a group on a topic.
@@ -69,8 +71,8 @@ pub(crate) struct QueueStats {
 }
 
 impl TopicStats {
-    pub(crate) fn new(is_system: bool) -> Self {
-        Self { is_system, ..Self::default() }
+    pub(crate) fn new(is_system: bool, holds_failures: bool) -> Self {
+        Self { is_system, holds_failures, ..Self::default() }
     }
 
     /// Prefetches a queue's counters.

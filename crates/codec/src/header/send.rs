@@ -155,7 +155,7 @@ headers! {
         retry_age: Option<i64> = "retryAge",
         /// As in [`SendMessageRequestHeaderV2`].
         copy_id: Option<Cow<'a, str>> = "copyId",
-        /// An extension: the exact delay of the retry, in milliseconds. `delay_level` applies if no timer can take it.
+        /// An extension: the exact delay of the retry, in milliseconds. It replaces a positive `delay_level`.
         delay_ms: Option<i64> = "delayMs",
     }
 }

@@ -1,6 +1,7 @@
 //! Sending a message back for a retry (`AbstractSendMessageProcessor#consumerSendMsgBack`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rocketmq_codec::body::perm;
 use rocketmq_codec::header::ConsumerSendMsgBackRequestHeader;
@@ -137,9 +138,12 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
     if has_attempts && is_read && queues > 0 && level > 0 {
         let queue_id = (message.queue_offset % i64::from(queues)) as i32;
         let mut schedule = |delay| delivery.schedule(copy(retry_topic.name(), queue_id, Some(delay))).map(|()| delay);
-        // Timers may be disabled, or too many may be due at that time.
-        let timed = back.delay_ms.and_then(|delay_ms| schedule(Delay::Millis(delay_ms)).ok());
-        match timed.map_or_else(|| schedule(Delay::Level(level)), Ok) {
+        let scheduled = match back.delay_ms {
+            // Timers may be disabled, or too many may be due at that time.
+            Some(ms) => schedule(Delay::Millis(ms)).or_else(|_| schedule(Delay::Level(level_for(core, ms)))),
+            None => schedule(Delay::Level(level)),
+        };
+        match scheduled {
             Ok(delay) => retried_after = Some(delay),
             Err(NotAdded::Transient(refusal)) => return Err(refusal),
             // No later attempt would store this retry, so the message becomes a dead letter.
@@ -166,6 +170,14 @@ fn store_copy(core: &Core, back: &ConsumerSendMsgBackRequestHeader<'_>) -> Resul
         count_send_back(core, &back.group, origin, retried_after, bytes);
     }
     Ok((ticket, bytes))
+}
+
+/// The shortest delay level that lasts at least this long, or else the longest.
+fn level_for(core: &Core, delay_ms: i64) -> i32 {
+    let wanted = Duration::from_millis(delay_ms.try_into().unwrap_or_default());
+    let levels = || (1..).zip(&core.store.config().message_delay_levels);
+    let sufficient = levels().filter(|(_, delay)| **delay >= wanted).min_by_key(|(_, delay)| **delay);
+    sufficient.or_else(|| levels().max_by_key(|(_, delay)| **delay)).map_or(1, |(level, _)| level)
 }
 
 /// Makes the message at a commit log offset a dead letter of a group. It wakes no waiter, because a pop calls it under its locks.

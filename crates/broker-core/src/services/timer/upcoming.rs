@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashSet};
 use parking_lot::Mutex;
 use rocketmq_codec::message::properties::java_string_hash;
 
-use super::dequeue::{pending_until, recalled_by};
+use super::dequeue::{identity, pending_until, recalled_by};
 use super::log::{Unit, magic};
 use super::{Snapshot, Timers};
 use crate::message::origin::Origin;
@@ -35,6 +35,8 @@ struct Listing<'a> {
     is_wanted: &'a dyn Fn(&str) -> bool,
     found: BTreeSet<Upcoming>,
     recalled: HashSet<String>,
+    /// Of those found. A message that is stored again has two records until its slot has passed.
+    identities: HashSet<String>,
     far_records: usize,
     buffer: Vec<u8>,
 }
@@ -48,8 +50,9 @@ impl Timers {
         is_wanted: &dyn Fn(&str) -> bool,
         count: usize,
     ) -> Attempt<(Vec<Upcoming>, bool)> {
-        let (found, recalled) = (BTreeSet::new(), HashSet::new());
-        let mut listing = Listing { writer, is_wanted, found, recalled, far_records: 0, buffer: Vec::new() };
+        let (found, recalled, identities) = Default::default();
+        let mut listing =
+            Listing { writer, is_wanted, found, recalled, identities, far_records: 0, buffer: Vec::new() };
         let (precision_ms, Snapshot { times, unread }) = {
             let timers = timers.lock();
             (timers.precision_ms, timers.snapshot())
@@ -117,6 +120,9 @@ impl Listing<'_> {
             return Ok(false);
         }
         let Some(due_ms) = pending_until(self.writer, &message) else { return Ok(false) };
+        if !self.identities.insert(identity(&message)) {
+            return Ok(false);
+        }
         self.found.insert(Upcoming { due_ms, queue_offset: message.queue_offset, key });
         Ok(true)
     }
