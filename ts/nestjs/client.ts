@@ -1,16 +1,18 @@
 import { Logger } from '@nestjs/common'
-import type { Deserializer, ReadPacket, Serializer, WritePacket } from '@nestjs/microservices'
+import type { Deserializer, MsPattern, ReadPacket, Serializer, WritePacket } from '@nestjs/microservices'
 import { ClientProxy } from '@nestjs/microservices'
 import { type Observable, defer, lastValueFrom } from 'rxjs'
-import { InvalidArgumentError, toError } from '../errors.js'
+import { InvalidArgumentError, TimeoutError, toError } from '../errors.js'
 import type { MessageExt, MessageInit, ProducerOptions } from '../index.js'
 import { Producer } from '../index.js'
+import { DEFAULT_TOPIC } from '../message/topics.js'
 import { readOptions, timeMs } from '../options.js'
 import { interimReplies } from '../producer/request/request.js'
 import { isMap } from '../realm.js'
+import { PACKET_OPTIONS } from './options.js'
 import { RocketMQRecord } from './record.js'
 import { type RocketMQEvents, type RocketMQStatus, StatusWatch, withErrorLog } from './status.js'
-import { ACCEPTS_STREAM, MORE_REPLIES, addressOf, fromBody, toBody } from './wire.js'
+import { ACCEPTS_STREAM, MORE_REPLIES, addressOf, fromBody, refuseDefinition, toBody } from './wire.js'
 
 /** The options of a `Producer`, and those below. */
 export interface RocketMQClientOptions extends Omit<ProducerOptions, 'serializer'> {
@@ -25,7 +27,7 @@ export interface RocketMQClientOptions extends Omit<ProducerOptions, 'serializer
   deserializer?: Deserializer | undefined
 }
 
-const OWN_OPTIONS = { requestTimeoutMs: timeMs(30_000, 1) }
+const OWN_OPTIONS = { ...PACKET_OPTIONS, requestTimeoutMs: timeMs(30_000, 1) }
 const SET_BY_THE_CALL = ['topic', 'tags', 'body']
 
 /**
@@ -44,6 +46,7 @@ export class RocketMQClient extends ClientProxy {
   readonly #watch = new StatusWatch()
   readonly #producerOptions: ProducerOptions
   readonly #requestTimeoutMs: number
+  readonly #serializer: Serializer | undefined
   readonly #emitting = new Set<Promise<unknown>>()
   #producer: Producer
   #started: Promise<void> | undefined
@@ -57,8 +60,9 @@ export class RocketMQClient extends ClientProxy {
   constructor(options: RocketMQClientOptions) {
     super()
     const { requestTimeoutMs, serializer, deserializer, ...others } = withErrorLog({ ...options }, this.#log)
-    this.#requestTimeoutMs = readOptions('RocketMQClient', OWN_OPTIONS, { requestTimeoutMs }).requestTimeoutMs
-    this.serializer = serializer ?? { serialize: ({ data }) => data }
+    const own = readOptions('RocketMQClient', OWN_OPTIONS, { requestTimeoutMs, serializer, deserializer })
+    this.#requestTimeoutMs = own.requestTimeoutMs
+    this.#serializer = serializer
     this.initializeDeserializer(deserializer && { deserializer })
     this.#producerOptions = others
     this.#producer = this.#createProducer()
@@ -80,10 +84,15 @@ export class RocketMQClient extends ClientProxy {
     return this.#producer as T
   }
 
-  /** Starts the producer, unless it runs. @throws the errors of `Producer#start`; the next call tries again */
+  /**
+   * Starts the producer, unless it runs. It does not wait for a server: `status` tells whether one responds.
+   *
+   * @throws the errors of `Producer#start`; the next call tries again
+   */
   connect(): Promise<void> {
-    this.#started ??= this.#producer.start().then(
-      () => this.#watch.set('connected'),
+    const producer = this.#producer
+    this.#started ??= producer.start().then(
+      () => void this.#probe(producer),
       (error: unknown) => {
         this.#started = undefined
         throw error
@@ -123,6 +132,11 @@ export class RocketMQClient extends ClientProxy {
     })
   }
 
+  protected override normalizePattern(pattern: MsPattern): string {
+    refuseDefinition(pattern)
+    return super.normalizePattern(pattern)
+  }
+
   protected async dispatchEvent<T>(packet: ReadPacket): Promise<T> {
     const { message, timeoutMs } = await this.#messageOf(packet)
     // NestJS lets the caller name the type.
@@ -147,12 +161,25 @@ export class RocketMQClient extends ClientProxy {
           (err: unknown) => observe({ err })
         )
     }
+    let values = 0
     interimReplies.set(signal, reply => {
-      const isInterim = reply.getProperty(MORE_REPLIES) !== undefined
-      if (isInterim) deliver(reply, false)
-      return isInterim
+      if (reply.getProperty(MORE_REPLIES) === undefined) return false
+      values++
+      deliver(reply, false)
+      return true
     })
-    deliver(await this.#producer.request(message, { timeoutMs, signal }), true)
+    try {
+      deliver(await this.#producer.request(message, { timeoutMs, signal }), true)
+    } catch (error) {
+      await delivered
+      if (values === 0 || !(error instanceof TimeoutError)) throw error
+      throw new TimeoutError(
+        `the request ${this.normalizePattern(packet.pattern)} got ${values === 1 ? '1 value' : `${values} values`}, ` +
+          `but its stream did not complete within ${timeoutMs} ms: raise requestTimeoutMs or the record's timeoutMs`,
+        timeoutMs,
+        { clientErrorCode: error.clientErrorCode }
+      )
+    }
   }
 
   /** @throws InvalidArgumentError if the pattern or a record's options are invalid */
@@ -174,9 +201,14 @@ export class RocketMQClient extends ClientProxy {
       ...fields,
       ...addressOf(this.normalizePattern(packet.pattern)),
       properties: { ...packet.metadata, ...given, ...ownProperties },
-      body: toBody(await this.serializer.serialize({ ...packet, data }))
+      body: this.#serializer ? toBody(await this.#serializer.serialize({ ...packet, data })) : JSON.stringify(data)
     }
     return { message, timeoutMs }
+  }
+
+  /** A producer connects on first use, and until then nothing is known about its servers. Any response will do. */
+  async #probe(producer: Producer): Promise<void> {
+    await producer.fetchPublishMessageQueues(DEFAULT_TOPIC).catch(() => this.#watch.settle())
   }
 
   async #close(): Promise<void> {

@@ -7,6 +7,7 @@
  * each replacement stands for. What they log and return stays the same, for every transport.
  */
 import { inspect } from 'node:util'
+import { HttpException } from '@nestjs/common'
 import { BaseRpcExceptionFilter, RpcException } from '@nestjs/microservices'
 import { type Observable, tap } from 'rxjs'
 import { isError } from '../realm.js'
@@ -35,12 +36,34 @@ function noting<Second, Value>(method: (exception: unknown, second: Second) => O
 
 /** The error behind what a handler failed with. What an application's filter has put in its place stays. */
 export function originalError(failure: unknown): Error {
-  const thrown = isObject(failure) && originals.has(failure) ? originals.get(failure) : failure
-  const held = thrown instanceof RpcException ? thrown.getError() : undefined
-  if (isError(held)) return held
-  if (isError(thrown)) return thrown
-  const text = isObject(thrown) && 'message' in thrown ? thrown.message : thrown
-  return new Error(typeof text === 'string' ? text : inspect(thrown))
+  return explained(isObject(failure) && originals.has(failure) ? originals.get(failure) : failure)
+}
+
+function explained(thrown: unknown): Error {
+  // A stack that was captured here would point at the transport.
+  if (!isError(thrown)) return Object.assign(new Error(textOf(thrown)), { stack: '' })
+  const content = contentOf(thrown)
+  if (isError(content) && content !== thrown) return explained(content)
+  return isObject(content) && content !== thrown ? withMessage(thrown, textOf(content)) : thrown
+}
+
+/** What an exception of NestJS was created with. For an object, its own message is often only its class's name. */
+function contentOf(error: Error): unknown {
+  if (error instanceof RpcException) return error.getError()
+  return error instanceof HttpException ? error.getResponse() : undefined
+}
+
+function textOf(content: unknown): string {
+  const isOnlyMessage = isObject(content) && 'message' in content && Object.keys(content).length === 1
+  const shown = isOnlyMessage ? content.message : content
+  return typeof shown === 'string' ? shown : inspect(shown, { depth: 4, compact: true, breakLength: Infinity })
+}
+
+/** A copy with the same class, fields and stack, because the application may still use the error itself. */
+function withMessage(error: Error, message: string): Error {
+  const copy = Object.assign(new Error(), error, { message, stack: error.stack })
+  if (error.cause !== undefined) copy.cause = error.cause
+  return Object.setPrototypeOf(copy, Object.getPrototypeOf(error))
 }
 
 function isObject(value: unknown): value is object {

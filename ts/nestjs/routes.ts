@@ -35,11 +35,13 @@ export class TopicRoutes {
   }
 
   find(tag: string | undefined, isRequest: boolean): Route | undefined {
-    const exact = this.#byTag.get(tag)
-    if (exact !== undefined) return exact
-    const fallback = this.#byTag.get(undefined)
-    // A handler of all events of a topic would reply before the service that the request is meant for.
-    return isRequest && fallback?.handler.isEventHandler ? undefined : fallback
+    return this.#routeFor(tag, isRequest) ?? this.#routeFor(undefined, isRequest)
+  }
+
+  #routeFor(tag: string | undefined, isRequest: boolean): Route | undefined {
+    const route = this.#byTag.get(tag)
+    // An event handler would reply before the service that the request is meant for.
+    return isRequest && route?.handler.isEventHandler ? undefined : route
   }
 }
 

@@ -1,36 +1,34 @@
 import { Logger } from '@nestjs/common'
-import type { CustomTransportStrategy, Deserializer, Serializer, WritePacket } from '@nestjs/microservices'
+import type { CustomTransportStrategy, Deserializer, MsPattern, Serializer, WritePacket } from '@nestjs/microservices'
 import { Server } from '@nestjs/microservices'
 import { type Observable, lastValueFrom } from 'rxjs'
 import { CLIENT_OPTIONS } from '../client/client-config.js'
-import { toError } from '../errors.js'
+import { ConfigError, quoted, toError } from '../errors.js'
 import type { MessageExt, OrderlyOptions, PushConsumerOptions } from '../index.js'
 import { NonRetryableError, Producer, PushConsumer, createReplyMessage, getReplyToClient } from '../index.js'
 import { MessageConst } from '../message/properties.js'
 import { MAX_TIMER_MS, oneOf, readOptions } from '../options.js'
 import { type ConsumeContext, RocketMQContext } from './context.js'
+import { PACKET_OPTIONS, type ReplacedOption, refuseReplaced } from './options.js'
 import { originalError, watchDefaultFilter } from './original-error.js'
 import { limitedTo, replyWithEach, replyWithLast } from './replies.js'
 import { type Route, type TopicRoutes, routesByTopic } from './routes.js'
 import { type RocketMQEvents, type RocketMQStatus, StatusWatch, withErrorLog } from './status.js'
-import { ACCEPTS_STREAM, MORE_REPLIES, fromBody, toBody } from './wire.js'
+import { ACCEPTS_STREAM, MORE_REPLIES, fromBody, refuseDefinition, toBody } from './wire.js'
 
 /** Binds a handler to this transport if there are several: `@EventPattern('Orders', ROCKETMQ_TRANSPORT)`. */
 export const ROCKETMQ_TRANSPORT: symbol = Symbol.for('rocketmq-native')
 
-/** NestJS calls a handler with one message, and has its own rules for bodies and results. */
-type ReplacedOption = 'deserializer' | 'whenUnreadable' | 'consumeMessageBatchMaxSize' | 'strictListenerResult'
-
 /** The options of a `PushConsumer`, and those below. */
-export interface RocketMQServerOptions extends Omit<PushConsumerOptions, ReplacedOption> {
+export interface RocketMQServerOptions extends Omit<PushConsumerOptions, 'deserializer' | ReplacedOption> {
   /** Handles the messages of each queue (`true`) or of each key in order, as in `eachMessage()`. @default none */
   orderly?: OrderlyOptions['orderly'] | undefined
   /**
-   * What to do with a message whose topic has handlers, but none for its tag. With `'deadLetter'` an event becomes a
-   * dead letter, and a request gets an error. `'skip'` subscribes only to the tags that have handlers.
-   * @default 'deadLetter'
+   * What to do with a message whose topic has handlers, but none for its tag. `'skip'` subscribes only to the tags that
+   * have handlers. `'deadLetter'` is for a service that owns its topics: an event becomes a dead letter, and a request
+   * gets an error. @default 'skip'
    */
-  whenUnhandled?: 'deadLetter' | 'skip' | undefined
+  whenUnhandled?: 'skip' | 'deadLetter' | undefined
   /** Turns a reply's packet into its body: bytes, or a value that is sent as JSON. @default the packet as JSON */
   serializer?: Serializer | undefined
   /**
@@ -40,7 +38,7 @@ export interface RocketMQServerOptions extends Omit<PushConsumerOptions, Replace
   deserializer?: Deserializer | undefined
 }
 
-const OWN_OPTIONS = { whenUnhandled: oneOf(['deadLetter', 'skip'], 'deadLetter') }
+const OWN_OPTIONS = { ...PACKET_OPTIONS, whenUnhandled: oneOf(['skip', 'deadLetter'], 'skip') }
 
 // What NestJS's own transports reply. It exports neither.
 const NO_MESSAGE_HANDLER = 'There is no matching message handler defined in the remote service.'
@@ -77,7 +75,9 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
   constructor(options: RocketMQServerOptions) {
     super()
     const { orderly, whenUnhandled, serializer, deserializer, ...others } = withErrorLog({ ...options }, this.logger)
-    this.#skipsUnhandled = readOptions('RocketMQServer', OWN_OPTIONS, { whenUnhandled }).whenUnhandled === 'skip'
+    const own = readOptions('RocketMQServer', OWN_OPTIONS, { whenUnhandled, serializer, deserializer })
+    refuseReplaced(others)
+    this.#skipsUnhandled = own.whenUnhandled === 'skip'
     this.#deserializer = deserializer
     this.initializeSerializer(serializer && { serializer })
     this.#consumer = new PushConsumer(others)
@@ -129,11 +129,16 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
     }
   }
 
+  protected override normalizePattern(pattern: MsPattern): string {
+    refuseDefinition(pattern)
+    return super.normalizePattern(pattern)
+  }
+
   async #start(): Promise<void> {
     this.#topics = routesByTopic(this.messageHandlers)
-    for (const [topic, routes] of this.#topics) {
-      this.#consumer.subscribe(topic, this.#skipsUnhandled ? routes.expression : '*')
-    }
+    // With POP a broker filters the retries too, so one whose handler is gone would be dropped.
+    const filters = this.#skipsUnhandled && this.#consumer.options.consumeMode !== 'POP'
+    for (const [topic, routes] of this.#topics) this.#consumer.subscribe(topic, filters ? routes.expression : '*')
     if (this.#replier.state !== 'RUNNING') await this.#replier.start()
     await this.#consumer.start()
     this.#watch.set('connected')
@@ -164,7 +169,8 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
     try {
       if (this.#deserializer === undefined) return message.json()
       const packet = await this.#deserializer.deserialize(fromBody(message), { channel: context.getPattern(), message })
-      return packet.data
+      if ('data' in Object(packet)) return packet.data
+      throw new ConfigError(`option deserializer must return { data }, not ${quoted(packet)}`)
     } catch (cause) {
       throw new NonRetryableError(`cannot read the data of pattern ${context.getPattern()}`, { cause })
     }
@@ -183,11 +189,12 @@ export class RocketMQServer extends Server implements CustomTransportStrategy {
     }
   }
 
-  #refuseEvent({ topic, tags }: MessageExt): never {
+  #refuseEvent({ topic, tags, reconsumeTimes }: MessageExt): void {
+    // A retry is never for others: its handler has been removed since it failed.
+    if (this.#skipsUnhandled && reconsumeTimes === 0) return
     const pattern = tags === undefined ? topic : `${topic}.${tags}`
-    throw new NonRetryableError(
-      `there is no handler for the event ${pattern}: add one, or set whenUnhandled to 'skip' if it is for others`
-    )
+    const other = this.#skipsUnhandled ? '' : ", or set whenUnhandled to 'skip' if it is for others"
+    throw new NonRetryableError(`there is no handler for the event ${pattern}: add one${other}`)
   }
 
   async #refuseRequest(request: MessageExt): Promise<void> {

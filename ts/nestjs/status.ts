@@ -5,7 +5,7 @@ import { describeFault, guarded } from '../diagnostics.js'
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { ClientEvent } from '../index.js'
 
-/** `connected` from the start on, and `disconnected` after the close or while all connections to brokers are lost. */
+/** `connected` while a broker is connected. Until the first broker is needed, a name server counts too. */
 export type RocketMQStatus = 'connected' | 'disconnected'
 
 /** The events of `on()`, with their listeners. */
@@ -27,6 +27,7 @@ export class StatusWatch {
     ['disconnect', []],
     ['error', []]
   ])
+  #status: RocketMQStatus = 'disconnected'
 
   /** @throws InvalidArgumentError if there is no such event */
   on(event: string, listener: Function): void {
@@ -38,20 +39,27 @@ export class StatusWatch {
   }
 
   set(status: RocketMQStatus): void {
+    this.#status = status
     this.#changes.next(status)
+  }
+
+  /** Emits `disconnected` if nothing has responded, for which a client has no event. */
+  settle(): void {
+    this.set(this.#status)
   }
 
   /** Runs until the client shuts down. */
   async follow(events: AsyncIterable<ClientEvent>): Promise<void> {
-    const brokers = new Set<string>()
+    const connected = { broker: new Set<string>(), nameServer: new Set<string>() }
+    let decisive = connected.nameServer
     for await (const event of events) {
       if (event.type === 'fault') this.#emit('error', event.error)
       if (event.type !== 'connect' && event.type !== 'disconnect') continue
       this.#emit(event.type, event)
-      if (event.peer !== 'broker') continue
-      if (event.type === 'connect') brokers.add(event.address)
-      else brokers.delete(event.address)
-      this.set(brokers.size > 0 ? 'connected' : 'disconnected')
+      if (event.type === 'connect') connected[event.peer].add(event.address)
+      else connected[event.peer].delete(event.address)
+      if (event.peer === 'broker') decisive = connected.broker
+      this.set(decisive.size > 0 ? 'connected' : 'disconnected')
     }
   }
 

@@ -1,6 +1,7 @@
 /** How the patterns and packets of NestJS look as messages. Clients in other languages rely on these rules. */
 import { InvalidArgumentError, quoted } from '../errors.js'
 import type { MessageExt } from '../index.js'
+import { isDefinition } from '../message/typed-topic.js'
 import { isUint8Array } from '../realm.js'
 
 /** A property of a request whose sender takes a reply for each value. Other requesters read only the first reply. */
@@ -41,6 +42,17 @@ export function addressOf(pattern: string): Address {
     )
   }
   return { topic: name.replace(NOT_IN_TOPIC, percentEncoded), tags }
+}
+
+/** @throws InvalidArgumentError if it is a topic definition, which NestJS would take for an object pattern */
+export function refuseDefinition(pattern: unknown): void {
+  if (!isDefinition(pattern)) return
+  const tag = pattern['~schemas'].tags?.[0]
+  const example = tag === undefined ? `'${pattern.name}'` : `'${pattern.name}.${tag}'`
+  throw new InvalidArgumentError(
+    `the definition of topic ${pattern.name} is not a pattern: write ${example}, and use the definition to send ` +
+      "with a Producer and to read() a handler's context.getMessage()"
+  )
 }
 
 function percentEncoded(character: string): string {

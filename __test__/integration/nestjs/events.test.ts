@@ -1,10 +1,17 @@
 /** Events of NestJS: patterns, retries and dead letters. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { UseFilters, UseGuards, UseInterceptors } from '@nestjs/common'
+import { BadRequestException, UseFilters, UseGuards, UseInterceptors } from '@nestjs/common'
 import { BaseRpcExceptionFilter, EventPattern, RpcException, Transport } from '@nestjs/microservices'
 import { EMPTY, Subject, lastValueFrom, throwError } from 'rxjs'
-import { ConfigError, InvalidArgumentError, NonRetryableError, type SendResult } from '../../../ts/index.js'
+import {
+  ConfigError,
+  InvalidArgumentError,
+  NonRetryableError,
+  type SendResult,
+  defineTopic,
+  jsonSerializer
+} from '../../../ts/index.js'
 import { ROCKETMQ_TRANSPORT, RocketMQRecord, RocketMQRecordBuilder } from '../../../ts/nestjs/nestjs.js'
 import { type Body, type Method, controller, createService } from '../../support/clients/nest.js'
 import { bodiesIn, storedIn } from '../../support/clients/stored.js'
@@ -72,6 +79,31 @@ describe('the patterns of NestJS', () => {
       await assert.rejects(service.app.listen(), error => error instanceof type && text.test(error.message))
     })
   }
+})
+
+describe('a topic definition in NestJS', () => {
+  const Orders = defineTopic('order', { paid: jsonSerializer<{ id: number }>() })
+
+  it('is refused as a pattern, with the pattern to write', async () => {
+    const refusal = { name: 'InvalidArgumentError', message: /topic order is not a pattern: write 'order\.paid'/ }
+    await using scene = await nestScene([])
+    await assert.rejects(lastValueFrom(scene.client.emit(Orders, { id: 1 })), refusal)
+    await assert.rejects(lastValueFrom(scene.client.send(Orders, { id: 1 })), refusal)
+    const controllers = [controller([[EventPattern(Orders), () => undefined]])]
+    await using service = await createService({ controllers }, { consumerGroup: 'audit' })
+    await assert.rejects(service.app.listen(), refusal)
+  })
+
+  it("sends with the client's producer, and reads a handler's message", async () => {
+    const read: unknown[] = []
+    await using scene = await nestScene([
+      [EventPattern(`${Orders.name}.paid`), (data, context) => read.push(data, Orders.read(context.getMessage()).value)]
+    ])
+    await scene.client.connect()
+    await scene.client.unwrap().send({ topic: Orders, tags: 'paid', body: { id: 7 } })
+    await until('it has arrived', () => read.length > 0)
+    assert.deepEqual(read, [{ id: 7 }, { id: 7 }])
+  })
 })
 
 describe('an event of NestJS', () => {
@@ -143,6 +175,44 @@ describe('an event of NestJS', () => {
     assert.deepEqual(reasons.toSorted(), ['hidden', 'out of stock'])
   })
 
+  const contents: [kind: string, create: () => Error, text: RegExp][] = [
+    ['an RpcException', () => new RpcException({ code: 5, why: 'no stock' }), /code: 5, why: 'no stock'/],
+    ['an RpcException with a message', () => new RpcException({ message: 'no', code: 5 }), /'no', code: 5/],
+    ['a failed validation', () => new BadRequestException(['id must be a number']), /id must be a number/],
+    ['a wrapped validation', () => new RpcException(new BadRequestException(['id is missing'])), /id is missing/]
+  ]
+  for (const [kind, create, text] of contents) {
+    it(`keeps the content and the stack of ${kind}`, async () => {
+      const reported: Error[] = []
+      function reserveStock(): never {
+        throw create()
+      }
+      await using scene = await nestScene([[paid(), reserveStock]], { server: { retry: { attempts: 1 } } })
+      scene.strategy.on('error', error => reported.push(error))
+      scene.client.emit('order.paid', 1)
+      const { failure } = await scene.deadLetter()
+      assert.match(failure!.message, text)
+      assert.match(failure!.stack!, /^at .*reserveStock/m)
+      assert.ok(reported[0] instanceof RpcException || reported[0] instanceof BadRequestException)
+    })
+  }
+
+  it('has a Buffer as JSON', async () => {
+    const received: unknown[] = []
+    const buffers = [Buffer.from([255, 1]), Buffer.from('123')]
+    await using scene = await nestScene([[paid(), data => received.push(data)]], { server: { orderly: true } })
+    for (const data of buffers) await lastValueFrom(scene.client.emit('order.paid', data))
+    await until('both have arrived', () => received.length === 2)
+    assert.deepEqual(received, [buffers[0]!.toJSON(), buffers[1]!.toJSON()])
+  })
+
+  it('is a dead letter if the deserializer returns no packet', async () => {
+    const server = { deserializer: { deserialize: (body: unknown) => body } }
+    await using scene = await nestScene([[paid(), () => undefined]], { server })
+    scene.client.emit('order.paid', { id: 1 })
+    assert.match((await scene.deadLetter()).failure!.message, /deserializer must return \{ data \}/)
+  })
+
   it('is acknowledged if a filter handles its error', async () => {
     const caught: unknown[] = []
     const filter = UseFilters({ catch: error => (caught.push(error), EMPTY) })
@@ -162,20 +232,37 @@ describe('an event of NestJS', () => {
     assert.equal((await scene.failedAtClose()).length, 1)
   })
 
-  it('is a dead letter that names the remedy if its tag has no handler', async () => {
-    await using scene = await nestScene([[paid(), () => undefined]])
+  it('is a dead letter that names the remedy if its tag has no handler in a service that owns the topic', async () => {
+    await using scene = await nestScene([[paid(), () => undefined]], { server: { whenUnhandled: 'deadLetter' } })
     scene.client.emit('order.lost', 1)
     const { failure } = await scene.deadLetter()
     assert.match(failure!.message, /no handler for the event order\.lost: add one, or set whenUnhandled/)
   })
 
-  it("is left to other services with whenUnhandled: 'skip'", async () => {
-    let isPaid = false
-    await using scene = await nestScene([[paid(), () => (isPaid = true)]], { server: { whenUnhandled: 'skip' } })
-    for (const pattern of ['order.lost', 'order.paid']) await lastValueFrom(scene.client.emit(pattern, 1))
-    await until('the later one has arrived', () => isPaid)
-    assert.deepEqual(await scene.failedAtClose(), [])
-  })
+  for (const consumeMode of ['PULL', 'POP'] as const) {
+    it(`is left to other services if its tag has no handler, with ${consumeMode}`, async () => {
+      let isPaid = false
+      await using scene = await nestScene([[paid(), () => (isPaid = true)]], { server: { consumeMode } })
+      for (const pattern of ['order.lost', 'order.paid']) await lastValueFrom(scene.client.emit(pattern, 1))
+      await until('the later one has arrived', () => isPaid)
+      assert.deepEqual(await scene.failedAtClose(), [])
+    })
+
+    for (const whenUnhandled of ['skip', 'deadLetter'] as const) {
+      it(`is a dead letter if its retry finds no handler, with ${consumeMode} and ${whenUnhandled}`, async () => {
+        const server = { consumeMode, whenUnhandled }
+        await using scene = await nestScene([[paid(), throwing(new Error('not now'))]], { server })
+        scene.client.emit('order.paid', 1)
+        await until('it has failed', () => scene.errors.length > 0)
+        await scene.app.close()
+        const controllers = [controller([[EventPattern('order.lost'), () => undefined]])]
+        const options = { ...server, namesrvAddr: scene.namesrvAddr, consumerGroup: 'billing' }
+        await using successor = await createService({ controllers }, options)
+        await successor.app.listen()
+        assert.match((await scene.deadLetter()).failure!.message, /no handler for the event order\.paid: add one/)
+      })
+    }
+  }
 
   it('is a dead letter if it is not JSON, and a handler can read the dead letters', async () => {
     await using scene = await nestScene([[paid(), () => assert.fail('called')]])

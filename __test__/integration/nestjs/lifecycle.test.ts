@@ -5,8 +5,9 @@ import { describe, it } from 'node:test'
 import type { INestApplicationContext, ModuleMetadata } from '@nestjs/common'
 import { AbstractHttpAdapter, NestFactory } from '@nestjs/core'
 import { ClientsModule, MessagePattern } from '@nestjs/microservices'
-import { lastValueFrom } from 'rxjs'
-import { ConfigError, Producer, PushConsumer, startServer } from '../../../ts/index.js'
+import { firstValueFrom, lastValueFrom } from 'rxjs'
+import { z } from 'zod'
+import { ConfigError, Producer, PushConsumer, defineTopic, jsonSerializer, startServer } from '../../../ts/index.js'
 import {
   RocketMQClient,
   type RocketMQContext,
@@ -79,6 +80,30 @@ describe('the module for NestJS', () => {
     // @ts-expect-error there is no such value
     assert.throws(() => new RocketMQServer({ consumerGroup: 'g', whenUnhandled: 'drop' }), ConfigError)
     assert.throws(() => new RocketMQClient({ producerGroup: 'g', requestTimeoutMs: 0 }), ConfigError)
+  })
+
+  it('refuses the options of a consumer that NestJS replaces', () => {
+    const replaced = { whenUnreadable: 'deadLetter', consumeMessageBatchMaxSize: 1, strictListenerResult: true }
+    for (const [name, value] of Object.entries(replaced)) {
+      const refusal = { name: 'ConfigError', message: new RegExp(`no option ${name}, so leave it out`) }
+      assert.throws(() => new RocketMQServer({ consumerGroup: 'g', [name]: value }), refusal)
+    }
+  })
+
+  it("takes only NestJS's kind of serializer and deserializer", () => {
+    const creators = [
+      (options: object) => new RocketMQServer({ consumerGroup: 'g', ...options }),
+      (options: object) => new RocketMQClient({ producerGroup: 'g', ...options })
+    ]
+    for (const create of creators) {
+      for (const name of ['serializer', 'deserializer']) {
+        for (const given of [z.any(), jsonSerializer(), defineTopic('order', z.any())]) {
+          assert.throws(() => create({ [name]: given }), { name: 'ConfigError', message: /leave it out to use JSON/ })
+        }
+        assert.throws(() => create({ [name]: JSON.parse }), /must be an object with a method/)
+        create({ [name]: { serialize: String, deserialize: String } })
+      }
+    }
   })
 })
 
@@ -167,6 +192,23 @@ describe('the status of the transport for NestJS', () => {
     await scene.server.shutdown()
     await until('both know', () => seen.every(steps => steps.has('disconnected') && steps.has('lost broker')))
     assert.throws(() => scene.strategy.on('close', () => undefined), /there is no event "close"/)
+  })
+
+  it('of a client is connected only while a server responds', async t => {
+    await using server = await startServer()
+    const options = { namesrvAddr: server.nameServerAddress, producerGroup: 'shop', onError: () => undefined }
+    const [early, late] = [new RocketMQClient(options), new RocketMQClient(options)]
+    t.after(() => Promise.all([early.close(), late.close()]))
+    const seen: string[] = []
+    early.status.subscribe(status => seen.push(status))
+    await early.connect()
+    await until('it is connected', () => seen.length > 0)
+    await server.shutdown()
+    await until('it is disconnected', () => seen.length > 1)
+    assert.deepEqual(seen, ['connected', 'disconnected'])
+
+    await late.connect()
+    assert.equal(await firstValueFrom(late.status), 'disconnected')
   })
 
   it('fails the start without a name server, and can be started again', async () => {

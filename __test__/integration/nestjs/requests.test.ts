@@ -6,7 +6,7 @@ import { CONTEXT, EventPattern, MessagePattern, type RequestContext, RpcExceptio
 import { EMPTY, NEVER, Subject, concat, firstValueFrom, lastValueFrom, map, of, range, throwError, timeout } from 'rxjs'
 import { PushConsumer, TimeoutError, createReplyMessage } from '../../../ts/index.js'
 import { type RocketMQContext, RocketMQRecord } from '../../../ts/nestjs/nestjs.js'
-import { allOf, controller, createService } from '../../support/clients/nest.js'
+import { type Method, allOf, controller, createService } from '../../support/clients/nest.js'
 import { until } from '../../support/until.js'
 import { nestScene } from '../helpers/nest-scene.js'
 
@@ -53,12 +53,15 @@ describe('a request of NestJS', () => {
   it('gets the text of an RpcException only, and is not retried', async () => {
     const circular: Record<string, unknown> = {}
     circular['self'] = circular
-    await using scene = await nestScene([
-      [MessagePattern('order.rpc'), throwing(new RpcException({ code: 7 }))],
-      [MessagePattern('order.internal'), throwing(new Error('the password is wrong'))],
-      [MessagePattern('order.filter'), UseFilters({ catch: throwing(new Error('secret')) }), throwing(new Error())],
-      [MessagePattern('order.circular'), () => circular]
-    ])
+    await using scene = await nestScene(
+      [
+        [MessagePattern('order.rpc'), throwing(new RpcException({ code: 7 }))],
+        [MessagePattern('order.internal'), throwing(new Error('the password is wrong'))],
+        [MessagePattern('order.filter'), UseFilters({ catch: throwing(new Error('secret')) }), throwing(new Error())],
+        [MessagePattern('order.circular'), () => circular]
+      ],
+      { server: { whenUnhandled: 'deadLetter' } }
+    )
     const patterns = ['order.rpc', 'order.internal', 'order.filter', 'order.circular', 'order.unknown']
     const errors = await Promise.all(patterns.map(pattern => errorOf(allOf(scene.client.send(pattern, 1)))))
     const noHandler = 'There is no matching message handler defined in the remote service.'
@@ -112,14 +115,20 @@ describe('a request of NestJS', () => {
     await using scene = await nestScene([[get(), () => concat(of(1), endless)]])
     const ended = errorOf(allOf(scene.client.send('order.get', new RocketMQRecord(1, { timeoutMs: 1_000 }))))
     await until('it is subscribed to', () => endless.observed)
-    assert.ok((await ended) instanceof TimeoutError)
+    const error = await ended
+    assert.ok(error instanceof TimeoutError)
+    assert.match(error.message, /order\.get got 1 value, but its stream did not complete within 1000 ms/)
     await until('it is unsubscribed from', () => !endless.observed)
     assert.deepEqual(await scene.failedAtClose(), [])
   })
 
   it('takes its timeout from the option requestTimeoutMs', async () => {
     await using scene = await nestScene([], { client: { requestTimeoutMs: 200 } })
-    await assert.rejects(allOf(scene.client.send('order.get', 1)), { name: 'TimeoutError', timeoutMs: 200 })
+    await assert.rejects(allOf(scene.client.send('order.get', 1)), {
+      name: 'TimeoutError',
+      timeoutMs: 200,
+      message: /^the request to topic order/
+    })
   })
 
   it('is aborted when the requester unsubscribes', async t => {
@@ -129,17 +138,32 @@ describe('a request of NestJS', () => {
     await assert.rejects(request.mock.calls[0]!.result as unknown as Promise<unknown>, { name: 'AbortedError' })
   })
 
-  it('is not answered by a service that only follows the events of its topic', async () => {
-    let events = 0
-    await using scene = await nestScene([[EventPattern('order'), () => events++]], { server: { consumeThreadMax: 1 } })
-    const reply = lastValueFrom(scene.client.send('order.get', 1))
-    await until('it is stored', async () => (await scene.admin.messages.read('order').next()).value)
-    scene.client.emit('order.paid', 1)
-    await until('the later event has arrived', () => events > 0)
-    const options = { namesrvAddr: scene.namesrvAddr, consumerGroup: 'orders' }
-    await using owner = await createService({ controllers: [controller([[get(), () => 'mine']])] }, options)
-    await owner.app.listen()
-    assert.deepEqual([await reply, events], ['mine', 1])
+  const bystanders: [has: string, method: Method, whenUnhandled?: 'deadLetter'][] = [
+    ['an event handler of its pattern', [EventPattern('order.get'), () => 'event']],
+    ['an event handler of its pattern, and owns the topic', [EventPattern('order.get'), () => 'event'], 'deadLetter'],
+    ['an event handler of its topic', [EventPattern('order'), () => 'event']],
+    ['a handler of another request', [MessagePattern('order.put'), () => 'other']]
+  ]
+  for (const [has, method, whenUnhandled] of bystanders) {
+    it(`is not answered by a service that has ${has}`, async () => {
+      let events = 0
+      const server = { consumeThreadMax: 1, whenUnhandled }
+      await using scene = await nestScene([method, [EventPattern('order.paid'), () => events++]], { server })
+      const reply = lastValueFrom(scene.client.send('order.get', 1))
+      await until('it is stored', async () => (await scene.admin.messages.read('order').next()).value)
+      scene.client.emit('order.paid', 1)
+      await until('the later event has arrived', () => events > 0)
+      const options = { namesrvAddr: scene.namesrvAddr, consumerGroup: 'orders' }
+      await using owner = await createService({ controllers: [controller([[get(), () => 'mine']])] }, options)
+      await owner.app.listen()
+      assert.deepEqual([await reply, events], ['mine', 1])
+    })
+  }
+
+  it('and its reply have a Buffer as JSON', async () => {
+    const [asked, answer] = [Buffer.from('123'), Buffer.from([255, 1])]
+    await using scene = await nestScene([[get(), data => of(data, answer)]])
+    assert.deepEqual(await allOf(scene.client.send('order.get', asked)), [asked.toJSON(), answer.toJSON()])
   })
 
   it('of a plain producer gets one reply, with the last value or the error', async () => {

@@ -1,0 +1,49 @@
+/** Checks of the options that mean something else in NestJS than in the clients of this package. */
+import type { Deserializer, Serializer } from '@nestjs/microservices'
+import { ConfigError, quoted } from '../errors.js'
+import { jsonSerializer } from '../index.js'
+import { isStandardSchema } from '../message/schema.js'
+import { isDefinition } from '../message/typed-topic.js'
+import { type Option, custom } from '../options.js'
+
+/** NestJS's options `serializer` and `deserializer`, which convert packets and not bodies. */
+export const PACKET_OPTIONS = {
+  serializer: packetOption<Serializer>('serialize'),
+  deserializer: packetOption<Deserializer>('deserialize')
+}
+
+function packetOption<Given extends object>(method: keyof Given & string): Option<Given | undefined> {
+  return custom<Given | undefined>(undefined, (key, given) => {
+    if (isForBodies(given)) {
+      throw new ConfigError(
+        `option ${key} converts NestJS's packets, so it takes no schema, topic definition or jsonSerializer(): leave ` +
+          'it out to use JSON, and validate with a pipe or with read() of a topic definition'
+      )
+    }
+    if (typeof given?.[method] === 'function') return given
+    throw new ConfigError(`option ${key} must be an object with a method ${method}, not ${quoted(given)}`)
+  })
+}
+
+function isForBodies(given: Partial<Serializer> | undefined): boolean {
+  // All results of `jsonSerializer()` share one function.
+  return isStandardSchema(given) || isDefinition(given) || given?.serialize === jsonSerializer().serialize
+}
+
+/** Options of a `PushConsumer` that have no effect behind NestJS, with what applies instead. */
+const REPLACED = {
+  whenUnreadable: 'an unreadable event becomes a dead letter, unless a deserializer returns data for it',
+  consumeMessageBatchMaxSize:
+    'NestJS calls a handler with one message, and consumeThreadMax limits the calls at a time',
+  strictListenerResult: 'the result of an event handler is ignored, and a handler fails by throwing'
+}
+
+export type ReplacedOption = keyof typeof REPLACED
+
+/** @throws ConfigError if one of them is set */
+export function refuseReplaced(options: object): void {
+  for (const [name, instead] of Object.entries(REPLACED)) {
+    if (Reflect.get(options, name) === undefined) continue
+    throw new ConfigError(`RocketMQServer has no option ${name}, so leave it out: ${instead}`)
+  }
+}
