@@ -25,7 +25,7 @@ function packetOption<Given extends object>(method: keyof Given & string): Optio
   })
 }
 
-function isForBodies(given: Partial<Serializer> | undefined): boolean {
+function isForBodies(given: { serialize?: unknown } | undefined): boolean {
   // All results of `jsonSerializer()` share one function.
   return isStandardSchema(given) || isDefinition(given) || given?.serialize === jsonSerializer().serialize
 }

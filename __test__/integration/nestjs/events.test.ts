@@ -21,6 +21,9 @@ import { nestScene } from '../helpers/nest-scene.js'
 const throwing = (error: unknown) => (): never => {
   throw error
 }
+function reserveStock(create: () => Error): never {
+  throw create()
+}
 const paid = () => EventPattern('order.paid')
 const passing = () => UseInterceptors({ intercept: (_context, next) => next.handle() })
 
@@ -184,10 +187,9 @@ describe('an event of NestJS', () => {
   for (const [kind, create, text] of contents) {
     it(`keeps the content and the stack of ${kind}`, async () => {
       const reported: Error[] = []
-      function reserveStock(): never {
-        throw create()
-      }
-      await using scene = await nestScene([[paid(), reserveStock]], { server: { retry: { attempts: 1 } } })
+      await using scene = await nestScene([[paid(), () => reserveStock(create)]], {
+        server: { retry: { attempts: 1 } }
+      })
       scene.strategy.on('error', error => reported.push(error))
       scene.client.emit('order.paid', 1)
       const { failure } = await scene.deadLetter()
