@@ -1,5 +1,6 @@
 import type { Admin } from '../admin/admin.js'
-import { ORIGINAL_MSG_ID, originOf } from '../admin/messages/message-content.js'
+import { originOf } from '../message/origin.js'
+import { ORIGINAL_MSG_ID } from '../admin/messages/message-content.js'
 import type { AdminCallOptions } from '../admin/requests/requests.js'
 import { topicOf } from '../admin/status/copies.js'
 import type { MessageStatus } from '../admin/status/types.js'

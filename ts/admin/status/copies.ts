@@ -4,7 +4,7 @@ import type { MessageExt } from '../../message/message-ext.js'
 import { KEY_SEPARATOR } from '../../message/properties.js'
 import { SCHEDULE_TOPIC, TIMER_TOPIC, deadLetterTopicOf, retryTopicOf } from '../../message/topics.js'
 import { RequestCode, ResponseCode } from '../../remoting/request-code.js'
-import { originOf } from '../messages/message-content.js'
+import { originOf } from '../../message/origin.js'
 import type { AdminCallOptions, AdminRequests, BrokerAt } from '../requests/requests.js'
 import { hasResponseCode, orIfUnsupported } from '../requests/requests.js'
 
